@@ -5,12 +5,14 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from quorate import system
+
 
 def sync_folder(folder: Path) -> None:
     """Wait until the names in a folder are on disk. Until then a power cut may lose a new file, or bring an old one
     back."""
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        os.fsync(descriptor)
+        system.sync_file(descriptor)
     finally:
         os.close(descriptor)

@@ -13,6 +13,7 @@ import pytest
 import quorate
 from quorate.client import awaits
 from support.clusters import RunningCluster
+from support.without_linux import hide_linux_from_children
 
 pytestmark = pytest.mark.processes
 
@@ -193,37 +194,10 @@ def test_a_program_ends_whatever_it_left_open(folder):
     assert run(at_exit + START + LOOSE_ENDS, folder) == ["2", "refused"]
 
 
-AS_ON_MACOS = """
-import os, re, select, signal, socket, sys, time
-ONLY_LINUX = {
-    socket: "TCP_(KEEPIDLE|USER_TIMEOUT|CORK|QUICKACK|INFO|DEFER_ACCEPT|CONGESTION|SYNCNT|LINGER2|WINDOW_CLAMP)"
-    "|SO_(PEERCRED|PASSCRED|PRIORITY|MARK|DOMAIN|PROTOCOL|INCOMING_.*)|SOCK_(CLOEXEC|NONBLOCK)|MSG_(MORE|FASTOPEN)"
-    "|AF_(NETLINK|PACKET|VSOCK)",
-    os: "fdatasync|pipe2|eventfd.*|EFD_.*|memfd_create|pidfd_open|getrandom|posix_fa.*|POSIX_FADV_.*|splice|waitid"
-    "|copy_file_range|sched_(?!yield).*|.*xattr|.etres.id|O_(DIRECT|TMPFILE|PATH|NOATIME|LARGEFILE|RSYNC)",
-    select: "epoll|EPOLL.*|POLLRDHUP",
-    signal: "pidfd_send_signal|sigwaitinfo|sigtimedwait|SIGRTM..|SIGPWR",
-    time: "CLOCK_(BOOTTIME|TAI)|pthread_getcpuclockid",
-}
-for module, pattern in ONLY_LINUX.items():
-    for name in [name for name in vars(module) if re.fullmatch(pattern, name)]:
-        delattr(module, name)
-sys.modules["quorate_native"] = None
-from quorate import *
-"""
-USES_ON_MACOS = """
-print(hits.add(), next(cluster.watch(hits)).total)
-cluster.close()
-for name, module in sys.modules.copy().items():
-    if name.startswith("quorate."):
-        source = open(module.__file__).read()
-        for system, pattern in ONLY_LINUX.items():
-            assert not re.search(rf"\\b{system.__name__}\\.({pattern})\\b|/proc/", source), name
-"""
-
-
-def test_the_client_needs_nothing_that_only_linux_has(folder):
-    assert run(AS_ON_MACOS + START + USES_ON_MACOS, folder) == ["1", "1"]
+def test_the_client_needs_nothing_that_only_linux_has(folder, tmp_path, monkeypatch):
+    hide_linux_from_children(tmp_path, monkeypatch)
+    uses = "print(hits.add(), next(cluster.watch(hits)).total)\ncluster.close()"
+    assert run("from quorate import *\n" + START + uses, folder) == ["1", "1"]
 
 
 @pytest.mark.long

@@ -9,6 +9,8 @@ from functools import cache
 from graphlib import TopologicalSorter
 from pathlib import Path
 
+from support.without_linux import LINUX_ONLY
+
 SOURCE = Path(__file__).parents[2] / "src" / "quorate"
 FILES = sorted(SOURCE.rglob("*.py"))
 
@@ -17,6 +19,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "errors": set(),
     "address": {"errors"},
     "features": set(),
+    "system": set(),
     "messages": {"errors"},
     "config": {"errors", "messages"},
     "nesting": set(),
@@ -175,7 +178,9 @@ MAY_IMPORT: dict[str, set[str]] = {
         "store",
     },
 }
-"""Which part of the package may import which; all may import `address` and `features`. A new part needs a line."""
+"""Which part of the package may import which. A new part has to be given its place here."""
+COMMON = {"address", "features", "system"}
+"""Every part may import these."""
 
 COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")
 """`up --lab` starts a laboratory, and `status` says who is a traitor there."""
@@ -288,7 +293,7 @@ def test_arrows_point_inward() -> None:
     for path in FILES:
         part = part_of(path)
         for module in of_package(path):
-            is_allowed = part_named(module) in MAY_IMPORT[part] | {part, "address", "features"}
+            is_allowed = part_named(module) in MAY_IMPORT[part] | COMMON | {part}
             assert is_allowed, f"{name_of(path)} imports quorate.{'.'.join(module)}"
 
 
@@ -350,6 +355,7 @@ def test_the_rules_are_pure() -> None:
     for path in RULE_FILES:
         used = {module.split(".")[0] for module in imports_of(path)}
         assert not used & BANNED_IN_RULES, f"{name_of(path)}: {used & BANNED_IN_RULES}"
+        assert "quorate.system" not in imports_of(path), name_of(path)
         third_party = used - {"quorate", "msgspec"} - sys.stdlib_module_names
         assert not third_party, f"{name_of(path)}: {third_party}"
         names = {node.id for node in nodes_of(path) if isinstance(node, ast.Name)}
@@ -411,6 +417,22 @@ def test_source_knows_nothing_of_tests_and_owes_nothing() -> None:
             assert not any(mark in line for mark in ("TO" + "DO", "FIX" + "ME", "XX" + "X:")), (
                 f"{name_of(path)}:{number}"
             )
+
+
+def test_only_one_module_uses_what_only_linux_has() -> None:
+    """`os.fsync` counts too, because on macOS it does not reach the disk."""
+    for path in FILES:
+        if part_of(path) in ("system", "files.fuse"):
+            continue
+        assert not {"ctypes", "termios"} & set(imports_of(path)), name_of(path)
+        names = {
+            f"{node.value.id}.{node.attr}"
+            for node in nodes_of(path)
+            if isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name)
+        }
+        assert not names & {*LINUX_ONLY, "os.fsync"}, f"{name_of(path)}: use quorate.system"
+        constants = (str(node.value) for node in nodes_of(path) if isinstance(node, ast.Constant))
+        assert not any(text.startswith("/proc/") for text in constants), f"{name_of(path)}: use quorate.system"
 
 
 def test_files_can_be_read_in_one_sitting() -> None:

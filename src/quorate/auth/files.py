@@ -14,6 +14,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from quorate import system
 from quorate.errors import ConfigurationError
 from quorate.folder_sync import sync_folder
 
@@ -29,7 +30,7 @@ def write_new(path: Path, text: str, mode: int) -> None:
         os.fchmod(descriptor, mode)
         file.write(text)
         file.flush()
-        os.fsync(descriptor)
+        system.sync_file(descriptor)
 
 
 def replace_file(path: Path, text: str, mode: int) -> None:

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO, Final
 
+from quorate import system
 from quorate.errors import ConfigurationError
 from quorate.folder_sync import sync_folder
 
@@ -35,7 +36,7 @@ def put_in_place(path: Path, may_replace: bool) -> Iterator[BinaryIO]:
         with open(os.open(temporary, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600), "w+b") as file:
             yield file
             file.flush()
-            os.fsync(file.fileno())
+            system.sync_file(file.fileno())
         if may_replace:
             temporary.replace(path)
         else:

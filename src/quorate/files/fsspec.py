@@ -16,13 +16,14 @@ from pathlib import PurePosixPath
 from stat import S_IFDIR, S_IFMT, S_IFREG
 from typing import Any, Final
 
+from quorate import system
 from quorate.client.aio import CONNECT_SECONDS
 from quorate.client.timeouts import checked
 from quorate.errors import ConfigurationError
 from quorate.files.client import refusal
 from quorate.files.paths.connection import CALL_SECONDS, Connection
 from quorate.files.paths.local import Local, Stat, names_descriptor
-from quorate.files.paths.remote import Remote, Volume, umask
+from quorate.files.paths.remote import Remote, Volume
 from quorate.files.paths.streams import is_draft_name
 from quorate.files.protocol.operations import DEFAULT_VOLUME, FOUND, NOW, SetAttributes
 
@@ -181,7 +182,7 @@ class QuorateFileSystem(LiteralNames):
 
     def mkdir(self, path: Path, create_parents: bool = True, **kwargs: Any) -> None:
         locate = self._volume.locate_new if create_parents else self._volume.locate
-        locate(self._path(path), follow=False).make_new_directory(0o777 & ~umask())
+        locate(self._path(path), follow=False).make_new_directory(0o777 & ~system.umask())
 
     def makedirs(self, path: Path, exist_ok: bool = False) -> None:
         if exist_ok:
@@ -358,7 +359,7 @@ class QuorateFileSystem(LiteralNames):
             callback.set_size(source.regular.size)
             os.makedirs(os.path.dirname(lpath) or os.curdir, exist_ok=True)
             target, now = Local.locate(os.fsencode(lpath)), time.time_ns()
-            mode = target.file.mode if target.file else 0o666 & ~umask()
+            mode = target.file.mode if target.file else 0o666 & ~system.umask()
             target.make_file(_told(source.blocks(), callback), Stat(mode, 0, now, now))
 
     def copy(

@@ -19,6 +19,7 @@ from typing import Final
 import msgspec
 import tomli_w
 
+from quorate import system
 from quorate.auth.files import is_free, new_folder, replace_file, write_new
 from quorate.auth.keyfile import new_salt, render_key
 from quorate.auth.keys import SEED_BYTES, KeyPair
@@ -169,7 +170,7 @@ def destroy_key(folder: Path, member: Member) -> None:
             with path.open("r+b") as file:
                 file.write(bytes(path.stat().st_size))
                 file.flush()
-                os.fsync(file.fileno())
+                system.sync_file(file.fileno())
         path.unlink()
         sync_folder(folder)
     except OSError as error:

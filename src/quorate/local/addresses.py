@@ -9,6 +9,7 @@ import socket
 from contextlib import ExitStack, closing
 from typing import Final, NamedTuple
 
+from quorate import system
 from quorate.errors import ConfigurationError
 
 LOOPBACK: Final = "127.0.0.1"
@@ -17,6 +18,7 @@ _NOT_HERE: Final = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 _LOW: Final = 20_000
 _HIGH: Final = 32_000
 """Below the range that the system takes the ports of outgoing connections from, so that they are free next time too."""
+_held: Final[set[int]] = set()
 
 
 class Unavailable(NamedTuple):
@@ -46,15 +48,19 @@ def hold(port: int) -> bool:
 
     Between the choice of a port and the start of who listens there, others choose ports too. A socket that is bound and
     does not listen keeps the port from all who hold ports, and from outgoing connections; whoever sets SO_REUSEADDR, as
-    servers do, can listen there.
+    servers do, can listen there. Only Linux allows that, so elsewhere the port is kept only from this process.
     """
+    if port in _held:
+        return False
     with closing(socket.socket()) as holder:
         try:
             holder.bind((LOOPBACK, port))
         except OSError:
             return False
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # set before, it had shared the port with a holder
-        holder.detach()  # what is detached stays open
+        if system.IS_LINUX:
+            holder.detach()  # what is detached stays open
+    _held.add(port)
     return True
 
 

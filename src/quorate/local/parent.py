@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import ctypes
 import os
-import signal
 import sys
 from typing import Final
 
+from quorate import system
+
 VARIABLE: Final = "QUORATE_PARENT"
 """The environment variable in which a parent gives its children its process id."""
-_PR_SET_PDEATHSIG: Final = 1
 
 
 def environment_of_child() -> dict[str, str]:
@@ -20,9 +19,11 @@ def environment_of_child() -> dict[str, str]:
 
 def end_with_parent() -> None:
     """Where a parent asked for it: have the system send SIGTERM to this process when the parent ends."""
-    parent = os.environ.pop(VARIABLE, "")
-    if not parent.isdecimal() or not sys.platform.startswith("linux"):
+    own_suffix = f":{os.getpid()}"
+    parent = os.environ.pop(VARIABLE, "").removesuffix(own_suffix)
+    if not parent.isdecimal():
         return
-    ctypes.CDLL(None, use_errno=True).prctl(_PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
+    os.environ[VARIABLE] = parent + own_suffix  # applies again after `exec`, but not to children
+    system.terminate_with_parent(int(parent))
     if os.getppid() != int(parent):  # it ended before the system knew
         sys.exit(1)

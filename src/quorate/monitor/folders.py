@@ -6,6 +6,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from quorate import system
 from quorate.auth.keyfile import PassphraseSource
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, StorageDamaged
@@ -54,10 +55,9 @@ def _holder(path: Path) -> int | None:
     lock = path / LOCK_FILE
     try:
         pid = int(lock.read_text(encoding="ascii"))
-        files = list(Path(f"/proc/{pid}/fd").iterdir())
-    except (FileNotFoundError, ProcessLookupError, ValueError):
+    except (FileNotFoundError, ValueError):
         return None
-    return pid if str(lock.resolve()) in map(os.path.realpath, files) else None
+    return pid if system.may_have_open(pid, lock) else None
 
 
 def _next_start(folder: ReplicaFolder) -> str:

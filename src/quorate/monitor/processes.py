@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
-from pathlib import Path
 from typing import Final, Literal
+
+from quorate import system
 
 _WATCH_SECONDS: Final = 1.0
 _UNINTERRUPTIBLE: Final = "D"
@@ -32,10 +33,7 @@ def why_stuck(pid: int) -> Literal["disk", "suspended"] | None:
 def _threads(pid: int) -> dict[str, tuple[str, int]]:
     """By thread its state, and how often it has gone to sleep."""
     threads = {}
-    with suppress(OSError):  # the process has ended
-        for task in Path(f"/proc/{pid}/task").iterdir():
-            with suppress(OSError, KeyError):  # the thread has ended, or a sandbox tells less
-                lines = (task / "status").read_text(errors="replace").splitlines()
-                fields = {name: value.strip() for name, _, value in (line.partition(":") for line in lines)}
-                threads[task.name] = (fields["State"][:1], int(fields["voluntary_ctxt_switches"]))
+    for thread, fields in system.thread_statuses(pid).items():
+        with suppress(KeyError):  # the thread has ended, or a sandbox tells less
+            threads[thread] = (fields["State"][:1], int(fields["voluntary_ctxt_switches"]))
     return threads

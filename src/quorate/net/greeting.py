@@ -10,6 +10,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, cast
 
+from quorate import system
 from quorate.address import Address
 from quorate.messages.reasons import Code, Reason
 from quorate.net.connection import Link
@@ -24,21 +25,6 @@ from quorate.net.handshake import (
     Role,
 )
 from quorate.net.tls import CHANNEL
-
-_TCP_OPTIONS: Final = {
-    "TCP_NODELAY": 1,
-    "TCP_KEEPIDLE": 5,
-    "TCP_KEEPALIVE": 5,  # the same on macOS
-    "TCP_KEEPINTVL": 5,
-    "TCP_KEEPCNT": 3,
-    "TCP_USER_TIMEOUT": 20_000,
-}
-_KEEPALIVE: Final = (
-    (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-    *((socket.IPPROTO_TCP, getattr(socket, name), to) for name, to in _TCP_OPTIONS.items() if hasattr(socket, name)),
-)
-"""With these settings, as far as the system has them, a peer whose machine is gone is noticed after 20 seconds; without
-them, after a quarter of an hour."""
 
 CLOSED: Final = Reason("the connection was closed during the handshake", Code.HANDSHAKE_CLOSED)
 
@@ -92,8 +78,9 @@ class Greeting(asyncio.Protocol):
             self.address = str(Address(*peer_name[:2]))
         connected: socket.socket = transport.get_extra_info("socket")
         with suppress(OSError):  # it was closed already: reading will tell
-            for level, option, value in _KEEPALIVE:
-                connected.setsockopt(level, option, value)
+            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            # By default, a peer whose machine is gone would be noticed only after a quarter of an hour.
+            system.keep_alive(connected, idle=5, interval=5, timeout=20)
         self._timer = asyncio.get_running_loop().call_later(self._timeout_seconds, self.refuse, Refusal.SILENCE)
         # Otherwise uvloop 0.21 keeps our PROOF until the turn ends, and the switchboard cannot take the connection.
         self._transport.set_write_buffer_limits(0)

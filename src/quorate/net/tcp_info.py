@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import socket
 import struct
-import sys
 from typing import Final, NamedTuple
 
-_TCP_INFO: Final = 11
+from quorate import system
+
 _FIELDS: Final = struct.Struct("=52xI64xQ16xII")
 _NOT_MEASURED: Final = 2**32 - 1
 
@@ -25,11 +24,10 @@ class TcpInfo(NamedTuple):
 
 def tcp_info_of(descriptor: int) -> TcpInfo:
     """A negative descriptor stands for a connection that has ended."""
-    if descriptor < 0 or not sys.platform.startswith("linux"):
+    if descriptor < 0:
         return TcpInfo()
     try:
-        with socket.fromfd(descriptor, socket.AF_INET, socket.SOCK_STREAM) as copy:
-            return TcpInfo(*_FIELDS.unpack(copy.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _FIELDS.size)))
+        return TcpInfo(*_FIELDS.unpack(system.tcp_info(descriptor, _FIELDS.size)))
     except (OSError, struct.error):
         return TcpInfo()
 

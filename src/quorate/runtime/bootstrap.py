@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import resource
 import signal
 from collections.abc import Coroutine, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import Any, Final
 
+from quorate import system
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay
@@ -67,7 +67,7 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
         if folder.has_endorsed:
             remedy = "`quorate restore BACKUP FOLDER --cluster FILE` makes it a replica of that one"
             raise ConfigurationError(f"{folder.path} has endorsed a successor of this cluster: {remedy}")
-        _allow_many_files()
+        system.allow_open_files(_FILES)
         forget_left(folder)
         # Once for all configurations: the files may be invalid at a border, and the certificate in use stays good.
         credentials = credentials_of(folder.path, folder.key_pair, folder.configuration)
@@ -345,11 +345,3 @@ def _announce(assembly: Assembly) -> None:
         remedy = _STAYS_SILENT if assembly.replica.report().status == LOST_VOTES else _RECOVERS
         remedy = remedy if assembly.folder.is_member else _NEVER_READY
         assembly.telemetry.say(logging.WARNING, "votes-lost", {"why": assembly.found.votes_lost, "remedy": remedy})
-
-
-def _allow_many_files() -> None:
-    """Raise the soft limit of open files as far as the hard one allows."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = _FILES if hard == resource.RLIM_INFINITY else min(hard, _FILES)
-    if soft != resource.RLIM_INFINITY and soft < wanted:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))

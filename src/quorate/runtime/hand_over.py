@@ -14,6 +14,7 @@ from typing import Final
 
 import msgspec
 
+from quorate import system
 from quorate.core.ports import Service
 from quorate.core.replica import Replica
 from quorate.messages.records import Forget, Record
@@ -45,7 +46,7 @@ def hand_over(replica: Replica, service: Service, records: list[Record], inner: 
         stable = newest[0].sequence_number
         journal.append((*newest, Forget(stable)))
         leaves = _leaves_of(service, stable, newest[0].service_digest)
-    descriptor = os.memfd_create("quorate")
+    descriptor = system.anonymous_file()
     with open(descriptor, "wb", closefd=False) as file:
         file.write(msgspec.msgpack.encode(_Memory(journal.records(), stable, list(leaves.items()), first_version)))
     os.set_inheritable(descriptor, True)

@@ -11,6 +11,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NoReturn
 
+from quorate import system
 from quorate.errors import ConfigurationError
 from quorate.own_command import own_command
 from quorate.services.registry import BUILT_IN
@@ -112,7 +113,7 @@ def mark_started(folder: Path, incarnation: str) -> None:
         with open(replacement, "w", encoding="ascii", opener=_for_the_owner) as file:
             file.write(f"{incarnation}\n")
             file.flush()
-            os.fsync(file.fileno())
+            system.sync_file(file.fileno())
         rename_durably(replacement, path)
     except OSError as error:
         raise ConfigurationError(

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import ctypes
 import gc
 from contextlib import suppress
 from typing import Final
 
+from quorate import system
 from quorate.core.ports import Service
 from quorate.runtime.collector import Freezer
 from quorate.runtime.disk.durable_service import KeptService
 from quorate.services.emptying import emptied
 
-_M_TRIM_THRESHOLD: Final = -1
-_M_MMAP_THRESHOLD: Final = -3
 _FREED_BYTES_KEPT: Final = 64 << 20
 _BLOCK_BYTES_REUSED: Final = 16 << 20
 _COLLECTIONS_MAX: Final = 6
@@ -40,11 +38,7 @@ def settle_memory() -> None:
         gc.collect()
     gc.freeze()
     gc.callbacks.append(_FREEZER)
-    with suppress(OSError, AttributeError):  # only the GNU C library has it
-        library = ctypes.CDLL(None)
-        library.malloc_trim(0)
-        library.mallopt(_M_TRIM_THRESHOLD, _FREED_BYTES_KEPT)
-        library.mallopt(_M_MMAP_THRESHOLD, _BLOCK_BYTES_REUSED)
+    system.trim_heap(_FREED_BYTES_KEPT, _BLOCK_BYTES_REUSED)
 
 
 def _collect_earlier_configurations() -> None:

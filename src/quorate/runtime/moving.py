@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, TypeVar
 
+from quorate import system
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.ports import Service
 from quorate.errors import ConfigurationError
@@ -49,12 +50,7 @@ def unwrapped(service: Service) -> Service:
 def may_save_configuration(folder: Path) -> bool:
     """Whether `cluster.toml` can be replaced. It cannot if it is a mount point, as a container's configuration often
     is. Nothing is written, since the disk may hang."""
-    path = os.fsencode(folder.resolve() / CLUSTER_FILE).replace(b" ", rb"\040")
-    try:
-        mounts = Path("/proc/self/mountinfo").read_bytes().splitlines()
-    except OSError:
-        mounts = []
-    return os.access(folder, os.W_OK) and all(line.split(b" ")[4] != path for line in mounts)
+    return os.access(folder, os.W_OK) and not system.is_mount_point(folder.resolve() / CLUSTER_FILE)
 
 
 async def keep_trying(write: Callable[[], _Result], telemetry: Telemetry, end: asyncio.Future[bool]) -> _Result:

@@ -11,6 +11,7 @@ from threading import Lock
 from typing import Final, NamedTuple
 from zlib import crc32
 
+from quorate import system
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.folder_sync import sync_folder
 from quorate.storage.sectors import SECTOR, decode_sectors, encode_group
@@ -84,8 +85,8 @@ class LogFile:
         if lacking > 0:
             # The file grows, for good, before anything is written there: a file without a zero sector was cut off.
             more = -(-lacking // self._room) * self._room
-            os.posix_fallocate(self._descriptor, self._size, more)
-            os.fdatasync(self._descriptor)
+            system.allocate(self._descriptor, self._size, more)
+            system.sync_data(self._descriptor)
             self._size += more
         view = memoryview(sectors)
         while view:
@@ -98,7 +99,7 @@ class LogFile:
         groups = self._groups
         with self._closing:
             if self._descriptor >= 0:
-                os.fdatasync(self._descriptor)
+                system.sync_data(self._descriptor)
         self._known = groups
 
     def close(self) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from quorate import system
 from quorate.storage.log_file import Kind, check_header
 from quorate.storage.sectors import SECTOR, decode_sector
 from quorate.storage.segments import Stretch
@@ -68,8 +69,7 @@ class Patrol:
     def _read(self, path: Path, size: int, stretches: Sequence[Stretch]) -> str | None:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         try:
-            # From the disk, not from the memory that the system keeps of it.
-            os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
+            system.drop_cache(descriptor)
             header = os.pread(descriptor, self._kind.sector, 0)
             data = os.pread(descriptor, size, self._offset) if size > 0 else b""
         finally:

@@ -18,10 +18,11 @@ import msgspec
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
+from quorate import system
 from quorate.cli.common.output import print_json, say
 from quorate.errors import ConfigurationError
 from quorate.lab.adversary.registry import CLIENT_STRATEGIES, REPLICA_STRATEGIES
-from quorate.lab.campaign.crew import assemble, cores
+from quorate.lab.campaign.crew import assemble
 from quorate.lab.campaign.record import REPORT, RESULTS, Record
 from quorate.lab.campaign.report import Subject, write_report
 from quorate.lab.campaign.runner import Runner
@@ -106,7 +107,7 @@ def campaign(
     try:
         session = _Session(record, selection, wanted, as_json)
         session.check(mix)
-        session.run(scheduler, jobs or cores(), seconds)
+        session.run(scheduler, jobs or system.cpu_count(), seconds)
     finally:
         record.close()
     sys.exit(1 if session.tally().failures else 0)

@@ -29,7 +29,7 @@ _READ: Final = Struct("=QQII")
 _WRITE: Final = Struct("=QQ4xI8xI4x")
 _FLUSH: Final = Struct("=Q8xQ")
 _FALLOCATE: Final = Struct("=QQQI")
-_AT_ONCE: Final = os.O_APPEND | os.O_DSYNC | os.O_DIRECT
+_AT_ONCE: Final = os.O_APPEND | os.O_DSYNC | getattr(os, "O_DIRECT", 0)  # `quorate --help` imports this anywhere
 _DIRECT_IO: Final = 1
 _FROM_MAPPED_MEMORY: Final = 1
 _AROUND_THE_CACHE: Final = 2

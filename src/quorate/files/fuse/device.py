@@ -10,10 +10,10 @@ import re
 import shutil
 import socket
 import subprocess
-import sys
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from quorate import system
 from quorate.errors import ConfigurationError
 from quorate.files.fuse.wire import TRANSFER_BYTES
 
@@ -43,8 +43,8 @@ class Options(NamedTuple):
 
 def prepare(folder: Path) -> Path:
     """The full path of an empty folder to mount on. It is made if it is missing, and a dead mount is taken off it."""
-    if sys.platform != "linux":
-        raise ConfigurationError("mounting needs Linux")
+    if not system.IS_LINUX:
+        raise ConfigurationError("mounting needs Linux: use `quorate gateway nfs` or `quorate files`")
     if not os.path.exists(DEVICE):
         raise ConfigurationError(f"{DEVICE} is missing: run `modprobe fuse`, or give the container this device")
     if not os.access(DEVICE, os.R_OK | os.W_OK):

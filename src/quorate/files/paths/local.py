@@ -15,6 +15,7 @@ from functools import cached_property
 from stat import S_IMODE, S_IRWXU, S_ISFIFO
 from typing import Final, NamedTuple, Self
 
+from quorate import system
 from quorate.files.client import refusal
 from quorate.files.paths.connection import about
 from quorate.files.paths.places import Status, copied_mode
@@ -118,7 +119,7 @@ class Local:
                     os.ftruncate(number, size)
                     _stamp(number, like)
                     if self.file is not None:  # or a power loss could leave neither the old contents nor the new
-                        os.fsync(number)
+                        system.sync_file(number)
             finally:
                 with about(self.path):
                     os.close(number)

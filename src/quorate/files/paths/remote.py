@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from stat import S_IMODE, S_IRWXU, S_ISDIR, S_ISLNK, S_ISREG
 from typing import Final, Self
 
+from quorate import system
 from quorate.errors import ConfigurationError
 from quorate.files.client import refusal, this_process
 from quorate.files.paths import streams
@@ -99,7 +100,7 @@ class Volume:
         """What a place leads to, which is a new directory if it was free."""
         if place.file is None:
             with suppress(FileExistsError):
-                return place.make_new_directory(0o777 & ~umask())
+                return place.make_new_directory(0o777 & ~system.umask())
         return place if place.is_directory else self.locate(place.path)
 
     def _advance(self, path: bytes, directory: int, names: list[bytes]) -> tuple[Remote, list[bytes]]:
@@ -246,7 +247,7 @@ class Remote:
         owner."""
         if self.file is not None and is_exclusive:
             raise self.error(errno.EEXIST)
-        wanted = op.SetAttributes(FOUND, 0o666 & ~umask()) if self.file is None else _succeeding(self.regular)
+        wanted = op.SetAttributes(FOUND, 0o666 & ~system.umask()) if self.file is None else _succeeding(self.regular)
         self.need_rights(os.W_OK)
         return self._draft(wanted, op.RenameFlag.NO_REPLACE if is_exclusive else op.RenameFlag.REPLACE)
 
@@ -254,7 +255,7 @@ class Remote:
         """The file is made if it is missing."""
         if self.file is None:
             with about(self.path):
-                made = self.connection.run(op.Create(self.directory, self.name, 0o666 & ~umask()))
+                made = self.connection.run(op.Create(self.directory, self.name, 0o666 & ~system.umask()))
             if made.directory.before != made.directory.after:  # otherwise somebody else was quicker
                 return streams.Appender(self.connection, made.file.inode)
             return replace(self, file=made.file).append()
@@ -314,15 +315,6 @@ class Remote:
 
     def _draft(self, wanted: op.SetAttributes, flag: op.RenameFlag) -> streams.Draft:
         return streams.Draft(self.connection, self.directory, self.name, wanted, flag)
-
-
-def umask() -> int:
-    """That of this process. `os.umask` tells it only by changing it, which other threads would notice."""
-    with suppress(OSError), open("/proc/self/status", "rb") as status:
-        for line in status:
-            if line.startswith(b"Umask:"):
-                return int(line.split()[1], 8)
-    return 0o022
 
 
 def _names_of(path: bytes) -> list[bytes]:

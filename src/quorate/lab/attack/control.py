@@ -20,6 +20,7 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta, Struct
 
+from quorate import system
 from quorate.errors import QuorateError
 from quorate.runtime.lifetime import LOCK_FILE
 
@@ -183,12 +184,8 @@ def _listening(folder: Path) -> socket.socket:
 @contextmanager
 def _address(folder: Path) -> Iterator[str]:
     """A name for the socket that is short enough for the system, however deep the folder is."""
-    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        short = f"/proc/self/fd/{descriptor}"
-        yield f"{short if os.path.isdir(short) else folder}/{SOCKET_FILE}"
-    finally:
-        os.close(descriptor)
+    with system.short_path(folder) as short:
+        yield f"{short}/{SOCKET_FILE}"
 
 
 async def ask(folder: Path, command: Command, seconds: float = _SECONDS) -> Told:

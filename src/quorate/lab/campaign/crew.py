@@ -5,7 +5,6 @@ All of them are a `concurrent.futures.Executor` that is given one chunk a worker
 
 from __future__ import annotations
 
-import os
 import signal
 import tempfile
 from collections.abc import Callable, Iterator
@@ -29,11 +28,6 @@ class Crew(NamedTuple):
     """How many workers there are now."""
     place: str
     """Where they are, for people."""
-
-
-def cores() -> int:
-    """How many processors this process may use."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
 def has_dask() -> bool:

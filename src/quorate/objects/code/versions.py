@@ -25,6 +25,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Final
 
+from quorate import system
 from quorate.errors import NotReady
 from quorate.folder_sync import sync_folder
 from quorate.objects.classes import Kind, namesakes_in
@@ -82,7 +83,7 @@ def _keep(place: Path, source: bytes) -> None:
         with unfinished.open("wb") as file:
             file.write(source)
             file.flush()
-            os.fsync(file.fileno())
+            system.sync_file(file.fileno())
         unfinished.replace(place)
         sync_folder(place.parent)
         sync_folder(place.parent.parent)

@@ -9,6 +9,7 @@ from contextlib import suppress
 from time import perf_counter
 from typing import Final, Protocol, cast
 
+from quorate import system
 from quorate.address import Address
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.gateways.ports import Invoker
@@ -39,15 +40,6 @@ operation is answered."""
 PUSHED_BYTES_MAX: Final = 32 << 20
 """How many bytes of messages may wait for a subscriber that does not read. After that it is closed, as redis-server
 does."""
-_KEEPALIVE: Final = (
-    (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 300),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 100),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3),
-)
-"""The same values as in Redis. A client that has been silent for 300 seconds is asked whether it is there. It is closed
-if it has not answered three times, 100 seconds apart. Without this, a client that vanished would be counted for more
-than two hours."""
 _TOO_MANY_CLIENTS: Final = replies.error(b"ERR max number of clients reached")
 
 
@@ -141,8 +133,8 @@ class Client(asyncio.Protocol):
             return
         connected: socket.socket = transport.get_extra_info("socket")
         with suppress(OSError):  # the client is gone already: reading will tell
-            for level, option, value in _KEEPALIVE:
-                connected.setsockopt(level, option, value)
+            # As in Redis. By default, a client that has vanished would be counted for more than two hours.
+            system.keep_alive(connected, idle=300, interval=100)
         self._transport.set_write_buffer_limits(high=OUTPUT_BYTES_MAX)
         roster = self._server.roster
         self.session = roster.open(_address(transport, "peername"), _address(transport, "sockname"))

@@ -7,11 +7,11 @@ reset, and one that still reads acknowledges it.
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import socket
-import termios
 from contextlib import suppress
 from typing import Final
+
+from quorate import system
 
 _PATIENCE_SECONDS: Final = 5.0
 _LOOK_SECONDS: Final = 0.002
@@ -26,7 +26,6 @@ async def acknowledges(transport: asyncio.Transport) -> bool:
                 await asyncio.sleep(_LOOK_SECONDS)
                 if transport.is_closing() or connected.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
                     break
-                unacknowledged = fcntl.ioctl(connected.fileno(), termios.TIOCOUTQ, bytes(4))
-                if not (transport.get_write_buffer_size() or any(unacknowledged)):
+                if not (transport.get_write_buffer_size() or system.has_unacknowledged_data(connected)):
                     return True
     return False

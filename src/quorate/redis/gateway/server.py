@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import resource
 import ssl
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from quorate import system
 from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.gateways.ports import Invoker
@@ -276,9 +276,4 @@ class RespServer:
 
 def _affordable_clients(wanted: int) -> int:
     """How many clients the file descriptors allow. If possible, the system is asked for more of them."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    needed = wanted + _FILES_FOR_OTHERS
-    if soft != resource.RLIM_INFINITY and soft < needed:
-        soft = needed if hard == resource.RLIM_INFINITY else min(hard, needed)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
-    return wanted if soft == resource.RLIM_INFINITY else min(wanted, max(soft - _FILES_FOR_OTHERS, 1))
+    return max(system.allow_open_files(wanted + _FILES_FOR_OTHERS) - _FILES_FOR_OTHERS, 1)

@@ -16,6 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from quorate import system
 from quorate.core.replay import Replay, ring_bytes
 from quorate.errors import ConfigurationError
 from quorate.runtime.crashes import raise_if_failed
@@ -61,7 +62,7 @@ class ResultsFile:
     def sync(self) -> None:
         """Wait until the notes are on disk. A disk that fails is reported by the journal."""
         with suppress(OSError), self._path.open("rb") as file:
-            os.fdatasync(file.fileno())  # `mmap.flush` would hold Python's lock meanwhile
+            system.sync_data(file.fileno())  # `mmap.flush` would hold Python's lock meanwhile
 
     def _explain(self, sequence_number: int) -> str:
         return f"{probable_cause(self._periods, sequence_number)}. {_REMEDY.format(path=self._path)}"
@@ -71,7 +72,7 @@ def _open(path: Path, size: int) -> mmap.mmap:
     try:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
-            os.posix_fallocate(descriptor, 0, size)  # a full disk must refuse now, not when the map is written to
+            system.allocate(descriptor, 0, size)  # a full disk must refuse now, not when the map is written to
             os.ftruncate(descriptor, size)
             return mmap.mmap(descriptor, size)
         finally:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
+from quorate import system
 from quorate.errors import ConfigurationError
 from quorate.folder_sync import sync_folder
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
@@ -56,7 +56,7 @@ class StoredStates:
         """Earlier checkpoints become garbage, once not even a power cut can take back the record of this one."""
         if not self._is_synced:
             with (self._place / VOTES_FILE).open("rb") as votes:
-                os.fdatasync(votes.fileno())
+                system.sync_data(votes.fileno())
             sync_folder(self._place)
         self._tree.stabilise(sequence_number)
 

@@ -19,6 +19,8 @@ from msgspec.structs import replace
 
 from quorate.messages.report import Disk
 
+from quorate import system
+
 PROBE_SECONDS: Final = 5.0
 HANGS_SECONDS: Final = 5.0
 """A disk that has not finished one write after so long hangs."""
@@ -69,9 +71,9 @@ class DiskProbe:
 
     def _measure_sync(self) -> None:
         if self._descriptor is None:
-            self._descriptor = os.open(self._place, os.O_TMPFILE | os.O_WRONLY | os.O_CLOEXEC, 0o600)
+            self._descriptor = system.anonymous_file(self._place)
         began = time.monotonic()
         os.pwrite(self._descriptor, _BLOCK, 0)
-        os.fdatasync(self._descriptor)
+        system.sync_data(self._descriptor)
         self._took.append(time.monotonic() - began)
         self._known = replace(self._known, sync_seconds=median_low(self._took))

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from quorate import system
 from quorate.redis.engine.commands.server import readable
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.listening import CHANNEL, PATTERN
@@ -99,8 +100,7 @@ def _clients(roster: Roster) -> Facts:
 
 
 def _memory(roster: Roster) -> Facts:
-    usage = resource.getrusage(resource.RUSAGE_SELF)
-    return {b"gateway_memory_peak": usage.ru_maxrss * 1024}
+    return {b"gateway_memory_peak": system.peak_memory()}
 
 
 def _persistence(roster: Roster) -> Facts:

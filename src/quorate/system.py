@@ -1,0 +1,199 @@
+"""The system calls that only Linux has, each with a substitute for other systems such as macOS.
+
+Apart from the FUSE mount and the native extension, which need Linux anyway, no other module uses them.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import resource
+import signal
+import socket
+import tempfile
+import termios
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+IS_LINUX: Final = os.uname().sysname == "Linux"
+_PR_SET_PDEATHSIG: Final = 1
+_M_TRIM_THRESHOLD: Final = -1
+_M_MMAP_THRESHOLD: Final = -3
+_MACOS_SO_NWRITE: Final = 0x1024
+_MACOS_OPEN_MAX: Final = 10_240
+_UMASK_LOCK: Final = threading.Lock()
+
+
+def sync_file(descriptor: int) -> None:
+    """Wait until a file is on disk. On macOS, `fsync` alone leaves it in the drive's cache."""
+    if hasattr(fcntl, "F_FULLFSYNC"):
+        try:
+            fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
+            return
+        except OSError as error:
+            if error.errno not in (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL):  # some file systems lack it
+                raise
+    os.fsync(descriptor)
+
+
+def sync_data(descriptor: int) -> None:
+    """Like `sync_file`, but the file's times need not be written."""
+    (os.fdatasync if IS_LINUX else sync_file)(descriptor)
+
+
+def allocate(descriptor: int, offset: int, size: int) -> None:
+    """Reserve disk space, so that a full disk fails now. Existing contents stay."""
+    if IS_LINUX:
+        os.posix_fallocate(descriptor, offset, size)
+        return
+    end = os.fstat(descriptor).st_size
+    while end < offset + size:
+        end += os.pwrite(descriptor, bytes(min(offset + size - end, 1 << 20)), end)
+
+
+def drop_cache(descriptor: int) -> None:
+    """Make the next reads come from the disk, where the system allows that."""
+    if IS_LINUX:
+        os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def anonymous_file(folder: Path | None = None) -> int:
+    """Open a file without a name on the disk of *folder*, or else in memory if possible."""
+    if IS_LINUX:
+        return os.memfd_create("quorate") if folder is None else os.open(folder, os.O_TMPFILE | os.O_RDWR, 0o600)
+    with tempfile.TemporaryFile(dir=folder) as file:
+        return os.dup(file.fileno())
+
+
+@contextmanager
+def short_path(folder: Path) -> Iterator[str]:
+    """Another path of a folder, short enough for the address of a Unix socket in it."""
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        if IS_LINUX and os.path.isdir(path := f"/proc/self/fd/{descriptor}"):
+            yield path
+        else:
+            with tempfile.TemporaryDirectory() as private:
+                os.symlink(folder.absolute(), path := f"{private}/link")
+                yield path
+    finally:
+        os.close(descriptor)
+
+
+def keep_alive(connected: socket.socket, idle: int, interval: int, *, timeout: int = 0) -> None:
+    """Close the connection if three probes after *idle* get no answer, or if data is not acknowledged within
+    *timeout*. All are seconds, and a timeout of 0 is the system's default."""
+    connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    options = {"TCP_KEEPIDLE": idle, "TCP_KEEPALIVE": idle, "TCP_KEEPINTVL": interval, "TCP_KEEPCNT": 3}
+    for name, value in (options | {"TCP_USER_TIMEOUT": timeout * 1000}).items():
+        if hasattr(socket, name):
+            connected.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+
+
+def has_unacknowledged_data(connected: socket.socket) -> bool:
+    """Whether anything is left in the socket's send buffer."""
+    if IS_LINUX:
+        return any(fcntl.ioctl(connected.fileno(), termios.TIOCOUTQ, bytes(4)))
+    return connected.getsockopt(socket.SOL_SOCKET, _MACOS_SO_NWRITE) > 0
+
+
+def tcp_info(descriptor: int, size: int) -> bytes:
+    """The first bytes of Linux's `struct tcp_info`. Empty on other systems."""
+    if not IS_LINUX:
+        return b""
+    with socket.fromfd(descriptor, socket.AF_INET, socket.SOCK_STREAM) as copy:
+        return copy.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, size)
+
+
+def terminate_with_parent(parent: int) -> None:
+    """Send SIGTERM to this process when its parent exits. Call it again after `exec`."""
+
+    def watch() -> None:
+        while os.getppid() == parent:
+            time.sleep(0.5)
+        os.kill(os.getpid(), signal.SIGTERM)
+
+    if IS_LINUX:
+        import ctypes  # slow to import, and clients do not need it
+
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
+    else:
+        threading.Thread(target=watch, name="parent-watch", daemon=True).start()
+
+
+def trim_heap(trim_threshold: int, mmap_threshold: int) -> None:
+    """Return freed memory to the system, and set these options of `mallopt`. Only glibc can."""
+    import ctypes
+
+    with suppress(OSError, AttributeError):
+        library = ctypes.CDLL(None)
+        library.malloc_trim(0)
+        library.mallopt(_M_TRIM_THRESHOLD, trim_threshold)
+        library.mallopt(_M_MMAP_THRESHOLD, mmap_threshold)
+
+
+def allow_open_files(wanted: int) -> int:
+    """Raise the limit of open files if necessary. Returns how many of *wanted* it allows."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft == resource.RLIM_INFINITY or soft >= wanted:
+        return wanted
+    # macOS reports no hard limit, but may refuse a soft one above OPEN_MAX.
+    allowed = min(wanted, max(soft, _MACOS_OPEN_MAX) if hard == resource.RLIM_INFINITY else hard)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
+    return allowed
+
+
+def peak_memory() -> int:
+    """The most bytes that this process has had in memory."""
+    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1024 if IS_LINUX else 1)
+
+
+def cpu_count() -> int:
+    """How many CPUs this process may use."""
+    return len(os.sched_getaffinity(0)) if IS_LINUX else os.cpu_count() or 1
+
+
+def umask() -> int:
+    """The umask of this process. `os.umask` is the last resort, since other threads notice that it changes it."""
+    if mask := _status(Path("/proc/self")).get("Umask"):
+        return int(mask, 8)
+    with _UMASK_LOCK:
+        os.umask(present := os.umask(0o077))
+    return present
+
+
+def is_mount_point(path: Path) -> bool:
+    """Unlike `os.path.ismount`, this finds bind mounts, and does not touch the disk."""
+    with suppress(OSError):
+        mounts = Path("/proc/self/mountinfo").read_bytes().splitlines()
+        return os.fsencode(path).replace(b" ", rb"\040") in (line.split(b" ")[4] for line in mounts)
+    return False
+
+
+def may_have_open(pid: int, path: Path) -> bool:
+    """Whether a process has a file open. Other systems than Linux tell only whether the process exists."""
+    with suppress(FileNotFoundError, ProcessLookupError):
+        if IS_LINUX:
+            return str(path.resolve()) in map(os.path.realpath, Path(f"/proc/{pid}/fd").iterdir())
+        os.kill(pid, 0)
+        return True
+    return False
+
+
+def thread_statuses(pid: int) -> dict[str, dict[str, str]]:
+    """The fields of each thread's `status` file, by thread id. Empty if they cannot be read."""
+    with suppress(OSError):
+        return {task.name: _status(task) for task in Path(f"/proc/{pid}/task").iterdir()}
+    return {}
+
+
+def _status(task: Path) -> dict[str, str]:
+    with suppress(OSError):
+        lines = (task / "status").read_text(errors="replace").splitlines()
+        return {name: value.strip() for name, _, value in (line.partition(":") for line in lines)}
+    return {}
