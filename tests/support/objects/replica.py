@@ -2,12 +2,28 @@
 
 from __future__ import annotations
 
+import re
+from pkgutil import iter_modules
 from typing import Any
 
+import quorate
 from quorate.core.ports import Context
 from quorate.objects.classes import NAMES, kind_of
 from quorate.objects.opened import call_of_all, deletion, open_object, perform
 from quorate.services.objects import ObjectsService
+
+PINNED_MODULES = (
+    *("quorate.batteries", "quorate.errors", "quorate.objects.containers", "quorate.objects.hints"),
+    *("quorate.objects.instances", "quorate.objects.model_input", "quorate.objects.upgrade"),
+)
+"""The only modules that results may name. A class that moves out of one has to keep its `__module__`."""
+_MODULES = "|".join(module.name for module in iter_modules(quorate.__path__))
+_PATH = re.compile(rf"quorate\.(?:{_MODULES})\b[\w.]*".encode())
+
+
+def unpinned_paths(data: bytes) -> set[str]:
+    """The internal paths in a reply or a stored value that would change if a file moved."""
+    return {path for path in map(bytes.decode, _PATH.findall(data)) if not path.startswith(PINNED_MODULES)}
 
 
 class Replica:
@@ -22,6 +38,11 @@ class Replica:
         self.asked: list[str] = []
 
     def ask(self, operation: bytes, only_reads: bool) -> bytes:
+        answer = self._answer(operation, only_reads)
+        assert not (paths := unpinned_paths(answer)), f"a reply names {paths}"
+        return answer
+
+    def _answer(self, operation: bytes, only_reads: bool) -> bytes:
         if only_reads:
             answer = self.service.query(operation, Context(b"", 0, b"", 0, self.prefixes))
             if answer is not None:

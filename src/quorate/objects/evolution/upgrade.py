@@ -179,6 +179,8 @@ class _Old(dict[str, Any]):
     """The fields of an object before a migration. `old[name]` also finds those that the migrations just before it have
     dropped."""
 
+    __module__ = "quorate.objects.upgrade"  # replies contain it, so it must not follow the file
+
     def __init__(self, fields: dict[str, Any], earlier: dict[str, Any]) -> None:
         super().__init__(fields)
         self.earlier: Final = earlier

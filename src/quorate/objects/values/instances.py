@@ -459,6 +459,9 @@ class _UnknownValue(StandIn):
 
 
 _STAND_INS: Final = {base: type("Unknown", (StandIn, base), {}) for base in _IMMUTABLE_BASES}
+# A method may put the type of a value into its result, so these paths must not follow the file.
+for _visible in (Parts, StandIn, UnknownRecord, _UnknownValue, *_STAND_INS.values()):
+    _visible.__module__ = "quorate.objects.instances"
 
 
 def member_name(value: Any) -> str | None:

@@ -44,6 +44,13 @@ Homes = dict[str, list[list[str]]]
 Renamed = dict[str, list[str]]
 """For the name of a class that is gone, those that it may have had since, if any (`objects.evolution.moves`). One that
 had a namesake is under `module:name`."""
+_NAMED_IN_REPLIES: Final = (
+    "quorate.batteries",
+    "quorate.objects.hints",
+    "quorate.objects.instances",
+    "quorate.objects.upgrade",
+)
+"""A client may not have imported these: `import quorate` leaves out the first, and the others are former paths."""
 
 
 class Scope:
@@ -113,7 +120,7 @@ class OpenScope(Scope):
         known = self._known.get(name, {}).get(module)
         if known is not None:
             return known
-        if module == "quorate.batteries":  # `import quorate` leaves it out, and any method may return a `Grant`
+        if module in _NAMED_IN_REPLIES:
             import_module(module)
         for place in (module, "__main__"):
             with suppress(KeyError, TypeError):

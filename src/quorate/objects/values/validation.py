@@ -27,6 +27,8 @@ _DIFFER: Final = frozenset({
 class _WouldDiffer(BaseException):
     """It is no `Exception`, so that a check which catches those does not go on."""
 
+    __module__ = "quorate.objects.validation"  # replies contain it, so it must not follow the file
+
 
 def validate(layout: Layout, made: Any, missing: Collection[str]) -> Any:
     """Raise what the checks raise. They may spoil the instance. Returns it as they leave it. The *missing* fields were
