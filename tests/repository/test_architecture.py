@@ -435,6 +435,16 @@ def test_only_one_module_uses_what_only_linux_has() -> None:
         assert not any(text.startswith("/proc/") for text in constants), f"{name_of(path)}: use quorate.system"
 
 
+def test_state_formats_are_compared_with_named_features() -> None:
+    for path in FILES:
+        for node in nodes_of(path):
+            sides = [node.left, *node.comparators] if isinstance(node, ast.Compare) else []
+            values = (value for side in sides for value in getattr(side, "elts", [side]))
+            if any(isinstance(value, ast.Constant) and type(value.value) is int for value in values):
+                is_of_format = any(name in ast.unparse(node) for name in ("state_format", "format_in_force"))
+                assert not is_of_format, f"{name_of(path)}:{node.lineno}: use a name from quorate.features"
+
+
 def test_files_can_be_read_in_one_sitting() -> None:
     """Past the limit, split by what it is about."""
     for path in FILES:

@@ -15,6 +15,7 @@ from typing import Final
 import tomli_w
 from msgspec.structs import replace
 
+from quorate import features
 from quorate.auth.certificates import public_authority, write_certificate
 from quorate.auth.chain import follow
 from quorate.auth.files import replace_file
@@ -119,7 +120,7 @@ def _assembled_again(file: ClusterConfiguration) -> ClusterConfiguration | None:
     if file.beginning is not None:
         again = replace(again, cluster_id=file.cluster_id, restored=True, beginning=file.beginning)
     # A later release opens the file too, and would itself write newer formats.
-    formats = {"format": max(file.format, 3), "state_format": max(file.state_format, 3)}
+    formats = {"format": max(file.format, 3), "state_format": max(file.state_format, features.APPROVALS)}
     return with_its_ids(replace(again, endorsements=file.endorsements, **formats))
 
 

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final
 
+from quorate import features
 from quorate.admin.standing import Standing
 from quorate.config import Member, Settings
 from quorate.core.quorum import quorums_of
@@ -29,7 +30,7 @@ def refuse_old_format(standing: Standing) -> None:
     """Raise RequestFailed unless the format of the state allows changes."""
     if (state_format := standing.report.state_format) is None:
         raise RequestFailed(f"nothing was changed: too few replicas answer; `{own_name()} status` says more")
-    if state_format < 3:
+    if state_format < features.RECONFIGURATION:
         raise RequestFailed(
             f"nothing was changed: the state has format {state_format}, and changes need 3. Install this version at "
             f"all replicas, and run `{own_name()} upgrade`"

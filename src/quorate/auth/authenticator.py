@@ -20,13 +20,13 @@ from hashlib import blake2b
 from hmac import compare_digest
 from typing import TYPE_CHECKING, Any, Final
 
-from quorate import native
+from quorate import features, native
 from quorate.auth.keys import SIGNATURE_BYTES, Half, KeyPair, PublicKey, session_key
 from quorate.config import ClusterConfiguration
 from quorate.core.ports import Opened
 from quorate.errors import AuthenticationFailed
 from quorate.messages.codec import Envelope, decode, decode_envelope, encode, encode_envelope
-from quorate.messages.digests import FIRST_FORMAT_WITH_DIGESTS, request_digest
+from quorate.messages.digests import request_digest
 from quorate.messages.protocol import (
     BackupPieces,
     Batches,
@@ -443,7 +443,7 @@ class RequestForms:
     def __init__(self, keys: _Keys, has_macs: bool, state_format: int) -> None:
         self._keys = keys
         self._has_macs = has_macs
-        self.uses_digests = state_format >= FIRST_FORMAT_WITH_DIGESTS
+        self.uses_digests = state_format >= features.REQUEST_DIGESTS
         self.when_costly: Callable[[], None] | None = None
         """Called when all bytes of a large request have to be authenticated."""
 
@@ -474,7 +474,7 @@ class ClientAuthenticator:
         """Use the keys of this configuration from now on. A mailbox has to be made anew."""
         self._keys = _Keys(self._key_pair, configuration)
         self._policy = policy_of(configuration)
-        state_format = FIRST_FORMAT_WITH_DIGESTS if configuration.chain else configuration.state_format
+        state_format = features.REQUEST_DIGESTS if configuration.chain else configuration.state_format
         self.forms = RequestForms(self._keys, self._policy[Request] is Scheme.VECTOR, state_format)
         """Authenticates requests. It is apart from this object, so that the native mailbox can hold it without a cycle
         of references, which the garbage collector would miss."""

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
 
+from quorate import features
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.client.reads import NONCE_BITS
 from quorate.core.quorum import quorums_of
@@ -24,7 +25,6 @@ or too few got it."""
 OLDER_AWAITS_MAX: Final = 128
 """A replica that reads no state format above 2 keeps 256 AWAITs of a key, and drops others without saying so. While
 the client depends on such a one it sends only so many, as other processes may have its key. Further callers poll."""
-_FIRST_FORMAT_WITH_ROOM: Final = 3
 _POLLS_PER_SECOND: Final = 5000
 """If more of those callers poll, each does so less often."""
 
@@ -80,7 +80,7 @@ class _Room:
     async def _ask(self, replica: int) -> None:
         with suppress(RequestFailed):
             newest = (await self._inspect(replica)).newest_state_format
-            if newest is not None and newest >= _FIRST_FORMAT_WITH_ROOM:
+            if newest is not None and newest >= features.MANY_AWAITS:
                 self._with_room.add(replica)
         if len(self._with_room) >= self.quorums.quorum:
             self._is_enough.set()

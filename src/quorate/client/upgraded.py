@@ -7,10 +7,10 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
 
+from quorate import features
 from quorate.auth.authenticator import RequestForms
 from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed
-from quorate.messages.digests import FIRST_FORMAT_WITH_DIGESTS
 from quorate.messages.report import Report
 
 ASK_SECONDS: Final = 5.0
@@ -53,7 +53,7 @@ class UpgradeWatch:
     async def _ask(self, replica: int) -> None:
         with suppress(RequestFailed):
             state_format = (await self._inspect(replica)).state_format
-            if state_format is not None and state_format >= FIRST_FORMAT_WITH_DIGESTS:
+            if state_format is not None and state_format >= features.REQUEST_DIGESTS:
                 self._upgraded.add(replica)
         if len(self._upgraded) >= self._quorums.quorum:
             self._forms.uses_digests = True

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
+from quorate import features
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.access import AccessTable
 from quorate.core.awaited import Awaits
@@ -42,7 +43,6 @@ from quorate.core.tables import ReplicatedTables
 from quorate.core.vouchers import Target
 from quorate.core.waiting import WaitingReads, WaitingRequests
 from quorate.errors import AuthenticationFailed
-from quorate.messages.digests import FIRST_FORMAT_WITH_DIGESTS
 from quorate.messages.protocol import (
     BackupPieces,
     Commit,
@@ -195,7 +195,7 @@ class Core:
     @property
     def takes_digests(self) -> bool:
         """Whether all replicas can check a request that is authenticated by its digest (REQ-6)."""
-        return max(self.configured_format, self.tables.state_format) >= FIRST_FORMAT_WITH_DIGESTS
+        return max(self.configured_format, self.tables.state_format) >= features.REQUEST_DIGESTS
 
     @property
     def awaited(self) -> int:

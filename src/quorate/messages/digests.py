@@ -12,9 +12,6 @@ from quorate.messages.protocol import Batch
 DIGEST_BYTES: Final = 32
 WHOLE_BYTES_MAX: Final = 256
 """Results up to this size are always sent whole: a digest would save little."""
-FIRST_FORMAT_WITH_DIGESTS: Final = 3
-"""In a cluster with this format of the state or a later one, every replica can check a request that is authenticated
-by its digest (REQ-6)."""
 
 
 def request_digest(payload: bytes) -> bytes:

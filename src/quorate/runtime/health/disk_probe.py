@@ -17,9 +17,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from quorate.messages.report import Disk
-
 from quorate import system
+from quorate.messages.report import Disk
 
 PROBE_SECONDS: Final = 5.0
 HANGS_SECONDS: Final = 5.0
