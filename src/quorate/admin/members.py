@@ -96,10 +96,10 @@ def checked_setting(name: str, value: bool | int | str) -> bool | int | str:
         hint = f"is {alike[0]} meant?" if alike else "`quorate settings DIRECTORY` lists them"
         raise ConfigurationError(f"there is no setting {name}: {hint}")
     try:
-        value = getattr(msgspec.convert({name: value}, Settings, strict=False), name)
+        converted: bool | int | str = getattr(msgspec.convert({name: value}, Settings, strict=False), name)
     except msgspec.ValidationError as error:
         raise ConfigurationError(f"{name}={value}: {str(error).partition(' - at')[0]}") from None
-    return value
+    return converted
 
 
 def wish_for(wanted: dict[str, bool | int | str], standing: Standing) -> Wish:
