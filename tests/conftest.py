@@ -43,6 +43,7 @@ def pytest_configure(config: pytest.Config) -> None:
             f"the tests need the native extension, and {native.why_not}; "
             "`make native` builds it, and QUORATE_NATIVE=0 tests without it"
         )
+    os.environ.pop("QUORATE_DIR", None)  # it would name a cluster of the developer
     if not hasattr(config, "workerinput"):
         compile_dir(Path(quorate.__file__).parent, quiet=2)
 

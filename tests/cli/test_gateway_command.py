@@ -18,6 +18,7 @@ from quorate.config import ClientEntry, Settings
 from quorate.folders.folder import ClusterFolder, create_client, create_cluster
 from quorate.redis.gateway import User
 from quorate.redis.gateway.users import DEFAULT, Users
+from support.deadlines import scaled
 
 
 def gateway(*arguments: str) -> Result:
@@ -162,7 +163,7 @@ def test_a_changed_password_counts_without_a_new_start(tmp_path: Path, caplog: p
     users = Users(User(DEFAULT, b"old", Unasked()))
 
     async def until(holds: Callable[[], bool]) -> None:
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(scaled(30)):
             while not holds():
                 await asyncio.sleep(0.001)
 

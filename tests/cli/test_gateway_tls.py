@@ -26,9 +26,10 @@ from quorate.core.ports import Context
 from quorate.errors import ConfigurationError
 from quorate.redis.engine import RedisService
 from quorate.redis.gateway import serve_redis
+from support.deadlines import scaled
 
 LOOPBACK = "127.0.0.1"
-PATIENCE = 30.0
+PATIENCE = scaled(20)
 
 
 class Authority:

@@ -15,6 +15,7 @@ from quorate.client.waiting import ClientLimits, Waiting
 from quorate.config import ClientEntry, ClusterConfiguration, Member
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import Outcome, Reply, Request
+from support.deadlines import scaled
 
 SESSION = 1024
 
@@ -128,7 +129,7 @@ def test_only_fewer_operations_wait_for_a_request_that_is_under_way(monkeypatch,
 def test_they_do_not_wait_for_a_request_that_gets_no_answer():
     async def run():
         cluster, _ = await _behind_a_request_of_eight(1)
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(scaled(30)):
             while not _is_opening_a_second_session(cluster):
                 await asyncio.sleep(0.01)
 

@@ -20,6 +20,7 @@ from quorate.messages.protocol import Request
 from quorate.net import links
 from quorate.net.connection import StreamLink
 from quorate.net.links import Dialer, Identity, Link
+from support.deadlines import scaled
 
 pytestmark = pytest.mark.processes
 
@@ -51,7 +52,7 @@ def throw_as_client(cluster: Any, throw: Callable[[Link], None]) -> None:
             public_key = bytes.fromhex(member.public_key)
             identity = Identity(key_pair, configuration)
             dialer = Dialer(identity, member.host, member.port, public_key, handler)
-            async with asyncio.timeout(10):
+            async with asyncio.timeout(scaled(10)):
                 await handler.opened.wait()
             assert dialer.link is not None
             throw(dialer.link)

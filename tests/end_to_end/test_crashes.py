@@ -9,7 +9,7 @@ import pytest
 from end_to_end.calling import Caller, assert_linearizable, await_progress
 from support.samples import long_except
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.default_settings]
 
 
 def start_callers(callers: list[Caller], cluster: Any) -> None:
@@ -25,6 +25,7 @@ def settled(cluster: Any) -> dict[str, Any] | None:
 
 
 @pytest.mark.parametrize("replica_id", long_except([0, 1, 2, 3], [0]))
+@pytest.mark.quick
 def test_one_of_four_is_killed_under_load(
     start_cluster: Any, helpers: Any, callers: list[Caller], replica_id: int
 ) -> None:

@@ -16,10 +16,11 @@ from quorate.files.protocol.operations import FOUND, ROOT, Create, Lookup, Read,
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
 from support.crashes import kill
+from support.deadlines import scaled
 
 pytestmark = pytest.mark.processes
 
-SECONDS = 30
+SECONDS = scaled(20)
 
 
 def contents_of(name):

@@ -15,7 +15,7 @@ from support.members import TALLY, by_class, done
 from support.needs import AS_ROOT, unavailable
 from support.samples import long_except
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.cluster_settings(checkpoint_interval=16)]
 
 OWN = """
 import quorate

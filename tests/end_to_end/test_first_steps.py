@@ -16,7 +16,7 @@ from quorate.local.addresses import free_ports
 from quorate.services.registry import DEFAULT_SERVICE
 from support.needs import needs_native
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.quick, pytest.mark.default_settings]
 
 
 def test_it_says_what_comes_up_and_what_to_try(shared_cluster: Any) -> None:

@@ -17,6 +17,7 @@ from support.old_formats import move_to_free_ports, quorate
 pytestmark = pytest.mark.processes
 
 
+@pytest.mark.quick
 def test_a_cluster_of_format_1_goes_on_with_all_it_held(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
     """Also with what was ordered after its last checkpoint, with its clients, and after one more restart."""
     format_1.unpack(tmp_path)

@@ -54,6 +54,7 @@ def deposit_and_lock(start_cluster: Any, folder: Path) -> tuple[int, int]:
     return balance, token
 
 
+@pytest.mark.quick
 def test_redis(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
     """Its backup, a backup of two of its folders, and the cluster itself."""
     quorate(helpers, "backup", "redis/replica-0", "redis/replica-3", "folders.backup")
@@ -76,6 +77,7 @@ def test_redis(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
         assert cluster.end() == 0
 
 
+@pytest.mark.quick
 def test_classes_whose_version_changed_after_the_last_checkpoint(
     start_cluster: Any, helpers: Any, tmp_path: Path
 ) -> None:
@@ -109,6 +111,7 @@ def test_a_backup_without_the_source_of_its_classes(start_cluster: Any, helpers:
 
 
 @pytest.mark.parametrize("unpacked", [3], indirect=True)
+@pytest.mark.quick
 def test_a_backup_with_the_source_of_its_classes(start_cluster: Any, helpers: Any) -> None:
     Path("bank.py").unlink()
     shutil.rmtree("bank.versions")
@@ -119,6 +122,7 @@ def test_a_backup_with_the_source_of_its_classes(start_cluster: Any, helpers: An
 
 
 @pytest.mark.parametrize("unpacked", [3], indirect=True)
+@pytest.mark.quick
 def test_files(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
     """Its backup, a backup of two of its folders, and the cluster itself."""
     quorate(helpers, "backup", "files/replica-0", "files/replica-3", "folders.backup")

@@ -10,7 +10,7 @@ from support.clusters import eventually
 from support.members import done, names, outsider
 from support.samples import long_except
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.cluster_settings(checkpoint_interval=16)]
 
 FIREWALL = """
 import pathlib, sys, uvloop

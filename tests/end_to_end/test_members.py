@@ -37,13 +37,15 @@ from support.files.rig import need_fuse, unmount
 from support.members import TALLY, by_class, done, names, outsider
 from support.samples import long_except
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.cluster_settings(checkpoint_interval=16)]
 
 PATIENT = "view_change_timeout_ms=600000", "view_change_timeout_max_ms=600000"
 """With these nothing works that takes a retransmission."""
 ONE_TRY = {"socket_timeout": 100, "retry": Retry(NoBackoff(), 0)}
 
 
+@pytest.mark.quick
+@pytest.mark.default_settings
 def test_a_replica_is_replaced_and_settings_change_under_load_and_all_survives_a_restart(start_cluster, tmp_path):
     cluster = start_cluster("--tls").wait_until_up()
     directory, asleep = cluster.directory, tmp_path / "asleep"
@@ -203,7 +205,8 @@ def test_a_blocked_command_that_exceeds_a_lowered_limit_is_woken(start_cluster, 
 def laboratory(request, start_cluster, helpers, tmp_path, monkeypatch):
     """A cluster whose replicas can lie, and how to connect to its counter."""
     service, folder = request.param, tmp_path / "mounted"
-    need_fuse(tmp_path / "probe")
+    if service == "files":
+        need_fuse(tmp_path / "probe")
     (tmp_path / "tally.py").write_text(TALLY)
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)

@@ -17,7 +17,7 @@ from support.clusters import eventually, is_alive
 from support.members import done, names
 from support.samples import long_except
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.cluster_settings(checkpoint_interval=16)]
 
 CHANGES = {
     "two to one": (2, "remove", ["replica-0"]),

@@ -11,7 +11,7 @@ from quorate.local.addresses import free_ports
 from support.members import TALLY, done
 from support.samples import long_except
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.cluster_settings(checkpoint_interval=16)]
 
 
 def confirmed(arguments, meanwhile):

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.default_settings]
 ROOT = Path(__file__).parents[2]
 COORDINATION = ROOT / "docs" / "guide" / "coordination.md"
 
@@ -36,6 +36,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.quick
 def test_the_readmes_class_survives_the_primary(
     start_cluster: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

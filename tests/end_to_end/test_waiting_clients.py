@@ -12,10 +12,11 @@ import pytest
 import redis
 
 from quorate.local.addresses import free_ports
+from support.deadlines import scaled
 
 pytestmark = pytest.mark.processes
 
-PATIENCE = 60.0
+PATIENCE = scaled(20)
 
 
 def test_clients_of_two_gateways_reach_each_other(start_cluster: Any, helpers: Any) -> None:

@@ -11,7 +11,7 @@ from quorate.batteries import Dict
 from support.clusters import eventually
 from support.members import done
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.cluster_settings(checkpoint_interval=16)]
 
 VALUE, KEYS = b"x" * 100_000, 400
 STATE_BYTES = KEYS * len(VALUE)

@@ -10,7 +10,9 @@ from contextlib import contextmanager
 
 import pytest
 
-PATIENCE = 60.0
+from support.deadlines import scaled
+
+PATIENCE = scaled(20)
 STOPPED = "stopped in order\nstopped before there was a verdict\n"
 NUMBERS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 WORK = """

@@ -20,6 +20,7 @@ from quorate.net import links, tls
 from quorate.net.handshake import NONCE_BYTES, Handshake, Role
 from quorate.net.links import CLOSED_HERE, CLOSED_THERE, LinkLimits, Listener
 from quorate.net.switchboard import Switchboard
+from support.deadlines import scaled
 from support.needs import needs_native
 from support.net.parties import CLIENT, Party, dial, serve, stop
 
@@ -279,7 +280,7 @@ def test_ctrl_c_inside_of_tls_reaches_the_program(
         raise KeyboardInterrupt
 
     async def scenario() -> None:
-        async with asyncio.timeout(20), connected(parties, "compiled", there) as (_, client):
+        async with asyncio.timeout(scaled(20)), connected(parties, "compiled", there) as (_, client):
             client.writer.write(client.proof)
             await there.opened()
             monkeypatch.setattr(tls.Records, "open", interrupt)

@@ -25,9 +25,10 @@ from quorate.runtime.assembly import Assembly
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.disk.compiled_writer import CompiledKeeper
 from support.core.group import configuration_of, key_pair
+from support.deadlines import scaled
 
 SIZES: Final = FrameBytesMax(1 << 20, 1 << 20)
-PATIENCE: Final = 60.0
+PATIENCE: Final = scaled(20)
 """How long a test waits for what has to come. The machine may be busy."""
 
 AGAIN: Final = 8

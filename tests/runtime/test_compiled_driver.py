@@ -20,6 +20,7 @@ from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.disk.compiled_writer import CompiledKeeper
 from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.storage.votes import FileJournal
+from support.deadlines import scaled
 from support.needs import NO_NATIVE
 
 if not native.is_used:
@@ -72,7 +73,7 @@ def bench(tmp_path: Path, links: Any) -> Bench:
 
 
 async def eventually(condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(scaled(20)):
         while not condition():
             await asyncio.sleep(0.001)
 

@@ -21,6 +21,7 @@ from quorate.runtime.open_links import Roster
 from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.telemetry import Telemetry
 from quorate.storage.memory import MemoryJournal
+from support.deadlines import scaled
 
 A = b"a" * 32
 CLIENT = b"c" * 32
@@ -122,7 +123,7 @@ class Bench:
 
     async def turn(self) -> None:
         """Wait for the next turn."""
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(scaled(5)):
             await self.core.settled.wait()
         self.core.settled.clear()
 

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import threading
 import time
+from argparse import ArgumentParser
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -18,7 +19,11 @@ import redis
 from click.testing import CliRunner
 
 from quorate.cli import status
-from quorate.local.addresses import LOOPBACK
+from quorate.config import Settings
+from quorate.folders.folder import create_cluster
+from quorate.local.addresses import LOOPBACK, free_ports
+from quorate.services.registry import SHORT_NAMES
+from support.deadlines import scaled
 
 START_SECONDS = 40.0
 _POLL_SECONDS = 0.05
@@ -26,9 +31,9 @@ _POLL_SECONDS = 0.05
 
 def eventually(condition: Callable[[], Any], what: str, seconds: float = 20.0) -> Any:
     """The first true value of *condition*; the test fails when none comes in time."""
-    deadline = time.monotonic() + seconds
+    deadline = time.monotonic() + scaled(seconds)
     while not (value := condition()):
-        assert time.monotonic() < deadline, f"{what}: not within {seconds} seconds"
+        assert time.monotonic() < deadline, f"{what}: not within {scaled(seconds)} seconds"
         time.sleep(_POLL_SECONDS)
     return value
 
@@ -44,7 +49,22 @@ def is_alive(pid: int) -> bool:
 def run_quorate(*arguments: str, seconds: float = 60.0) -> subprocess.CompletedProcess[str]:
     """Run a command to its end."""
     command = [sys.executable, "-m", "quorate", *arguments]
-    return subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=False)
+    return subprocess.run(command, capture_output=True, text=True, timeout=scaled(seconds), check=False)
+
+
+def create_for_up(directory: Path, options: tuple[str, ...], **settings: Any) -> None:
+    """Create the cluster that `quorate up` would create with these options, but with other settings."""
+    parser = ArgumentParser(allow_abbrev=False)
+    parser.add_argument("--replicas", type=int, default=4)
+    parser.add_argument("--service", default="redis")
+    parser.add_argument("--durability", default="sync")
+    parser.add_argument("--tls", dest="transport", action="store_const", const="tls", default="tcp")
+    wanted, _ = parser.parse_known_args(options)
+    addresses = [(LOOPBACK, port) for port in free_ports(wanted.replicas)]
+    service = SHORT_NAMES.get(wanted.service, wanted.service)
+    create_cluster(
+        directory, addresses, service, Settings(durability=wanted.durability, transport=wanted.transport, **settings)
+    )
 
 
 class RunningCluster:
@@ -155,7 +175,7 @@ class RunningCluster:
     def end(self, number: int = signal.SIGTERM, seconds: float = 20.0) -> int:
         """Signal it and wait for its end: the exit code."""
         self.process.send_signal(number)
-        code = self.process.wait(seconds)
+        code = self.process.wait(scaled(seconds))
         self._read_to_the_end()
         return code
 
@@ -178,7 +198,7 @@ class RunningCluster:
 
 
 class Helpers:
-    """What tests use besides fixtures; they cannot import this module."""
+    """The functions of this module, and commands that end with the test."""
 
     eventually = staticmethod(eventually)
     is_alive = staticmethod(is_alive)

@@ -165,6 +165,7 @@ def fails_with(number):
     return pytest.raises(OSError, match=os.strerror(number))
 
 
+@pytest.mark.quick
 def test_what_one_mount_makes_the_other_sees(a, b):
     name, data = os.fsdecode(b"\xff\n"), Random(1).randbytes(300_000)
     (a / "tree").mkdir()

@@ -18,10 +18,11 @@ from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.clusters import Helpers, RunningCluster, eventually, run_quorate
+from support.deadlines import scaled
 
 pytestmark = pytest.mark.processes
 
-SECONDS = 30
+SECONDS = scaled(20)
 
 
 def mount(url):
@@ -117,6 +118,7 @@ def test_a_client_uses_files_directories_and_links(tmp_path, stack):
     assert cluster.processes[-1].wait(SECONDS) == 0
 
 
+@pytest.mark.quick
 def test_every_acknowledged_write_is_whole_after_the_primary_and_then_everything_is_killed(tmp_path, stack):
     cluster, acknowledged, is_over = Cluster(tmp_path / "cluster", replicas=4), [], Event()
     pool = stack.enter_context(ThreadPoolExecutor())

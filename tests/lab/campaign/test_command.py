@@ -23,6 +23,7 @@ from quorate.lab.campaign.chunk import Chunk, run_chunk
 from quorate.lab.campaign.crew import assemble
 from quorate.lab.campaign.selection import Seeds, Selection
 from quorate.lab.campaign.summary import Summary
+from support.deadlines import scaled
 
 Work = Callable[[Chunk], Summary]
 
@@ -175,7 +176,7 @@ def test_ctrl_c_keeps_what_was_run_and_leaves_nothing_behind(tmp_path: Path) -> 
     assert "the same command goes on with them" in output
     assert "Traceback" not in output
     runs = [json.loads(line)["seeds"] for line in (tmp_path / "results.jsonl").read_text().splitlines()]
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + scaled(10)
     while of_session(process.pid) and time.monotonic() < deadline:
         time.sleep(0.05)
     assert of_session(process.pid) == []

@@ -17,9 +17,10 @@ from quorate.core.ports import Context
 from quorate.errors import RequestFailed
 from quorate.redis.engine import RedisService
 from quorate.redis.gateway import GatewayLimits, RespServer, User, serve_redis
+from support.deadlines import scaled
 
 LOOPBACK = "127.0.0.1"
-PATIENCE = 30.0
+PATIENCE = scaled(20)
 """Seconds until a test that waits for something is failed."""
 
 

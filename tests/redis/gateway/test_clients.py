@@ -11,9 +11,10 @@ import pytest
 import redis
 import redis.asyncio
 
+from support.deadlines import scaled
 from support.needs import need_program
 
-PATIENCE = 60.0
+PATIENCE = scaled(20)
 
 
 @pytest.fixture(params=[2, 3], ids=["RESP2", "RESP3"])

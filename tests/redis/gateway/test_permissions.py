@@ -14,8 +14,9 @@ import pytest
 
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway.tools.command_facts import known_facts
+from support.deadlines import scaled
 
-PATIENCE = 30.0
+PATIENCE = scaled(20)
 CLOSED = "closed"
 
 

@@ -19,10 +19,11 @@ from quorate.redis.engine.errors import string_too_long
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway import GatewayLimits, RespServer, ScanLimits, serve_redis
 from quorate.redis.gateway.client import BUFFERED_BYTES_MAX
+from support.deadlines import scaled
 
 LOOPBACK = "127.0.0.1"
 TOO_LONG = string_too_long(300).reply
-PATIENCE = 30.0
+PATIENCE = scaled(20)
 SET = encode_command([b"SET", b"key", b"value"])
 GET = encode_command([b"GET", b"key"])
 VALUE = b"$5\r\nvalue\r\n"

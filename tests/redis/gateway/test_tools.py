@@ -12,9 +12,10 @@ import redis
 
 from quorate.redis.gateway.forms import ATTACKS, SPECIAL_NAMES
 from quorate.redis.gateway.tools.command_facts import KNOWN, known_facts
+from support.deadlines import scaled
 
 Talk = Callable[[int, bytes], bytes]
-PATIENCE = 30.0
+PATIENCE = scaled(20)
 
 
 @pytest.fixture(params=[2, 3], ids=["RESP2", "RESP3"])

@@ -10,8 +10,9 @@ import hiredis
 import pytest
 
 from quorate.redis.gateway import tracking
+from support.deadlines import scaled
 
-PATIENCE = 30.0
+PATIENCE = scaled(20)
 FORGOTTEN = [b"invalidate", None]
 
 

@@ -12,8 +12,9 @@ import redis
 
 from quorate.redis.engine import Pipeline, encode_operation
 from quorate.redis.engine.operation import encode_command
+from support.deadlines import scaled
 
-PATIENCE = 30.0
+PATIENCE = scaled(20)
 
 
 @pytest.fixture(params=[2, 3], ids=["RESP2", "RESP3"])

@@ -10,10 +10,11 @@ import redis
 from quorate.errors import OperationTooLarge, RequestFailed, RequestNotSent, RequestTimeout
 from quorate.redis.gateway import GatewayLimits, ScanLimits, client
 from quorate.redis.tools import redis_operation
+from support.deadlines import scaled
 
 
 def until(condition):
-    patience = time.monotonic() + 30
+    patience = time.monotonic() + scaled(30)
     while not condition():
         assert time.monotonic() < patience
         time.sleep(0.01)

@@ -23,6 +23,7 @@ from quorate.storage.compiled_votes import CompiledJournal
 from quorate.storage.log_file import Owner
 from quorate.storage.state import StateLog
 from quorate.storage.votes import NEW_FILE, FileJournal
+from support.deadlines import scaled
 from support.needs import needs_native
 
 A = b"a" * 32
@@ -87,7 +88,7 @@ class Bench:
 
 
 async def eventually(condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(scaled(20)):
         while not condition():
             await asyncio.sleep(0.001)
 
