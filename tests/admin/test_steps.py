@@ -75,7 +75,7 @@ def dead_link(answers):
 @pytest.mark.parametrize(("fault", "count"), [(crash, 4), (dead_link, 5)])
 def test_a_fault_between_two_steps_counts(cluster, fault, count):
     cluster.fault = fault
-    with pytest.raises(ConfigurationError, match="first mend"):
+    with pytest.raises(ConfigurationError, match="first repair"):
         cluster.run(removing(count))
     assert cluster.configuration.replica_count == 5
 
@@ -105,7 +105,7 @@ def test_a_repeated_command_is_not_done_while_the_cluster_stands(cluster):
 
     cluster.fault = stop
     for _ in range(2):
-        with pytest.raises(RequestTimeout, match="goes on waiting"):
+        with pytest.raises(RequestTimeout, match="continue waiting"):
             cluster.run(removing(2))
 
 
@@ -175,7 +175,7 @@ def test_a_wish_that_was_fulfilled_before_other_changes_is_not_called_done(clust
         cluster.run(removing(2))
     cluster.fault = lambda answers: None
     cluster.configuration = preview(cluster.configuration, set_skew(cluster, 7000))
-    with pytest.raises(RequestFailed, match="give it again"):
+    with pytest.raises(RequestFailed, match="repeat the command"):
         cluster.run(removing(2))
     cluster.run(removing(2))
     assert cluster.configuration.replica_count == 3

@@ -228,7 +228,7 @@ def test_up_says_where_a_folder_that_holds_no_cluster_goes_wrong(tmp_path: Path)
     result = quorate("up", "--dir", str(tmp_path))
 
     assert result.exit_code == 2
-    assert "is not empty, and no cluster's folder; choose another --dir" in result.output
+    assert "is not empty, and holds no cluster; choose another --dir" in result.output
 
 
 def test_up_says_that_the_cluster_runs_before_it_looks_at_ports(cluster_folder: ClusterFolder) -> None:

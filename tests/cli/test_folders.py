@@ -140,7 +140,7 @@ def test_up_refuses_a_new_cluster_whose_folders_are_no_quorum(cluster_folder):
 def test_up_says_how_to_start_without_a_damaged_folder(cluster_folder, name):
     (cluster_folder.replica(1) / name).write_text("damaged")
 
-    with pytest.raises(ConfigurationError, match=r"or move .*replica-1 away, to go on without this replica"):
+    with pytest.raises(ConfigurationError, match=r"or move .*replica-1 away, to continue without this replica"):
         load_cluster(cluster_folder.path, needs_all=False)
 
 

@@ -127,7 +127,7 @@ def test_a_client_of_another_cluster(cluster_folder: ClusterFolder, tmp_path: Pa
     result = gateway(str(cluster_folder.client()), "--client", f"shop={shop}")
 
     assert result.exit_code == 2
-    assert "is of another cluster" in result.output
+    assert "belongs to another cluster" in result.output
 
 
 def test_users_without_a_password_for_who_is_none_of_them(cluster_folder: ClusterFolder, tmp_path: Path) -> None:

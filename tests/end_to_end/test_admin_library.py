@@ -20,7 +20,7 @@ def test_the_library_refuses_what_the_commands_refuse(start_cluster, capsys):
     exited = cluster.event("replica-exited")
     assert (exited["pid"], exited["exit_code"]) == (cluster.pids()[3], -signal.SIGKILL)
 
-    with pytest.raises(ConfigurationError, match="first mend or remove replica-3"):
+    with pytest.raises(ConfigurationError, match="first repair or remove replica-3"):
         asyncio.run(change_members(options, leaving=["1"]))
     with pytest.raises(ConfigurationError, match="would stop"):
         asyncio.run(move_member(options, "1", LOOPBACK, free_ports(1)[0]))

@@ -301,7 +301,7 @@ def test_a_full_disk_stops_a_replica_and_room_lets_it_go_on(
     assert report["replicas"][1]["storage_trouble"] == f"{votes} cannot be written: File too large"
     assert (report["healthy"], report["faults_left"]) == (False, 0)
     told = helpers.quorate("status", str(directory))
-    assert f"replica 1 does not vote: {votes} cannot be written: File too large; once that is mended" in told.stdout
+    assert f"replica 1 does not vote: {votes} cannot be written: File too large; once that is fixed" in told.stdout
 
     resource.prlimit(replicas[1].pid, resource.RLIMIT_FSIZE, (hard, hard))
     await_recovery(helpers, directory)

@@ -480,7 +480,7 @@ def test_a_newcomer_that_lacks_the_version_of_a_migration_is_not_let_in(
     file = outsider(directory, elsewhere / "oslo")
     helpers.quorate_in_background("replica", "oslo")
     said = done("member", "replace", directory, 0, file, "--wait", 6, "--timeout", 60, code=1)
-    assert "the same command again goes on waiting" in said
+    assert "repeat the command to continue waiting" in said
     with monkeypatch.context() as meanwhile:  # it could not know of a version that comes after its checkpoint
         meanwhile.chdir(tmp_path)
         module.write_text(module.read_text() + "LATER = 1\n")

@@ -198,7 +198,7 @@ def test_encrypted_keys_from_end_to_end(
     directory = tmp_path / "cluster"
     refused = helpers.quorate("init", str(directory), "--encrypt-keys")
     assert refused.returncode == 2
-    assert "needs a passphrase, and nobody can be asked" in refused.stderr
+    assert "needs a passphrase, and there is no terminal" in refused.stderr
     assert not directory.exists()
     port = str(free_ports(1)[0])
     made = helpers.quorate("init", str(directory), "--encrypt-keys", "--replicas", "1", "--port-base", port, *given)

@@ -159,8 +159,8 @@ def test_up_does_not_say_that_a_stopped_cluster_goes_on(cluster_folder: ClusterF
     stopped = {"service_trouble": "version 0a cannot be used"}
     said = describe_failed_switch(found(cluster_folder, stopped, stopped), RequestTimeout("late"))
     assert said == "the cluster has stopped, and answers no client: version 0a cannot be used"
-    assert "goes on" not in describe_failed_switch(found(cluster_folder), RequestTimeout("late"))
-    assert "goes on" in describe_failed_switch(found(cluster_folder), RequestFailed("replica 3 lacks it"))
+    assert "continues" not in describe_failed_switch(found(cluster_folder), RequestTimeout("late"))
+    assert "continues" in describe_failed_switch(found(cluster_folder), RequestFailed("replica 3 lacks it"))
 
 
 def test_a_long_remark_keeps_its_remedy(cluster_folder: ClusterFolder, capsys: pytest.CaptureFixture[str]) -> None:

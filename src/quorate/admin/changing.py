@@ -71,12 +71,16 @@ class Change:
         elif kept.proposal:  # that run was not interrupted
             return None
         elif made == configuration.number:
-            self._watcher.tell("an interrupted run of this command has made its change: for another, give it again")
+            self._watcher.tell(
+                "an interrupted run of this command has made its change: to make a new change, repeat the command"
+            )
         else:  # other changes have followed, so the operator may mean a new one
             for member in kept.leaving.values():
                 self.when_left(member)
             self._file.remove()
-            raise RequestFailed("nothing was changed: an earlier run made this change; for another, give it again")
+            raise RequestFailed(
+                "nothing was changed: an earlier run made this change; to make a new change, repeat the command"
+            )
         return kept
 
     async def _is_still_open(self, client: AsyncClient, standing: Standing, kept: Kept) -> bool:

@@ -42,7 +42,7 @@ def assemble(
         ("administrators have the same name", [one.name for one in administrators]),
     ):
         if len(set(values)) < len(values):
-            raise ConfigurationError(f"two {what}: name each file once, and have one of the two made anew")
+            raise ConfigurationError(f"two {what}: name each file once, and create one of the two again")
     for name, key in (
         *((one.name, one.public_key) for one in replicas),
         *((one.name, one.public_key) for one in administrators),
@@ -50,7 +50,7 @@ def assemble(
         try:
             exchange_form(bytes.fromhex(key))
         except AuthenticationFailed:
-            raise ConfigurationError(f"the key of {name} is no public key: have its file sent again") from None
+            raise ConfigurationError(f"the key of {name} is not a valid public key: have its file sent again") from None
     configuration = ClusterConfiguration(
         cluster_id=_NO_ID,
         incarnation=_NO_ID,
@@ -88,7 +88,7 @@ def first_of(configuration: ClusterConfiguration, path: Path) -> ClusterConfigur
     """The configuration before its first change. Raises ConfigurationError if the file at *path* does not prove it."""
     if (first := as_founded(configuration)) is None:
         raise ConfigurationError(
-            f"{path} is from after a change, and does not show how the cluster began: take that of a member who has "
+            f"{path} is from after a change, and does not show how the cluster began: use the file of a member who has "
             "not edited it, or begin with the file that `quorate found` wrote"
         )
     return first
@@ -106,7 +106,7 @@ def refuse_unless_assembled(configuration: ClusterConfiguration, path: Path) -> 
     """Raise ConfigurationError unless the file is as `quorate found` wrote it."""
     if _assembled_again(configuration) != configuration:
         raise ConfigurationError(
-            f"{path} is not as `quorate found` wrote it: take a founder's, or assemble it anew, and do not edit it"
+            f"{path} is not as `quorate found` wrote it: use a founder's copy, or assemble it again, and do not edit it"
         )
 
 
@@ -180,7 +180,7 @@ def refuse_unless_successor(old: ClusterConfiguration, new: ClusterConfiguration
             )
     elif new.beginning is None or new.cluster_id != old.cluster_id:
         raise ConfigurationError(
-            f"{path} is of another cluster or incarnation than this folder. If you mean that, move the folder's "
+            f"{path} belongs to another cluster or incarnation than this folder. If you mean that, move the folder's "
             f"{CLUSTER_FILE} away first"
         )
     elif len(signed := endorsers(old, first_of(new, path))) < endorsements_needed(old):

@@ -37,7 +37,7 @@ def make_newcomers(
     beside = [directory / configuration.name_of(at) for at in range(configuration.replica_count)]
     if host is None or is_elsewhere(host) or not any((folder / REPLICA_FILE).exists() for folder in beside):
         raise ConfigurationError(
-            f"the replicas do not all run from {directory}, on this machine: make the new one's folder on its own "
+            f"the replicas do not all run from {directory}, on this machine: create the new folder on its own "
             f"machine with `quorate member prepare`, start it, and name its {MEMBER_FILE} here"
         )
     own_key = directory / CLIENT_FOLDER / KEY_FILE

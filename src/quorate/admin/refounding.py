@@ -93,7 +93,7 @@ def warn_of_other_address(old: ClusterConfiguration, member: Member, source: str
 
 def _beginning_of(configuration: ClusterConfiguration, file: Path) -> Beginning:
     if configuration.beginning is None:
-        raise ConfigurationError(f"{file} begins with no backup: `quorate found --backup` writes one that does")
+        raise ConfigurationError(f"{file} does not begin with a backup: `quorate found --backup` writes one that does")
     founding.refuse_unless_assembled(configuration, file)
     return configuration.beginning
 
@@ -104,12 +104,12 @@ def endorse(
     """Check the backup, and sign. Returns what the file says now, who has signed, and how many have to."""
     beginning, stopped = _beginning_of(successor, file), load_replica(folder, ui.passphrase)
     if abs(time.time_ns() // 1000 - beginning.time) > _DAYS_MAX * _DAY:
-        raise ConfigurationError(f"{file} was not written within {_DAYS_MAX} days of now: have it assembled anew")
+        raise ConfigurationError(f"{file} was not written within {_DAYS_MAX} days of now: run `quorate found` again")
     with open_backup(own.backup) as reader:
         old = follow(stopped.configuration, reader.configuration.chain)  # this replica may have missed the last changes
         replica = stopped._replace(configuration=old)
         if not replica.is_member or old.domain() == successor.domain():
-            raise ConfigurationError(f"{folder} is no replica of the old cluster, and only those endorse")
+            raise ConfigurationError(f"{folder} is not a replica of the old cluster, so it cannot endorse")
         founding.refuse_former_replicas(old, successor.replicas, reader.configuration.replicas)
         for member in successor.replicas:
             warn_of_other_address(old, member, str(file), ui)

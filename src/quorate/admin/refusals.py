@@ -78,7 +78,7 @@ def _refuse_end_of_recovery(standing: Standing, step: Membership) -> None:
         return
     down = {member.public_key for member in standing.configuration.replicas} - set(standing.working)
     if names := [member.name for member in step.replicas if member.public_key in down]:
-        raise ConfigurationError(f"below four replicas none can recover: first mend or remove {', '.join(names)}")
+        raise ConfigurationError(f"below four replicas none can recover: first repair or remove {', '.join(names)}")
 
 
 def refuse_dead_links(standing: Standing, step: Membership) -> None:
@@ -91,7 +91,7 @@ def refuse_dead_links(standing: Standing, step: Membership) -> None:
         if member.public_key not in ids or (member.public_key in working and at not in step.moved)
     ]
     if not can_form_quorums(group, standing.report.dead_links, quorums_of(len(step.replicas)).quorum):
-        raise ConfigurationError(f"the cluster would stop: first mend the links that `{own_name()} status` names")
+        raise ConfigurationError(f"the cluster would stop: first repair the links that `{own_name()} status` names")
 
 
 def _refuse_lower_limits(standing: Standing, wanted: Mapping[str, bool | int | str]) -> None:

@@ -45,7 +45,7 @@ def remedy_for(configuration: ClusterConfiguration) -> str:
             "`quorate up` does that)"
         )
     else:
-        restore, anew = "and take the way out (docs/operations/founding.md)", _FOUND_ANEW
+        restore, anew = "and follow disaster recovery (docs/operations/founding.md)", _FOUND_ANEW
     return (
         f"keep every replica's folder as it is: the others may hold all data. Stop all replicas, {restore}. "
         f'Only if no folder holds anything, as with durability = "memory", {anew}'
@@ -65,7 +65,7 @@ def start_new_history(cluster: ClusterFolder) -> ClusterFolder:
 def renew(directory: Path, ui: UI) -> None:
     """Renew the cluster in *directory*, and say what to copy where. Refuses if a process uses one of its folders."""
     if (directory / CLUSTER_FILE).exists() and not load_configuration(directory).has_dealer:
-        raise ConfigurationError(f"no single member can start this cluster anew: to begin empty, {_FOUND_ANEW}")
+        raise ConfigurationError(f"no single member can reset this cluster: to begin empty, {_FOUND_ANEW}")
     cluster = load_cluster(directory, ui.passphrase)
     with ExitStack() as stack:
         for folder in (directory, *cluster.replicas()):
@@ -106,7 +106,7 @@ def renew_certificates(directory: Path, clients: Sequence[Path], ui: UI) -> None
         ]
     except OSError as error:
         raise ConfigurationError(
-            f"{directory}: a certificate cannot be written: {error.strerror}; doing it again mends what is half done"
+            f"{directory}: a certificate cannot be written: {error.strerror}; repeat the command to finish"
         ) from error
     ui.tell(f"{directory} has new certificates, signed by {cluster.authority()}")
     ui.tell(f"Copy {CERTIFICATE_FILE} of each folder over the old one, one member after the other:")
@@ -133,7 +133,7 @@ def _issue_for_replicas_elsewhere(cluster: ClusterFolder, authority: Authority) 
 
 def _renew_own_certificate(folder: Path, configuration: ClusterConfiguration, ui: UI) -> None:
     if configuration.settings.transport != "tls":
-        raise ConfigurationError(f"{folder} is of a cluster without TLS, which needs no certificates")
+        raise ConfigurationError(f"{folder} belongs to a cluster without TLS, which needs no certificates")
     if configuration.has_dealer:
         raise ConfigurationError(f"an authority signs for {folder}: name the folder that `quorate init` made")
     try:

@@ -56,7 +56,9 @@ class Standing:
     def require_quorum(self) -> None:
         """Raise RequestFailed unless a quorum has answered. Fewer may not know of a change."""
         if not self.has_quorum:
-            raise RequestFailed(f"too few replicas answer to tell what holds now; `{own_name()} status` says more")
+            raise RequestFailed(
+                f"too few replicas answer to determine the cluster's state; `{own_name()} status` says more"
+            )
 
     @property
     def working(self) -> list[str]:
@@ -151,7 +153,7 @@ async def in_time(asked: Awaitable[_Answer], timeout: float) -> _Answer:
             return await asked
     except TimeoutError:
         raise RequestTimeout(
-            f"no answer that enough replicas vouch for came within {timeout:g} seconds; the same command again goes on"
+            f"no answer that enough replicas vouch for came within {timeout:g} seconds; repeat the command to continue"
         ) from None
 
 

@@ -347,7 +347,7 @@ class Supervisor:
                 standing = await self._look(client)
             except Exception as error:  # noqa: BLE001 - the end of this process would be the end of all replicas
                 if trouble != (trouble := printable(repr(error))):
-                    self._emit("notice", f"the replicas go on, but could not be watched: {trouble}")
+                    self._emit("notice", f"the replicas continue, but could not be watched: {trouble}")
                 continue
             configuration, now = standing.configuration, entered_view(standing.report)
             if configuration.number > number:
@@ -388,7 +388,7 @@ class Supervisor:
             self._report_exit("gateway-exited", child, f"; start another: {self._gateway_command()}")
 
     def _give_up(self, event: str, child: Child) -> None:
-        self._report_exit(event, child, " while the cluster started; what it said stands above")
+        self._report_exit(event, child, " while the cluster started; see its output above")
         self._finish(FAILED)
 
     def _report_exit(self, event: str, child: Child, consequence: str) -> None:
@@ -407,7 +407,7 @@ def describe_failed_switch(report: Health, error: QuorateError) -> str:
         return f"the cluster has stopped, and answers no client: {printable(str(trouble))}"
     if isinstance(error, RequestTimeout):
         return f"the cluster has not said which version of {service} it uses: `{own_name()} status` tells how it is"
-    return f"the cluster goes on with the version of {service} that it used before: {error}"
+    return f"the cluster continues with the version of {service} that it used before: {error}"
 
 
 def _stored_bytes(folder: Path) -> int:

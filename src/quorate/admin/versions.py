@@ -68,7 +68,7 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
             await carry_out(client, version)
     except TimeoutError:
         raise RequestTimeout(
-            f"no answer that enough replicas vouch for came within {timeout:g} seconds; the same command again does no "
+            f"no answer that enough replicas vouch for came within {timeout:g} seconds; repeating the command does no "
             "harm, and tells which version is in force"
         ) from None
     return Switched(module, version, is_new=True)
@@ -113,7 +113,7 @@ async def carry_out(client: AsyncClient, version: str) -> None:
             raise
         raise RequestFailed(
             f"version {version} is approved, but not in force ({error}). Any administrator can put it into force with "
-            "`quorate upgrade`. With the files of the present version, that command proposes to take the approval back"
+            "`quorate upgrade`. With the files of the current version, that command proposes to take the approval back"
         ) from None
 
 

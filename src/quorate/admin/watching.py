@@ -44,7 +44,7 @@ class Options(NamedTuple):
 class Watcher:
     """Waits for a change and its newcomers, and shows its progress."""
 
-    def __init__(self, options: Options, after_timeout: str = "the same command again goes on waiting") -> None:
+    def __init__(self, options: Options, after_timeout: str = "repeat the command to continue waiting") -> None:
         self._options = options
         self._after_timeout = after_timeout
         self._key_pair, _ = load_requester(options.directory, options.ui.passphrase)
@@ -62,7 +62,7 @@ class Watcher:
             if time.monotonic() >= until:
                 raise RequestFailed(
                     f"nothing was changed: {member.name} does not answer at {where}. Start it "
-                    "there with `quorate replica FOLDER`; it waits until it is let in"
+                    "there with `quorate replica FOLDER`; it waits until it is admitted"
                 )
             self.tell(f"waiting for {member.name} to answer at {where}")
             await asyncio.sleep(LOOK_SECONDS)

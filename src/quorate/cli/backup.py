@@ -58,10 +58,10 @@ _json = click.option("--json", "as_json", is_flag=True, help="Print one JSON doc
 _keys = click.option(
     "--keys",
     type=click.Path(path_type=Path),
-    help="Whose backup it has to be: a folder of the cluster or of one of its members, or a cluster.toml.",
+    help="The public keys to trust: the cluster's folder, a member's folder, or a cluster.toml.",
 )
 _fingerprint = click.option(
-    "--fingerprint", "wanted", metavar="HEX", help="The same, where the keys are lost: what `quorate backup` printed."
+    "--fingerprint", "wanted", metavar="HEX", help="Instead of --keys: the fingerprint that `quorate backup` printed."
 )
 
 
@@ -71,14 +71,16 @@ _fingerprint = click.option(
 @click.option(
     "--stable",
     is_flag=True,
-    help="Take the newest stable checkpoint as it is: a cluster that orders nothing any more can be backed up so; "
+    help="Take the newest stable checkpoint as it is: this works for a halted cluster; "
     "the latest operations may be missing.",
 )
+@click.option("--replace", "may_replace", is_flag=True, help="Overwrite FILE once the new backup is complete.")
 @click.option(
-    "--replace", "may_replace", is_flag=True, help="FILE may exist; it is replaced once the new one is whole."
-)
-@click.option(
-    "--timeout", default=60.0, show_default=True, type=Seconds(), help="Give up after so many seconds without progress."
+    "--timeout",
+    default=60.0,
+    show_default=True,
+    type=Seconds(),
+    help="Give up after this many seconds without progress.",
 )
 @_json
 @passphrase_option
@@ -87,12 +89,11 @@ def backup(
 ) -> None:
     """Write all data of a cluster, with the signatures that vouch for it, to FILE.
 
-    Of a running cluster: DIRECTORY is the folder of a client that is an administrator, or a whole cluster's folder,
-    whose client is one. All that was acknowledged before is in the backup. No single replica is trusted: what is
-    fetched is verified against what a quorum signed.
+    For a running cluster: DIRECTORY is the cluster's folder, or an administrator's. All that was acknowledged before is
+    in the backup. No single replica is trusted: what is fetched is verified against what a quorum signed.
 
-    Of a stopped cluster: name the folders that its replicas ran from, as many as you have. If f + 1 of them are whole,
-    all that was acknowledged is in the backup; otherwise it says what may be missing. All but one may be copies
+    For a stopped cluster: name the folders that its replicas ran from, as many as you have. If f + 1 of them are
+    intact, all that was acknowledged is in the backup; otherwise it says what may be missing. All but one may be copies
     without their private keys.
 
     For replicated classes, run it where their file is: its versions go into the backup. FILE is readable by you alone.
@@ -102,7 +103,7 @@ def backup(
     Example:  quorate backup quorate-data shop.backup
               quorate backup quorate-data/replica-* shop.backup
 
-    Exit codes: 0 made; 1 it was refused, or nothing came in time; 2 DIRECTORY or FILE is wrong.
+    Exit codes: 0 made; 1 it was refused, or timed out; 2 DIRECTORY or FILE is wrong.
     """
     refuse_existing(file, may_replace)
     directory = directories[0]
@@ -124,7 +125,7 @@ def backup(
         return
     say(f"{file}: {_size(summary.file_bytes)}, read back and verified; {_vouchers(summary)}")
     _print_summary(summary, anchor, not summary.lacking_versions)
-    say("Note the fingerprint down: it is whom to believe should all folders of the cluster be lost.")
+    say("Note the fingerprint down: it verifies this backup if all folders of the cluster are lost.")
     if result.liars:
         say(f"  {_replicas(result.liars)} sent something else than what was signed: see `quorate status`")
     for remark in remarks:
@@ -164,19 +165,19 @@ async def _back_up(directory: Path, out: Any, tell: Tell, timeout: float, stable
 @click.option("--certified", is_flag=True, help="Refuse a backup unless a quorum has signed all of its data.")
 @_json
 def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: bool, as_json: bool) -> None:
-    """Check, without a cluster, that the backup in FILE is whole, and say who vouches for which part of it.
+    """Check, without a cluster, that the backup in FILE is intact, and say who vouches for which part of it.
 
     A quorum certifies the checkpoint. A backup from folders also has the batches after it, for which only the replicas
     of those folders vouch.
 
-    Whose signatures is for you to say: --keys or --fingerprint. The keys in the file alone prove nothing. With --keys
+    Use --keys or --fingerprint to say whose signatures you trust. The keys in the file alone prove nothing. With --keys
     the addresses and settings in the file are not checked, and `quorate restore` takes them from that folder.
 
     \b
     Example:  quorate verify shop.backup --keys quorate-data
 
-    Exit codes: 0 it is valid; 1 it is damaged, or not vouched for by these keys; 2 it is no backup, or an option is
-    wrong.
+    Exit codes: 0 it is valid; 1 it is damaged, or not vouched for by these keys; 2 FILE is not a backup, or an option
+    is wrong.
     """
     with open_backup(file) as reader, reading_bar("verifying", reader.size, not as_json) as tell:
         anchor = anchor_of(reader, keys, wanted)
@@ -199,10 +200,12 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
 @click.option(
     "--replace", "may_replace", is_flag=True, help="DIRECTORY holds a cluster that has run: replace its state."
 )
-@click.option("--replicas", type=click.IntRange(1, REPLICAS_MAX), help="How many, in a new folder.  [as before]")
-@click.option("--host", "hosts", multiple=True, help="Where they listen, in a new folder; as `quorate init` takes it.")
+@click.option(
+    "--replicas", type=click.IntRange(1, REPLICAS_MAX), help="Number of replicas, for a new folder.  [as before]"
+)
+@click.option("--host", "hosts", multiple=True, help="Replica hosts, for a new folder; see `quorate init`.")
 @click.option("--port-base", type=int, help="Replica i listens on this port plus i, in a new folder.")
-@click.option("--durability", type=click.Choice(["sync", "async"]), help="In a new folder.  [as before]")
+@click.option("--durability", type=click.Choice(["sync", "async"]), help="Durability of a new folder.  [as before]")
 @click.option("--encrypt-keys", is_flag=True, help="Encrypt the private keys of a new folder with a passphrase.")
 @click.option(
     "--authority",
@@ -212,11 +215,11 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
 @click.option(
     "--cluster",
     type=click.Path(path_type=Path),
-    help="DIRECTORY is one replica's, and this is the endorsed file of `quorate found --backup`.",
+    help="Restore the one replica in DIRECTORY, with this endorsed file from `quorate found --backup`.",
 )
 @click.option("--certified", is_flag=True, help="Only what a quorum signed: no batches after the checkpoint.")
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="Do not execute this batch (`quorate skip`).")
-@click.option("--adopt", is_flag=True, help="Go on with the service's present code, even if results differ.")
+@click.option("--adopt", is_flag=True, help="Continue with the service's current code, even if results differ.")
 @_json
 @passphrase_option
 def restore(
@@ -234,12 +237,12 @@ def restore(
 ) -> None:
     """Make a cluster whose replicas all begin with the backup in FILE, which is verified first.
 
-    Where there is no DIRECTORY, it is made, as `quorate init` does, with new keys. Where it is the folder of a whole
-    cluster that is stopped, its keys, addresses and settings stay, it gets a new incarnation, and what it held is gone:
-    --replace, if it has run. Without --keys and --fingerprint the keys of that cluster are asked for.
+    If DIRECTORY does not exist, it is created with new keys, as by `quorate init`. If it holds a stopped cluster, the
+    keys, addresses and settings stay, and the data are overwritten; that needs --replace if the cluster has run.
+    Without --keys or --fingerprint, the backup is verified with that cluster's keys.
 
-    Whoever could use the cluster that was backed up can use the restored one, with the key that they have and the new
-    cluster.toml; so can the client in DIRECTORY, as an administrator. What was executed after the backup is gone.
+    Clients keep their keys, and need the new cluster.toml. The client in DIRECTORY becomes an administrator. Everything
+    written after the backup is lost.
 
     With --cluster each member restores its own replica, and --fingerprint is that of the new cluster.
 
@@ -256,7 +259,9 @@ def restore(
     if cluster is not None:
         _restore_own(file, directory, cluster, wanted, as_json, others=(*wishes, keys, certified, skip, adopt))
     elif is_replicas_folder(directory):
-        raise ConfigurationError(f"{directory} is one replica's: name the folder of a whole cluster, or give --cluster")
+        raise ConfigurationError(
+            f"{directory} is a replica's folder: name the folder of a whole cluster, or give --cluster"
+        )
     else:
         _restore_all(file, directory, keys, wanted, may_replace, Choices(certified, skip, adopt), wishes, as_json)
 
@@ -273,9 +278,7 @@ def _restore_all(
 ) -> None:
     exists = directory.is_dir() and not is_empty(directory)
     if exists and any(wishes):
-        raise ConfigurationError(
-            f"{directory} has its keys, addresses and settings: leave out what is for a new folder"
-        )
+        raise ConfigurationError(f"{directory} has its keys, addresses and settings: omit the options for a new folder")
     if exists and keys is None and wanted is None:
         keys = directory
     with signals_as_ctrl_c(), open_backup(file) as reader, reading_bar("restoring", reader.size, not as_json) as tell:

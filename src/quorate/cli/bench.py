@@ -119,7 +119,7 @@ def bench(
     """Measure the cluster in DIRECTORY: throughput, and the latency of each operation.
 
     One client process keeps --clients operations in flight; what is in flight together shares requests. DIRECTORY is
-    the cluster's folder or a client's. What is written stays written.
+    the cluster's folder or a client's. The benchmark's writes stay in the cluster.
 
     \b
     Example:  quorate bench quorate-data --clients 1 --seconds 10

@@ -81,7 +81,7 @@ def _examine(path: Path) -> tuple[dict[str, bytes], list[Finding]]:
     if (error := errors.get(name)) is not None:
         if error.lineno:
             raise ConfigurationError(f"{name}, line {error.lineno}: {error.msg}")
-        raise ConfigurationError(f"{name} is no Python source: {error}; save it as UTF-8")
+        raise ConfigurationError(f"{name} is not Python source: {error}; save it as UTF-8")
     broken = [
         Finding(errors[file].lineno or 1, module_in(file), f"cannot be imported ({errors[file].msg})", "mend it", file)
         for file in sorted(errors.keys() & imported_by_name(files))

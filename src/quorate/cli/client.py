@@ -64,8 +64,7 @@ class _ChangedClient(NamedTuple):
 def client() -> None:
     """Access control: add, list and revoke the clients of a cluster.
 
-    DIRECTORY is the folder of a client that is an administrator, or a whole cluster's folder, whose client is one. All
-    replicas change at the same sequence number.
+    DIRECTORY is the cluster's folder, or an administrator's. All replicas change at the same sequence number.
 
     \b
     Example:  quorate client add quorate-data reports --out reports --read-only
@@ -86,18 +85,18 @@ def client() -> None:
     "--prefix",
     "prefixes",
     multiple=True,
-    help="It may only use keys that begin with this; the option may be repeated.",
+    help="Restrict the client to keys with this prefix; may be repeated.",
 )
 @click.option("--admin", is_flag=True, help="Make it an administrator, who may add and revoke clients.")
 @click.option(
     "--monitor",
     is_flag=True,
-    help="It may only ask how the replicas are. Its key goes into the file `monitors` of each replica.",
+    help="Allow only status queries. Its key goes into the file `monitors` of each replica.",
 )
 @click.option(
     "--encrypt-keys",
     is_flag=True,
-    help="Encrypt its private key: with the passphrase of yours, where that is encrypted.",
+    help="Encrypt the new private key, with your own key's passphrase if it has one.",
 )
 @click.option(
     "--authority",
@@ -123,13 +122,13 @@ def add(
 ) -> None:
     """Add the client NAME: make its folder, with a new key pair, and submit the public key.
 
-    The private key is made here and never leaves the folder. When no answer came in time, the same command again
-    submits the key that is in the folder. With --key the client has made its own, by `quorate client prepare`.
+    The private key is made here and never leaves the folder. After a timeout, repeating the command submits the key
+    that is in the folder. With --key the client has made its own, by `quorate client prepare`.
 
     \b
     Example:  quorate client add quorate-data shop --out shop --prefix cart: --prefix stock:
 
-    Exit codes: 0 it may use the cluster; 1 it was refused, or no answer came in time; 2 an option or a folder is wrong;
+    Exit codes: 0 it may use the cluster; 1 it was refused, or the request timed out; 2 an option or a folder is wrong;
     5 it is proposed.
     """
     _, configuration = load_client(directory, ask_passphrase)
@@ -197,7 +196,7 @@ def _need_name(name: str) -> None:
 
 @client.command()
 @click.argument("folder", type=click.Path(path_type=Path))
-@click.option("--name", help="The name that it asks for.  [default: the name of FOLDER]")
+@click.option("--name", help="The client's name.  [default: the name of FOLDER]")
 @click.option("--encrypt-keys", is_flag=True, help="Encrypt its private key with a passphrase, which is asked for.")
 @json_option
 @passphrase_option
@@ -231,7 +230,7 @@ def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: floa
         raise
     except RequestTimeout as error:
         kept = "" if out is None else f"; {out} is kept"
-        raise RequestTimeout(f"{error}{kept}: the same command again submits its key") from error
+        raise RequestTimeout(f"{error}{kept}: repeating the command submits its key") from error
     line = (
         f"{entry.name} may use the cluster since sequence number {number}: it may {describe(AccessRow(entry.grant()))}"
     )
@@ -255,7 +254,9 @@ def _present(folder: Path, wanted: ClientEntry) -> ClientEntry:
     public_key = key_pair.public_key.hex()
     entry = next(client for client in configuration.clients if client.public_key == public_key)
     if replace(entry, public_key=wanted.public_key) != wanted:
-        raise ConfigurationError(f"{folder} is a client's with another name or other permissions: choose another place")
+        raise ConfigurationError(
+            f"{folder} holds a client with another name or other permissions: choose another place"
+        )
     return entry
 
 
@@ -270,7 +271,7 @@ def list_clients(directory: Path, as_json: bool, timeout: float) -> None:
     \b
     Example:  quorate client list quorate-data
 
-    Exit codes: 0 listed; 1 it was refused, or no answer came in time; 2 DIRECTORY is wrong.
+    Exit codes: 0 listed; 1 it was refused, or the request timed out; 2 DIRECTORY is wrong.
     """
     rows = administer(directory, timeout, lambda access: access.rows())
     rows.sort(key=lambda row: (bool(row.revoked_at), row.grant.name))
@@ -296,8 +297,8 @@ def revoke(directory: Path, name_or_key: str, as_json: bool, timeout: float) -> 
     \b
     Example:  quorate client revoke quorate-data reports
 
-    Exit codes: 0 it is revoked; 1 it was refused, or no answer came in time; 2 there is no such client;
-    5 it is proposed.
+    Exit codes: 0 it is revoked; 1 it was refused, or the request timed out; 2 there is no such client; 5 it is
+    proposed.
     """
 
     async def find_and_revoke(access: Administration) -> tuple[AccessRow, int]:

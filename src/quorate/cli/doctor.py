@@ -53,7 +53,7 @@ _TIMEOUTS_TO_ORDER: Final = 4
 @click.command(cls=ClusterCommand)
 @directory_argument
 @click.option(
-    "--backup", type=click.Path(path_type=Path), help="Your newest backup, to check that it is whole and recent."
+    "--backup", type=click.Path(path_type=Path), help="Your newest backup, to check that it is intact and recent."
 )
 @click.option(
     "--bundle",
@@ -85,7 +85,7 @@ def doctor(
     Example:  quorate doctor quorate-data --backup shop.backup
               quorate doctor quorate-data --bundle report.json --log replica-0.log
 
-    Exit codes: 0 nothing to do; 1 act now; 2 DIRECTORY is no client's folder, or an option is wrong; 3 act soon.
+    Exit codes: 0 nothing to do; 1 act now; 2 DIRECTORY is not a client's folder, or an option is wrong; 3 act soon.
     """
     if logs and bundle is None:
         raise ConfigurationError("--log says what goes into a bundle: give --bundle FILE too")

@@ -135,7 +135,7 @@ def get(volume: Volume, remote: tuple[bytes, ...], local: bytes, as_json: bool) 
     """Copy files and trees from the cluster, with modes, times and symbolic links.
 
     If LOCAL is a directory, the copies go into it; otherwise the copy gets this name. `tree/.` copies what is in
-    `tree`. A file takes its name only once it is complete, and then replaces one that had it.
+    `tree`. An existing file is replaced atomically, once the copy is complete.
 
     \b
     Example:  quorate files get quorate-data/client /photos copy-of-photos
@@ -158,7 +158,7 @@ def put(volume: Volume, local: tuple[bytes, ...], remote: bytes, as_json: bool) 
     """Copy files and trees to the cluster, with modes, times and symbolic links.
 
     If REMOTE is a directory, the copies go into it; otherwise the copy gets this name. `tree/.` copies what is in
-    `tree`. A file takes its name only once it is complete, and then replaces one that had it.
+    `tree`. An existing file is replaced atomically, once the copy is complete.
 
     \b
     Example:  quorate files put quorate-data/client photos notes.txt /
@@ -174,7 +174,7 @@ def put(volume: Volume, local: tuple[bytes, ...], remote: bytes, as_json: bool) 
 @files.command(cls=ClusterCommand)
 @_on_volume
 @click.argument("paths", nargs=-1, required=True, type=_Name())
-@click.option("--recursive", "-r", is_flag=True, help="Also remove directories, with all that is in them.")
+@click.option("--recursive", "-r", is_flag=True, help="Also remove directories, with their contents.")
 def rm(volume: Volume, paths: tuple[bytes, ...], recursive: bool, as_json: bool) -> None:
     """Remove files, or trees.
 
@@ -189,7 +189,7 @@ def rm(volume: Volume, paths: tuple[bytes, ...], recursive: bool, as_json: bool)
     for place in places:
         place.need_removable()
         if place.is_directory and not recursive:
-            raise ConfigurationError(f"{_shown(place.path)} is a directory; -r removes it with all that is in it")
+            raise ConfigurationError(f"{_shown(place.path)} is a directory; -r removes it with its contents")
     tally = {"removed": 0, "failures": 0}
 
     def count(names: int) -> None:

@@ -65,17 +65,19 @@ _path = click.Path(path_type=Path)
     type=click.IntRange(1, APPROVALS_MAX),
     default=1,
     show_default=True,
-    help="So many administrators have to approve a change.",
+    help="Number of administrators who must approve a change.",
 )
 @click.option("--out", default=CLUSTER_FILE, show_default=True, type=_path, help="The file that is written.")
-@click.option("--service", type=service_named, metavar="TEXT", help="As `quorate init` takes it.  [default: redis]")
+@click.option(
+    "--service", type=service_named, metavar="TEXT", help="The service; see `quorate init`.  [default: redis]"
+)
 @click.option("--tls", is_flag=True, help="TLS 1.3 between all members. Each makes its own certificate.")
 @click.option("--set", "changes", multiple=True, metavar="NAME=VALUE", help="A setting; the option may be repeated.")
-@click.option("--backup", type=_path, help="The cluster follows an old one, and begins with this backup of it.")
+@click.option("--backup", type=_path, help="Disaster recovery: begin with this backup of the old cluster.")
 @click.option("--keys", type=_path, help="With --backup: a member's folder or cluster.toml, which vouches for it.")
-@click.option("--certified", is_flag=True, help="With --backup: as `quorate restore` takes it.")
-@click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="With --backup: as `quorate restore` takes it.")
-@click.option("--adopt", is_flag=True, help="With --backup: as `quorate restore` takes it.")
+@click.option("--certified", is_flag=True, help="With --backup: see `quorate restore`.")
+@click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="With --backup: see `quorate restore`.")
+@click.option("--adopt", is_flag=True, help="With --backup: see `quorate restore`.")
 @json_option
 def found(
     replicas: tuple[str, ...],
@@ -93,8 +95,9 @@ def found(
     REPLICAS are the member.toml files that `quorate member prepare` has made, and `quorate client prepare` makes those
     of administrators. The same files and options give the same fingerprint. All compare it, and run `quorate join`.
 
-    With --backup it is the way out for a cluster that has lost its quorum or its administrators. A replica that stays
-    can be given by its name. Service and settings are the old ones, and administrators that are not named are revoked.
+    With --backup it starts disaster recovery for a cluster that has lost its quorum or its administrators. A replica
+    that stays can be given by its name. Service and settings are the old ones, and administrators that are not named
+    are revoked.
 
     \b
     Example:  quorate found oslo.toml riga.toml bern.toml lima.toml --admin a.toml --admin b.toml --approvals 2
@@ -216,8 +219,8 @@ def join(folder: Path, file: Path, wanted: str | None, authority: Path | None, a
     """Give the folder of a replica or a client its cluster.toml, which is FILE, and with TLS a certificate.
 
     FOLDER was made by `quorate member prepare` or `quorate client prepare`. A client that has a cluster already takes
-    only a file that follows from its own: by signed changes, or by the endorsements of enough replicas. A
-    member that is stopped takes one that follows by signed changes, such as a new address.
+    only a file that follows from its own: by signed changes, or by the endorsements of enough replicas. A stopped
+    replica accepts a file that follows by signed changes, such as a new address.
 
     \b
     Example:  quorate join oslo cluster.toml --fingerprint 3f9c…
@@ -277,7 +280,7 @@ def _follow_changes(folder: Path, configuration: ClusterConfiguration, file: Pat
         raise ConfigurationError(f"{file} is from after a change. Start the replica: it learns that from the others")
     latest = follow(replica.configuration, configuration.chain)
     if latest.voting_domain() != configuration.voting_domain():
-        raise ConfigurationError(f"{file} does not follow from {folder / CLUSTER_FILE}: take a present member's")
+        raise ConfigurationError(f"{file} does not follow from {folder / CLUSTER_FILE}: use a current member's file")
     with hold_folder(folder):
         if has_started(folder, latest.incarnation) or replica.configuration.chain:
             enter(replica, latest)
@@ -328,7 +331,7 @@ async def _as_its_replicas_say(folder: Path, key_pair: KeyPair, old: ClusterConf
 @json_option
 @passphrase_option
 def endorse(folder: Path, file: Path, wanted: str | None, as_json: bool, **own: Any) -> None:
-    """Sign that the cluster in FILE takes the place of the one whose stopped replica is in FOLDER.
+    """Sign that the cluster in FILE replaces the cluster whose stopped replica is in FOLDER.
 
     FILE is what `quorate found --backup` wrote. It is signed only if your own backup gives the state that it names. The
     signature is added to FILE: pass it on. It takes f + 1 replicas, or f + 2 if 3 divides their number. FOLDER never

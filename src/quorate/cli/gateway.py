@@ -110,7 +110,7 @@ def gateway() -> None:
     type=click.Path(path_type=Path),
     help="Mutual TLS: accept only clients with a certificate from one of these authorities.",
 )
-@click.option("--json", "as_json", is_flag=True, help="Say where it listens as JSON.")
+@click.option("--json", "as_json", is_flag=True, help="Print the listening address as JSON.")
 @metrics_option
 @log_level_option()
 @passphrase_option
@@ -148,7 +148,7 @@ def redis(
               redis-cli --tls --cacert ca.pem -h gateway.example ping
 
     Exit codes: 0 stopped by a signal; 1 the cluster could not be reached in time; 2 an option or the folder is wrong,
-    or the address cannot be had.
+    or the address is unavailable.
     """
     configure_logging("text", log_level)
     log_if_native_is_missing()
@@ -188,7 +188,7 @@ def other_users(clients: tuple[str, ...], configuration: ClusterConfiguration) -
             )
         _, theirs = load_requester(Path(folder), ask_passphrase)
         if theirs.domain() != configuration.domain():
-            raise ConfigurationError(f"--client {client}: {folder} is of another cluster, or of another start of it")
+            raise ConfigurationError(f"--client {client}: {folder} belongs to another cluster or incarnation")
         if read_password(Path(folder)) is None:
             raise ConfigurationError(
                 f"{Path(folder) / PASSWORD_FILE} does not exist: write the password for AUTH {name} into it, for "

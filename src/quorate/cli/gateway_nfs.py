@@ -88,7 +88,9 @@ class _Listener(NamedTuple):
     help="Admit clients that are not root. Then only the export's name and the file handles keep other users out.",
 )
 @wait_option()
-@click.option("--json", "as_json", is_flag=True, help="Say how to mount as JSON: one document for each name.")
+@click.option(
+    "--json", "as_json", is_flag=True, help="Print the mount instructions as JSON: one document for each name."
+)
 @metrics_option
 @log_level_option()
 @passphrase_option
@@ -116,7 +118,7 @@ def nfs(
               quorate gateway nfs camera --volume photos --listen 127.0.0.1:2050
 
     Exit codes: 0 stopped by a signal; 1 the cluster could not be reached in time; 2 an option or the folder is wrong,
-    or the address cannot be had.
+    or the address is unavailable.
     """
     listener = _Listener(
         *Address.parse(listen, "--listen"), ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics
@@ -134,7 +136,7 @@ def _check_cluster(directory: Path, configuration: ClusterConfiguration) -> None
     need_service(directory, configuration.service, FILES, "an NFS gateway")
     if largest_operation(configuration) < _OPERATION_BYTES_MIN:
         raise ConfigurationError(
-            f"{directory} is of a cluster whose request_bytes_max is too small for NFS; "
+            f"{directory} belongs to a cluster whose request_bytes_max is too small for NFS; "
             f"it needs one with {2 * _OPERATION_BYTES_MIN} or more"
         )
 

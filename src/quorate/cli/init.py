@@ -45,7 +45,7 @@ from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES
     multiple=True,
     default=["127.0.0.1"],
     show_default=True,
-    help="Where the replicas listen: one host for all, or the option once a replica.",
+    help="Where the replicas listen: one host for all, or repeat it for each replica.",
 )
 @click.option("--port-base", default=7100, show_default=True, help="Replica i listens on this port plus i.")
 @click.option(
@@ -75,13 +75,13 @@ from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES
     type=click.Choice(["sync", "async", "memory"]),
     default="sync",
     show_default=True,
-    help="Where votes and state are kept: on disk before they count, on disk soon after, or in memory.",
+    help="Write to disk before each reply (sync), soon after it (async), or never (memory).",
 )
 @click.option("--tls", is_flag=True, help="TLS 1.3 between all members, each with a certificate that is made now.")
 @click.option("--encrypt-keys", is_flag=True, help="Encrypt every private key with a passphrase, which is asked for.")
 @passphrase_option
-@click.option("--renew", is_flag=True, help="DIRECTORY is a stopped cluster's: start it anew, empty.")
-@click.option("--renew-certificates", is_flag=True, help="DIRECTORY is a cluster's with --tls: make new certificates.")
+@click.option("--renew", is_flag=True, help="Erase all data of the stopped cluster in DIRECTORY.")
+@click.option("--renew-certificates", is_flag=True, help="Renew the TLS certificates of the cluster in DIRECTORY.")
 @click.option(
     "--client",
     "clients",
@@ -108,13 +108,13 @@ def init(
 ) -> None:
     """Make DIRECTORY with a folder for each replica, one for an administrator, and one for applications.
 
-    Copy replica-0 to the machine of replica 0, and so on, and `application` to where the clients run. Each
-    holds its owner's private key, everyone's public keys and addresses, and the settings. All keys are made on this
-    machine: `quorate found` is for parties that do not trust each other so far.
+    Copy replica-0 to the machine of replica 0, and so on, and `application` to where the clients run. Each holds its
+    owner's private key, everyone's public keys and addresses, and the settings. All keys are made on this machine:
+    `quorate found` is for parties that must not see each other's keys.
 
-    With --durability memory a cluster whose replicas were all stopped can only be started anew, empty. --renew
-    prepares that, for any cluster: it writes a new incarnation into every folder of DIRECTORY, removes what its
-    replicas had kept on disk, leaves all else as it is, and says what to copy.
+    With --durability memory a cluster whose replicas were all stopped can only restart empty. --renew prepares that,
+    for any cluster: it writes a new incarnation into every folder of DIRECTORY, removes what its replicas had kept on
+    disk, leaves all else as it is, and says what to copy.
 
     --tls makes a certificate authority in DIRECTORY/authority, and a certificate for each member that it signs.
     --renew-certificates has it sign new ones, also for added clients, while the cluster runs or not. Keep that folder
@@ -124,7 +124,7 @@ def init(
     Example:  quorate init shop --replicas 4 --host 10.0.0.1 --host 10.0.0.2 --host 10.0.0.3 --host 10.0.0.4
               quorate init shop --renew
 
-    Exit codes: 0 made; 2 the options are wrong, DIRECTORY exists, or what is to be renewed runs or is no cluster's.
+    Exit codes: 0 made; 2 the options are wrong, DIRECTORY exists, or the folder to renew is in use or holds no cluster.
     """
     if renew:
         _refuse_options(context, "--renew", "the incarnation")
@@ -135,7 +135,7 @@ def init(
         renew_cluster_certificates(directory, clients, Terminal())
         return
     if clients:
-        raise ConfigurationError("--client is for --renew-certificates; `quorate client add` lets a client in")
+        raise ConfigurationError("--client is for --renew-certificates; `quorate client add` adds a client")
     if not encrypt_keys and context.get_parameter_source("passphrase_file") is ParameterSource.COMMANDLINE:
         raise ConfigurationError("--passphrase-file encrypts nothing by itself: add --encrypt-keys, or leave it out")
     load_service(service)

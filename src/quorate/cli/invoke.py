@@ -50,15 +50,15 @@ class _Operation(ClusterCommand):
 def invoke(directory: Path, operation: tuple[str, ...], timeout: float) -> None:
     """Execute OPERATION once, as the client of DIRECTORY.
 
-    For the service redis OPERATION is a command; for any other its words, joined by spaces. The answer is printed
+    For the service redis OPERATION is a command; other services get its words, joined by spaces. The answer is printed
     once a quorum of replicas (2f+1 of 3f+1) has sent the same one; with read_only_path off, f+1 final replies are
     enough. It is quoted in a terminal, and unchanged in a pipe. After a timeout the operation may still be executed.
 
     \b
     Example:  quorate invoke quorate-data/client -- SET greeting hello
 
-    Exit codes: 0 executed; 1 the service answered with an error or failed, or no answer came in time; 2 DIRECTORY
-    is wrong.
+    Exit codes: 0 executed; 1 the service answered with an error or failed, or the request timed out; 2 DIRECTORY is
+    wrong.
     """
     _, configuration = load_requester(directory, ask_passphrase)
     service = describe(configuration.service)

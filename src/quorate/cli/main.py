@@ -60,7 +60,7 @@ GROUPS: Final = {
         "mount": _Command("quorate.cli.mount:mount", "Mount the cluster's files on a folder."),
         "files": _Command("quorate.cli.files:files", "List, copy and remove the cluster's files, without a mount."),
         "bench": _Command("quorate.cli.bench:bench", "Measure throughput and latency."),
-        "redis": _Command("quorate.cli.redis:redis", "Import data from Redis, or export it."),
+        "redis": _Command("quorate.cli.redis:redis", "Import and export data; restrict scripts and FLUSHALL."),
         "check": _Command("quorate.cli.check:check", "Find non-determinism in replicated classes."),
     },
     "Operate it": {
@@ -174,7 +174,7 @@ class LazyGroup(click.Group):
 def cli() -> None:
     """Byzantine fault tolerance for Python: Castro and Liskov's PBFT.
 
-    A cluster of 3f+1 replicas stays right while f of them crash, lie or are compromised.
+    A cluster of 3f+1 replicas stays correct while f of them crash, lie or are compromised.
 
     Name a cluster with the argument DIRECTORY or with --dir; the default is $QUORATE_DIR, or quorate-data. If a command
     gets more arguments than it requires, and no --dir, DIRECTORY has to be among them.
@@ -183,9 +183,9 @@ def cli() -> None:
     Example:  quorate up
               redis-cli set greeting hello
 
-    Exit codes: 0 all is well; 1 the cluster is unhealthy, or what was asked of it failed; 2 the command line,
-    a file or a folder is wrong; 3 a replica stopped because of a defect; 4 it has left the cluster; 5 a change is
-    proposed, and awaits approvals.
+    Exit codes: 0 all is well; 1 the cluster is unhealthy, or what was asked of it failed; 2 the command line, a file or
+    a folder is wrong; 3 a replica stopped because of a defect; 4 it has left the cluster; 5 a change is proposed, and
+    awaits approvals. `doctor` and `attack` have their own meanings for 3 and 4: see their help.
     """
 
 

@@ -45,15 +45,15 @@ _files = click.argument("files", nargs=-1, type=click.Path(path_type=Path))
 def member() -> None:
     """Add, remove, replace and move the replicas of a running cluster.
 
-    DIRECTORY is the cluster's folder, or that of a client that is an administrator. A REPLICA is named by its id or its
-    name. Clients and gateways follow by themselves. A command that was interrupted can be repeated.
+    DIRECTORY is the cluster's folder, or an administrator's. A REPLICA is named by its id or its name. Clients and
+    gateways follow by themselves. A command that was interrupted can be repeated.
 
     \b
     Example:  quorate member list quorate-data
               quorate member replace quorate-data 2
               quorate member add quorate-data --count 3
 
-    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong; 5 it is proposed.
+    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong; 5 it is proposed.
     """
 
 
@@ -102,7 +102,7 @@ def list_members(directory: Path, timeout: float, as_json: bool) -> None:
 @change_options
 @_files
 @click.option(
-    "--count", type=click.IntRange(1, REPLICAS_MAX), help="So many replicas are made in DIRECTORY.  [default: 1]"
+    "--count", type=click.IntRange(1, REPLICAS_MAX), help="Number of replicas to create in DIRECTORY.  [default: 1]"
 )
 def add(options: Options, as_json: bool, files: tuple[Path, ...], count: int | None) -> None:
     """Add replicas. They catch up before they vote.
@@ -115,8 +115,8 @@ def add(options: Options, as_json: bool, files: tuple[Path, ...], count: int | N
     Example:  quorate member add quorate-data --count 3
               quorate member add admin oslo.toml riga.toml bern.toml
 
-    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop;
-    5 it is proposed.
+    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong, or the cluster would stop; 5 it is
+    proposed.
     """
     joining = [load_member(file) for file in files]
     run_change(change_members(options, joining=joining, count=count or (0 if files else 1)), as_json)
@@ -126,13 +126,13 @@ def add(options: Options, as_json: bool, files: tuple[Path, ...], count: int | N
 @change_options
 @click.argument("replicas", nargs=-1, required=True)
 def remove(options: Options, as_json: bool, replicas: tuple[str, ...]) -> None:
-    """Remove replicas. Each destroys its key and exits. Those behind them get lower ids, and keep their names.
+    """Remove replicas. Each destroys its key and exits. Later replicas get lower ids, and keep their names.
 
     \b
     Example:  quorate member remove quorate-data 4 5 6
 
-    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop;
-    5 it is proposed.
+    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong, or the cluster would stop; 5 it is
+    proposed.
     """
     run_change(change_members(options, leaving=replicas), as_json)
 
@@ -142,7 +142,7 @@ def remove(options: Options, as_json: bool, replicas: tuple[str, ...]) -> None:
 @click.argument("replica")
 @click.argument("file", required=False, type=click.Path(path_type=Path))
 def replace(options: Options, as_json: bool, replica: str, file: Path | None) -> None:
-    """Replace a replica by one with a new key, which gets its id. That heals a stolen key and a lost machine.
+    """Replace a replica by one with a new key, which gets its id. Use it after a stolen key or a lost machine.
 
     FILE is the member.toml of a running replica that `quorate member prepare` has made. Without it the new replica gets
     a folder in DIRECTORY, and `quorate up` starts it.
@@ -150,8 +150,8 @@ def replace(options: Options, as_json: bool, replica: str, file: Path | None) ->
     \b
     Example:  quorate member replace quorate-data 2
 
-    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop;
-    5 it is proposed.
+    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong, or the cluster would stop; 5 it is
+    proposed.
     """
     joining = [load_member(file)] if file else []
     run_change(change_members(options, [replica], joining, count=0 if file else 1), as_json)
@@ -170,8 +170,8 @@ def move(options: Options, as_json: bool, replica: str, address: str) -> None:
     \b
     Example:  quorate member move admin 2 10.0.0.7:7102
 
-    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop;
-    5 it is proposed.
+    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong, or the cluster would stop; 5 it is
+    proposed.
     """
     run_change(move_member(options, replica, *address_of(address, "HOST:PORT")), as_json)
 
@@ -182,13 +182,13 @@ def move(options: Options, as_json: bool, replica: str, address: str) -> None:
 @json_option
 @passphrase_option
 def cancel(directory: Path, timeout: float, as_json: bool) -> None:
-    """Give up the change that is under way. That is possible until all its new replicas have caught up.
+    """Cancel the reconfiguration in progress. That is possible until all its new replicas have caught up.
 
     \b
     Example:  quorate member cancel quorate-data
 
-    Exit codes: 0 none is under way any more; 1 it is too late, or no answer came in time; 2 DIRECTORY is wrong;
-    5 it is proposed.
+    Exit codes: 0 none is under way any more; 1 it is too late, or the request timed out; 2 DIRECTORY is wrong; 5 it is
+    proposed.
     """
 
     async def run() -> int | None:
@@ -208,7 +208,7 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
 
 @member.command()
 @click.argument("folder", type=click.Path(path_type=Path))
-@click.option("--address", required=True, metavar="HOST:PORT", help="Where the others reach it.")
+@click.option("--address", required=True, metavar="HOST:PORT", help="The new replica's address.")
 @click.option("--name", help="Its name in the cluster.  [default: the name of FOLDER]")
 @click.option(
     "--cluster",

@@ -46,7 +46,7 @@ _SAME_SIGNAL_SECONDS: Final = 1
 @click.option(
     "--allow-other",
     is_flag=True,
-    help="Let all users of this machine in, as far as the files' modes do. Others than root need user_allow_other in "
+    help="Admit all users of this machine, subject to file modes. Non-root users need user_allow_other in "
     "/etc/fuse.conf for this.",
 )
 @click.option(
@@ -57,7 +57,7 @@ _SAME_SIGNAL_SECONDS: Final = 1
     help="Seconds after which a mount that is dead or cut off loses its locks.",
 )
 @wait_option("Once mounted, it waits for ever.")
-@click.option("--json", "as_json", is_flag=True, help="Say what is mounted as JSON, once the folder can be used.")
+@click.option("--json", "as_json", is_flag=True, help="Describe the mount as JSON, once the folder can be used.")
 @log_level_option()
 @passphrase_option
 def mount(

@@ -101,7 +101,7 @@ def proposal() -> None:
               quorate proposal list admin
               quorate proposal approve admin 1
 
-    Exit codes: 0 done; 1 it was refused, or no answer came in time; 2 an argument is wrong; 5 it is proposed.
+    Exit codes: 0 done; 1 it was refused, or the request timed out; 2 an argument is wrong; 5 it is proposed.
     """
 
 
@@ -116,7 +116,7 @@ def list_proposals(directory: Path, timeout: float, as_json: bool) -> None:
     \b
     Example:  quorate proposal list admin
 
-    Exit codes: 0 listed; 1 it was refused, or no answer came in time; 2 DIRECTORY is wrong.
+    Exit codes: 0 listed; 1 it was refused, or the request timed out; 2 DIRECTORY is wrong.
     """
     load_requester(directory, ask_passphrase)
 
@@ -158,8 +158,8 @@ def approve(options: Options, as_json: bool, number: int) -> None:
     \b
     Example:  quorate proposal approve admin 1
 
-    Exit codes: 0 it is approved; 1 it was refused, or is not done in time; 2 there is no such proposal, or the cluster
-    would stop.
+    Exit codes: 0 it is approved; 1 it was refused, or timed out; 2 there is no such proposal, or the cluster would
+    stop.
     """
     load_requester(options.directory, ask_passphrase)
     try:
@@ -230,12 +230,12 @@ async def _approve(options: Options, number: int) -> None:
 @json_option
 @passphrase_option
 def withdraw(directory: Path, number: int, timeout: float, as_json: bool) -> None:
-    """Take back your approval. A proposal that has none left is gone.
+    """Take back your approval. A proposal without approvals is removed.
 
     \b
     Example:  quorate proposal withdraw admin 1
 
-    Exit codes: 0 done; 1 it does not have your approval, or no answer came in time; 2 DIRECTORY is wrong.
+    Exit codes: 0 done; 1 it does not have your approval, or the request timed out; 2 DIRECTORY is wrong.
     """
     since = administer(directory, timeout, lambda access: access.withdraw(number))
     forget_proposal(directory, number)
@@ -251,7 +251,7 @@ def withdraw(directory: Path, number: int, timeout: float, as_json: bool) -> Non
 @click.option(
     "--hours",
     type=click.FloatRange(0.25, 366 * 24),
-    help=f"A proposal expires after so many hours.  [default: as before; at first {PROPOSAL_SECONDS // HOUR}]",
+    help=f"A proposal expires after this many hours.  [default: as before; at first {PROPOSAL_SECONDS // HOUR}]",
 )
 @timeout_option
 @json_option
@@ -264,7 +264,7 @@ def require(directory: Path, count: int, hours: float | None, timeout: float, as
     \b
     Example:  quorate proposal require admin 3
 
-    Exit codes: 0 done; 1 it was refused, or no answer came in time; 2 DIRECTORY is wrong; 5 it is proposed.
+    Exit codes: 0 done; 1 it was refused, or the request timed out; 2 DIRECTORY is wrong; 5 it is proposed.
     """
     if hours is not None and math.isnan(hours):
         raise ConfigurationError("--hours takes a number")
@@ -291,7 +291,7 @@ def audit(directory: Path, timeout: float, as_json: bool) -> None:
     \b
     Example:  quorate audit quorate-data
 
-    Exit codes: 0 shown; 1 it was refused, or no answer came in time; 2 DIRECTORY is wrong.
+    Exit codes: 0 shown; 1 it was refused, or the request timed out; 2 DIRECTORY is wrong.
     """
 
     async def ask() -> tuple[list[AuditEntry], list[AccessRow], ClusterConfiguration]:

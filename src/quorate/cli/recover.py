@@ -16,7 +16,7 @@ from quorate.runtime.lifetime import hold_folder
 
 @click.command()
 @click.argument("folder", type=click.Path(path_type=Path))
-@click.option("--clean", is_flag=True, help="Keep nothing of its state: it is fetched whole from the others.")
+@click.option("--clean", is_flag=True, help="Discard the replica's state, and fetch all of it from the others.")
 @passphrase_option
 def recover(folder: Path, clean: bool) -> None:
     """Let the replica of FOLDER recover at its next start, after it was compromised or lost its disk.
@@ -25,7 +25,7 @@ def recover(folder: Path, clean: bool) -> None:
     against what a quorum signed and fetches what differs, draws new session keys, and has the others forget what it
     signed before. Until its recovery is complete it is silent: recover one replica at a time, or f at most.
 
-    A replica whose folder is new, because its disk is, has to recover too, or it would contradict what it forgot.
+    A replica on a new disk has to recover too, or it could contradict its earlier votes.
 
     \b
     Example:  quorate recover quorate-data/replica-2

@@ -42,7 +42,7 @@ _HOW_TO_SKIP: Final = "With --skip-unsupported, everything else is copied"
 
 @click.group()
 def redis() -> None:
-    """Migrate data: import it from a Redis server or an RDB file, or export it to one. Say who may run what.
+    """Import and export Redis data, and restrict scripts and commands such as FLUSHALL.
 
     \b
     Example:  quorate redis import redis://localhost:6379 quorate-data
@@ -60,12 +60,12 @@ def _options(command: Callable[..., None]) -> Callable[..., None]:
         passphrase_option,
         click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs."),
         click.option("--tls-key", type=click.Path(path_type=Path), help="The private key of --tls-cert."),
-        click.option("--tls-cert", type=click.Path(path_type=Path), help="Show the server this certificate."),
+        click.option("--tls-cert", type=click.Path(path_type=Path), help="Client certificate for the server."),
         click.option(
-            "--tls-ca", type=click.Path(path_type=Path), help="Who signed the server's certificate.  [the system's]"
+            "--tls-ca", type=click.Path(path_type=Path), help="The server's certificate authority.  [the system's]"
         ),
         click.option("--skip-unsupported", "may_skip", is_flag=True, help="Skip what cannot be kept, and name it."),
-        click.option("--replace", "may_replace", is_flag=True, help="What is there already may be replaced."),
+        click.option("--replace", "may_replace", is_flag=True, help="Overwrite existing data."),
         directory_argument,
     ):
         command = option(command)
@@ -101,7 +101,7 @@ def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_
         origin = await _server(stack, source, tls)
         path = Path(source)
         if origin is None and not path.is_file():
-            raise ConfigurationError(f"{source} is no file, and no address such as redis://localhost:6379")
+            raise ConfigurationError(f"{source} is neither a file nor an address such as redis://localhost:6379")
         reading = Reading(source if origin is None else origin.name, origin or path)
         await _refuse_data(cluster, may_replace)
         if not may_skip:
@@ -179,7 +179,7 @@ Copy = Callable[[AsyncExitStack, Place, Tell], Awaitable[Comparison]]
 def _check(directory: Path) -> None:
     service = load_requester(directory, ask_passphrase)[1].service
     if service != _REDIS:
-        raise ConfigurationError(f"{directory} is of a cluster that replicates {service}, not {_REDIS}")
+        raise ConfigurationError(f"{directory} belongs to a cluster that replicates {service}, not {_REDIS}")
 
 
 async def _server(stack: AsyncExitStack, address: str, tls: dict[str, Path | None]) -> ServerPlace | None:

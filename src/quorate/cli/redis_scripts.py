@@ -55,7 +55,7 @@ def scripts(**options: Any) -> None:
     \b
     Example:  quorate redis scripts quorate-data --deny reports
 
-    Exit codes: 0 done; 1 it was refused, or no answer came in time; 2 an option or DIRECTORY is wrong.
+    Exit codes: 0 done; 1 it was refused, or the request timed out; 2 an option or DIRECTORY is wrong.
     """
     _run(ScriptAccess, "scripts", "may_run_scripts", **options)
 
@@ -72,7 +72,7 @@ def erasing(**options: Any) -> None:
     \b
     Example:  quorate redis erasing shop --deny application
 
-    Exit codes: 0 done; 1 it was refused, or no answer came in time; 2 an option or DIRECTORY is wrong.
+    Exit codes: 0 done; 1 it was refused, or the request timed out; 2 an option or DIRECTORY is wrong.
     """
     _run(EraseAccess, "erasing", "may_erase", **options)
 

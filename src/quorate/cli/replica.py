@@ -57,7 +57,7 @@ DEFECT = 3
 def replica(folder: Path, log_format: LogFormat, log_level: str, metrics: Address | None) -> None:
     """Run the replica of FOLDER until SIGTERM or Ctrl-C.
 
-    Started again, it goes on from what it kept in FOLDER/storage. If that is gone or damaged, or the cluster's
+    Started again, it continues from what it kept in FOLDER/storage. If that is gone or damaged, or the cluster's
     durability is memory, it does not know what it voted: it recovers, and is silent until then.
 
     \b
@@ -156,6 +156,6 @@ class _Watched(Fittings):
 
 def _leave_compiled_parts(replica_id: int, crash: str, error: BaseException | None = None) -> NoReturn:
     """Start again without the compiled parts."""
-    fields = {"replica": replica_id, "crash": crash, "remedy": "it goes on in Python, slower; please report this"}
+    fields = {"replica": replica_id, "crash": crash, "remedy": "it continues in Python, slower; please report this"}
     logging.getLogger("quorate").error("compiled-parts-crashed", exc_info=error, extra={"fields": fields})
     go_on_in_python(crash)

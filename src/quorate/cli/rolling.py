@@ -47,7 +47,7 @@ class _Doubt(Exception):
 @directory_argument
 @click.argument("command", nargs=-1, required=True)
 @click.option(
-    "--replica", "chosen", multiple=True, type=click.IntRange(0), help="Restart only this one; may be repeated."
+    "--replica", "chosen", multiple=True, type=click.IntRange(0), help="Restart only this replica; may be repeated."
 )
 @click.option(
     "--wait",
@@ -55,7 +55,7 @@ class _Doubt(Exception):
     default=600.0,
     show_default=True,
     type=Seconds(),
-    help="Seconds that COMMAND may take, and then again the replica to catch up.",
+    help="Timeout in seconds for COMMAND, and again for the replica to catch up.",
 )
 @click.option(
     "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
@@ -65,10 +65,10 @@ class _Doubt(Exception):
 def rolling(
     directory: Path, command: tuple[str, ...], chosen: tuple[int, ...], patience: float, timeout: float, as_json: bool
 ) -> None:
-    """Restart the replicas one at a time, backups first, and stop at the first doubt.
+    """Restart the replicas one at a time, backups first, and stop at the first problem.
 
     DIRECTORY is the cluster's folder, a client's or a monitor's. COMMAND restarts one replica and returns. In its
-    words {n} stands for the replica's id, {name} for its name, and {host} for its host. No shell reads it.
+    arguments, {n} stands for the replica's id, {name} for its name, and {host} for its host. It runs without a shell.
 
     The next replica is restarted only when the last one has really restarted and caught up, and `quorate status`
     finds the cluster healthy.
@@ -76,7 +76,7 @@ def rolling(
     \b
     Example:  quorate rolling shop -- ssh {host} sudo systemctl restart quorate-replica@{n}
 
-    Exit codes: 0 all have restarted; 1 it stopped, and says why and how to go on; 2 an option or DIRECTORY is wrong,
+    Exit codes: 0 all have restarted; 1 it stopped, and says why and how to continue; 2 an option or DIRECTORY is wrong,
     or the cluster is too small to do without a replica.
     """
     load_client(directory, ask_passphrase)
@@ -98,7 +98,7 @@ def rolling(
     else:
         say(f"stopped: {printable(reason)}")
         if reason != _CHANGED:
-            say(f"`quorate doctor` says more. To go on, add before `--`: {' '.join(f'--replica {n}' for n in left)}")
+            say(f"`quorate doctor` says more. To continue, add before `--`: {' '.join(f'--replica {n}' for n in left)}")
     sys.exit(0 if reason is None else STOPPED)
 
 

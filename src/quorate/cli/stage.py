@@ -14,7 +14,7 @@ from quorate.services.loading import try_version
 @click.argument("module")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def stage(module: str, as_json: bool) -> None:
-    """Stage the present version of MODULE, so that a running cluster can change to it.
+    """Stage the current version of MODULE, so that a running cluster can change to it.
 
     Run this on each machine, in the folder in which its replica is started, after you have put the new files there.
     MODULE may be a package. It is loaded as a running replica would load it, and refused if that fails.

@@ -70,7 +70,7 @@ USUAL_MAX: Final = 100
 )
 @passphrase_option
 def status(directory: Path, as_json: bool, timeout: float) -> None:
-    """Check the health of the cluster in DIRECTORY. Each replica says how it is, and which others it hears.
+    """Check the health of the cluster in DIRECTORY. Each replica reports its state and its connections.
 
     DIRECTORY is the cluster's folder or a client's.
 
@@ -82,7 +82,7 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     A replica that lags, and one end of a link that is down, count as failed.
 
     Exit codes: 0 all replicas are healthy; 1 one is unreachable or unhealthy, or the cluster does not work; 2 DIRECTORY
-    is no client's folder.
+    is not a client's folder.
     """
     key_pair, _ = load_client(directory, ask_passphrase)
     configuration, answers = asyncio.run(_ask(directory, timeout))
@@ -170,7 +170,7 @@ def _print(configuration: ClusterConfiguration, report: Health, laboratory: list
     if report.has_lost_its_votes:
         from quorate.admin.renewal import remedy_for
 
-        say(f"so many have lost their votes that it never goes on: {remedy_for(configuration)}")
+        say(f"so many have lost their votes that it cannot continue: {remedy_for(configuration)}")
     if laboratory is not None:
         say("a laboratory" + ("" if laboratory else ", of which no replica was started by `quorate up --lab`"))
         for told in laboratory:
@@ -241,7 +241,7 @@ def _remarks(replica: Replica, report: Health) -> list[str]:
     if replica.code_of(replica.compiled_parts) is Code.NATIVE_CRASHED:
         remarks.append(f"runs without its native extension: {replica.compiled_parts}")
     if replica.storage_trouble is not None:
-        remarks.append(f"does not vote: {replica.storage_trouble}; once that is mended, it goes on by itself")
+        remarks.append(f"does not vote: {replica.storage_trouble}; once that is fixed, it continues by itself")
     if replica.service_trouble is not None:
         remarks.append(f"is stopped by its service: {replica.service_trouble}")
     if replica.transfer is not None:

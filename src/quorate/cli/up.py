@@ -74,7 +74,7 @@ class Wanted(NamedTuple):
 @click.option(
     "--replicas",
     type=click.IntRange(1, REPLICAS_MAX),
-    help=f"How many replicas, when the folder is made.  [default: {DEFAULT_REPLICAS}]",
+    help=f"Number of replicas of a new cluster.  [default: {DEFAULT_REPLICAS}]",
 )
 @directory_argument
 @click.option(
@@ -93,7 +93,7 @@ class Wanted(NamedTuple):
     f"[default: free ports of {LOOPBACK}]",
 )
 @click.option("--no-metrics", is_flag=True, help="Serve no metrics. A laboratory serves none either.")
-@click.option("--fresh", is_flag=True, help="Start from an empty state, whatever the folder holds.")
+@click.option("--fresh", is_flag=True, help="Erase the cluster's data, and start empty.")
 @click.option(
     "--service",
     type=service_named,
@@ -104,10 +104,9 @@ class Wanted(NamedTuple):
 @click.option(
     "--durability",
     type=click.Choice(["sync", "async", "memory"]),
-    help="Where votes and state are kept, when the folder is made.  "
-    f"[default: {DEFAULT_DURABILITY}; with --lab: memory]",
+    help=f"The durability of a new cluster.  [default: {DEFAULT_DURABILITY}; with --lab: memory]",
 )
-@click.option("--tls", is_flag=True, help="TLS between all processes, when the folder is made.")
+@click.option("--tls", is_flag=True, help="Use TLS between all processes of a new cluster.")
 @passphrase_option
 @click.option(
     "--lab",
@@ -136,8 +135,8 @@ def up(
     DIRECTORY is the cluster's folder, and is made if there is none. By default the service is Redis, and its gateway
     speaks the Redis protocol.
 
-    Waits for all replicas, and goes on with a quorum if some cannot start or be reached. Runs until Ctrl-C or SIGTERM,
-    which stops the gateway and then the replicas. A process that ends is reported and not started again.
+    Waits for all replicas, and continues with a quorum if some cannot start or be reached. Runs until Ctrl-C or
+    SIGTERM, which stops the gateway and then the replicas. A process that ends is reported and not started again.
 
     \b
     With --json each line has `event`, `text` and these fields:
@@ -210,9 +209,11 @@ def _find_cluster(directory: Path, wanted: Wanted) -> ClusterFolder | None:
     except OSError as error:
         raise ConfigurationError(f"{directory} cannot be read: {error.strerror}; choose another --dir") from error
     if not any((directory / name).exists() for name in (CLIENT_FOLDER, "replica-0")):
-        raise ConfigurationError(f"{directory} is not empty, and no cluster's folder; choose another --dir")
+        raise ConfigurationError(f"{directory} is not empty, and holds no cluster; choose another --dir")
     if (directory / UNFINISHED_FILE).exists():
-        raise ConfigurationError(f"{directory}: a restore was not ended: do it again, quorate restore FILE {directory}")
+        raise ConfigurationError(
+            f"{directory}: a restore was interrupted: do it again, quorate restore FILE {directory}"
+        )
     cluster = load_cluster(directory, ask_passphrase, needs_all=False)
     _compare(directory, cluster.configuration, wanted)
     with hold_folder(directory):  # where it runs already, that says more than a taken port
@@ -262,7 +263,7 @@ def _compare(directory: Path, configuration: ClusterConfiguration, wanted: Wante
         )
     if wanted.lab and not is_laboratory(directory):
         raise ConfigurationError(
-            f"{directory} was not made as a laboratory, and --lab needs a cluster created with --lab: "
+            f"{directory} is not a laboratory, and --lab needs a cluster created with --lab: "
             "leave out --lab, or choose another --dir"
         )
 
@@ -300,7 +301,7 @@ def _start_empty(cluster: ClusterFolder, here: dict[int, Path], why: str, emit: 
     if elsewhere := [folder.name for folder in cluster.replicas() if folder not in here.values()]:
         raise ConfigurationError(
             f"{cluster.path} has to start empty ({why}), and that needs the folders of all replicas: "
-            f"stop {', '.join(elsewhere)} and move what is theirs here, or choose another --dir"
+            f"stop {', '.join(elsewhere)} and move their folders here, or choose another --dir"
         )
     emit("notice", f"starting {cluster.path} empty: {why}")
     return start_new_history(cluster)
@@ -332,7 +333,7 @@ def _refuse_to_choose_an_incarnation(cluster: ClusterFolder, here: dict[int, Pat
     found = "; ".join(f"{incarnation} at {', '.join(names)}" for incarnation, names in members.items())
     raise ConfigurationError(
         f"the members in {cluster.path} are of different incarnations ({found}): copy the {CLUSTER_FILE} that names "
-        f"the folder in the replicas' `{STORAGE_FOLDER}` over the others. If a restore was not ended, do the restore "
+        f"the folder in the replicas' `{STORAGE_FOLDER}` over the others. If a restore was interrupted, do the restore "
         "again. To start empty, give --fresh"
     )
 

@@ -33,15 +33,15 @@ from quorate.monitor.survey import ask_all
 def upgrade(directory: Path, module: str | None, timeout: float, as_json: bool) -> None:
     """Switch a running cluster to a new version of its replicated classes, or to the newest format of its state.
 
-    DIRECTORY is the cluster's folder, or that of a client that is an administrator.
+    DIRECTORY is the cluster's folder, or an administrator's.
 
     With MODULE, all replicas change at the same sequence number to the version of MODULE that is in the current
     folder. Every replica needs it before: see `quorate stage`.
 
     Without MODULE it switches the format of the state, which ends a rolling upgrade. First install the new version of
     Quorate at every replica, one after the other: each is stopped, and started again with its folder. The cluster works
-    all the time, and goes on with the format that it has. Then this command has all replicas switch at the same
-    sequence number. There is no way back: from then on an older version cannot take part.
+    all the time, and continues with the format that it has. Then this command has all replicas switch at the same
+    sequence number. There is no downgrade: from then on an older version cannot take part.
 
     Nothing is changed unless every replica answers and has the new version or knows the new format.
 
@@ -49,8 +49,9 @@ def upgrade(directory: Path, module: str | None, timeout: float, as_json: bool) 
     Example:  quorate upgrade quorate-data
               quorate upgrade quorate-data bank
 
-    Exit codes: 0 the cluster uses the newest one; 1 a replica does not have it or cannot be asked, the client is no
-    administrator, or no answer came in time; 2 DIRECTORY is no client's folder, or there is no such MODULE.
+    Exit codes: 0 the cluster uses the new version or format; 1 a replica does not have it or cannot be asked, the
+    client is no administrator, or the request timed out; 2 DIRECTORY is not a client's folder, or there is no such
+    MODULE.
     """
     load_requester(directory, ask_passphrase)
     if module is not None:
@@ -97,6 +98,6 @@ async def _upgrade(directory: Path, timeout: float) -> int | None:
                 return await client.access.raise_state_format(STATE_FORMAT)
         except TimeoutError:
             raise RequestTimeout(
-                f"no answer that enough replicas vouch for came within {timeout:g} seconds; the same command again "
+                f"no answer that enough replicas vouch for came within {timeout:g} seconds; repeating the command "
                 "does no harm, and tells whether the format was raised"
             ) from None

@@ -425,7 +425,7 @@ def load_cluster(
         if replica_id not in here:
             raise ConfigurationError(
                 f"{folder.name} is not in {directory}, and this needs the folders of all replicas: copy its folder "
-                f"to {folder}; or restore into a new folder (docs/operations/backup.md); or take the way out in "
+                f"to {folder}; or restore into a new folder (docs/operations/backup.md); or see disaster recovery in "
                 "docs/operations/founding.md"
             )
         try:
@@ -433,7 +433,7 @@ def load_cluster(
         except ConfigurationError as error:
             if needs_all:
                 raise
-            raise ConfigurationError(f"{error}; or move {folder} away, to go on without this replica") from error
+            raise ConfigurationError(f"{error}; or move {folder} away, to continue without this replica") from error
         if is_behind(replica.configuration, cluster.configuration):
             replica = replica._replace(configuration=cluster.configuration)
         if replica.replica_id != replica_id:

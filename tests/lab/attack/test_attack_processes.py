@@ -311,7 +311,7 @@ def test_a_cluster_of_others_does_not_become_a_laboratory(tmp_path: Path, quorat
     completed = quorate("up", "--lab", "--dir", str(tmp_path / "cluster"))
 
     assert completed.returncode == 2
-    assert "was not made as a laboratory" in completed.stderr
+    assert "is not a laboratory" in completed.stderr
 
 
 @pytest.mark.parametrize(

@@ -173,7 +173,7 @@ def test_ctrl_c_keeps_what_was_run_and_leaves_nothing_behind(tmp_path: Path) -> 
     finally:
         process.kill()
         process.communicate()
-    assert "the same command goes on with them" in output
+    assert "the same command continues with them" in output
     assert "Traceback" not in output
     runs = [json.loads(line)["seeds"] for line in (tmp_path / "results.jsonl").read_text().splitlines()]
     deadline = time.monotonic() + scaled(10)

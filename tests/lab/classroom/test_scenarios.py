@@ -130,7 +130,7 @@ def test_a_file_is_named_with_the_line_that_is_wrong(tmp_path: Path) -> None:
     assert f"{file}, line 4: run: something is missing; say run 20" in play(str(file)).output
     assert "did you mean figure-1?" in play("figure1").output
     file.write_bytes(b"\xff\xfe")
-    assert "is no script: it is not text" in play(str(file)).output
+    assert "is not a script: it is not text" in play(str(file)).output
     assert play("figure-1", "--svg", str(tmp_path / "none" / "a.svg")).exit_code == 2
 
 

@@ -137,7 +137,7 @@ def test_generals_answer(page: PageServer) -> None:
 
 @pytest.mark.parametrize(
     ("content", "reason"),
-    [(None, "is no run file"), ("hello\n", "is no run file"), ('{"k":"run","v":9}\n', "has version 9")],
+    [(None, "is not a run file"), ("hello\n", "is not a run file"), ('{"k":"run","v":9}\n', "has version 9")],
 )
 def test_the_command_says_what_it_can_show(tmp_path: Path, content: str | None, reason: str) -> None:
     file = tmp_path / "run.jsonl"

@@ -193,8 +193,8 @@ def test_files_are_read_as_python_reads_them(
 @pytest.mark.parametrize(
     ("name", "source", "hint"),
     [
-        ("in_utf_16_of_check", GOOD.encode("utf-16"), "in_utf_16_of_check.py is no Python source"),
-        ("zeros_of_check", GOOD.encode("utf-16-le"), "zeros_of_check.py is no Python source"),
+        ("in_utf_16_of_check", GOOD.encode("utf-16"), "in_utf_16_of_check.py is not Python source"),
+        ("zeros_of_check", GOOD.encode("utf-16-le"), "zeros_of_check.py is not Python source"),
         ("lacks_one_of_check", b"import nosuch_of_check\n" + GOOD.encode(), "No module named 'nosuch_of_check'"),
         ("raises_of_check", GOOD.encode() + b"1 / 0\n", "ZeroDivisionError: division by zero"),
         ("stars_of_check", GOOD.encode() + b"    def ask(self, *names): ...\n", "give it one list or dict instead"),

@@ -32,7 +32,7 @@ def change_options(command: Callable[..., None]) -> Callable[..., None]:
     wait = click.option(
         "--wait", default=WAIT_SECONDS, show_default=True, type=Seconds(), help="Seconds to wait for the whole change."
     )
-    yes = click.option("--yes", is_flag=True, help="Do not ask. Without a terminal nobody is asked.")
+    yes = click.option("--yes", is_flag=True, help="Skip the confirmation, as when there is no terminal.")
     return directory_argument(yes(wait(timeout_option(json_option(passphrase_option(run))))))
 
 

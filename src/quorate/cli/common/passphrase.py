@@ -33,7 +33,7 @@ def passphrase_option(command: _Command) -> _Command:
         envvar=PASSPHRASE_FILE_VARIABLE,
         expose_value=False,
         callback=_note,
-        help=f"A file with the passphrase of an encrypted key; without it, {PASSPHRASE_VARIABLE} or you are asked.",
+        help=f"A file with the passphrase of an encrypted key. The default is {PASSPHRASE_VARIABLE} or a prompt.",
     )(command)
 
 
@@ -66,7 +66,7 @@ def choose_passphrase() -> str:
         return passphrase
     if not sys.stdin.isatty():
         raise ConfigurationError(
-            "--encrypt-keys needs a passphrase, and nobody can be asked: give --passphrase-file, or set "
+            "--encrypt-keys needs a passphrase, and there is no terminal: give --passphrase-file, or set "
             f"{PASSPHRASE_VARIABLE}"
         )
     chosen: str = click.prompt("Passphrase for all keys", hide_input=True, confirmation_prompt=True, err=True)

@@ -75,7 +75,7 @@ class Terms(NamedTuple):
 @click.option("--all", "whole_matrix", is_flag=True, help="Every attack, or those named, each on a cluster of its own.")
 @click.option("--list", "lists", is_flag=True, help="List the attacks, and what to expect of each.")
 @click.option("--seconds", type=Seconds(0.1), default=3.0, show_default=True, help="How long an attack lasts.")
-@click.option("--seed", type=int, default=1, show_default=True, help="Of the attackers' randomness.")
+@click.option("--seed", type=int, default=1, show_default=True, help="Random seed of the attackers.")
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
 @click.option("--markdown", is_flag=True, help="With --all: print the table in Markdown, for documents.")
 @click.option("--inside-namespaces", is_flag=True, hidden=True)
@@ -91,12 +91,12 @@ def attack(
     markdown: bool,
     inside_namespaces: bool,
 ) -> None:
-    """Attack the laboratory in DIRECTORY while a workload runs, and say what came of it: safety, linearizability,
+    """Attack the laboratory in DIRECTORY while a workload runs, and report the outcome: safety, linearizability,
     availability, time to recover.
 
-    STRATEGY is a traitor's, a lying client's, or a perturbation; a replica's may be joined by +. DIRECTORY is the
-    folder of a cluster that `quorate up --lab` runs. A replica that lied follows the rules again
-    afterwards, and stays counted as faulty. More than f at once are refused.
+    STRATEGY names a lie of a replica or client, or a fault; combine a replica's lies with +. DIRECTORY is the folder of
+    a cluster that `quorate up --lab` runs. A replica that lied follows the rules again afterwards, and stays counted as
+    faulty. More than f at once are refused.
 
     With --all, links are also cut between network namespaces, each with one replica: where the system does not let
     this user make some, those attacks are skipped, and the table says why.
@@ -210,7 +210,7 @@ async def _run_in_namespaces(attack: Attack, terms: Terms) -> Verdict:
         await process.wait()
         raise
     if process.returncode not in (0, BAD) or not output:
-        raise QuorateError(f"{attack.name} ended with exit code {process.returncode}; what it said stands above")
+        raise QuorateError(f"{attack.name} ended with exit code {process.returncode}; see its output above")
     return msgspec.convert(json.loads(output)[0], Verdict)
 
 

@@ -67,9 +67,11 @@ _REPORT_SECONDS: Final = 60.0
     type=click.Path(file_okay=False, path_type=Path),
     default=Path("quorate-data-campaign"),
     show_default=True,
-    help="The folder of the results and the report; one that holds results goes on where they end.",
+    help="The folder of the results and the report; existing results are resumed.",
 )
-@click.option("--resume", type=click.Path(exists=True, dir_okay=False, path_type=Path), help="A results file to go on.")
+@click.option(
+    "--resume", type=click.Path(exists=True, dir_okay=False, path_type=Path), help="A results file to resume."
+)
 @click.option("--mix", is_flag=True, help="Add to results of other sources; their seeds are run again.")
 @click.option("--json", "as_json", is_flag=True, help="One JSON document instead of text.")
 def campaign(
@@ -90,7 +92,7 @@ def campaign(
 ) -> None:
     """Run very many simulated worlds, spread over cores or machines, and make a report of them.
 
-    What is done is kept: stopped by Ctrl-C, by --seconds or by a power cut, the same command goes on where it was.
+    What is done is kept: stopped by Ctrl-C, by --seconds or by a power cut, the same command continues where it was.
 
     \b
     Example:  quorate campaign --seeds 0:20000
@@ -170,7 +172,7 @@ class _Session:
                 with self._progress() as progress:
                     self._run(runner, progress, done)
                 if runner.left:
-                    self._remark = "It was stopped before all its seeds were run: the same command goes on with them."
+                    self._remark = "It was stopped before all its seeds were run: the same command continues with them."
         self._write_report()
         self._print_ending()
 

@@ -74,8 +74,8 @@ class Terms(NamedTuple):
 
 
 @click.command()
-@click.option("--seconds", type=Seconds(1), default=60.0, show_default=True, help="How long faults are begun for.")
-@click.option("--seed", type=click.IntRange(0), help="Of the plan and of the callers; by default a new one.")
+@click.option("--seconds", type=Seconds(1), default=60.0, show_default=True, help="How long to inject faults.")
+@click.option("--seed", type=click.IntRange(0), help="Seed of the faults and the workload; random by default.")
 @click.option(
     "--replicas", type=click.IntRange(4, REPLICAS_MAX), default=4, show_default=True, help="How many there are."
 )
@@ -92,7 +92,7 @@ class Terms(NamedTuple):
     type=click.IntRange(0),
     default=0,
     show_default=True,
-    help="So many of the replicas run without the native extension.",
+    help="Number of replicas that run without the native extension.",
 )
 @click.option(
     "--default-settings",
@@ -104,8 +104,8 @@ class Terms(NamedTuple):
     type=click.Choice(list(SHAPES)),
     help="Put the replicas at different sites, with round trips of 20 to 300 ms. A relay delays and cuts their links.",
 )
-@click.option("--plan", "plans", is_flag=True, help="Print what a seed does to whom, and do nothing.")
-@click.option("--output", type=click.Path(path_type=Path), help="A new folder for everything that there is to see.")
+@click.option("--plan", "plans", is_flag=True, help="Print the seed's fault plan, and exit.")
+@click.option("--output", type=click.Path(path_type=Path), help="A new folder for the logs, the history and the data.")
 @click.option("--json", "as_json", is_flag=True, help="Print the verdict as one JSON document, for programs.")
 @click.option("--inside-namespaces", is_flag=True, hidden=True)
 def chaos(
@@ -123,17 +123,17 @@ def chaos(
 ) -> None:
     """Inject faults into a new cluster on this machine while clients work, and check what they saw.
 
-    From a seed replicas are killed, stopped, paused, cut off and damaged, up to f at a time, those that have not
-    recovered counted in; and now and then all of them are killed. Meanwhile callers read, write and transfer, through
-    two gateways and with the library, also in Lua scripts; others use blocking commands and pub/sub. Then:
-    nothing acknowledged is lost, nothing was executed or delivered twice, what callers saw is linearizable, and all
-    replicas come to one state without help.
+    From a seed replicas are killed, stopped, paused, cut off and damaged, up to f at a time, including those that have
+    not recovered; and now and then all of them are killed. Meanwhile callers read, write and transfer, through two
+    gateways and with the library, also in Lua scripts; others use blocking commands and pub/sub. Then: nothing
+    acknowledged is lost, nothing was executed or delivered twice, what callers saw is linearizable, and all replicas
+    come to one state without help.
 
     With the replicated classes of a module, callers make up calls from the types of the methods, and every answer has
     to be that of the class itself.
 
-    Links are cut between network namespaces; where this user may not make some, that is left out, and said.
-    When something is broken, the folder with the logs, the history and the replicas' files stays.
+    Links are cut between network namespaces; without the permission to create them, this fault is skipped, with a
+    notice. When something is broken, the folder with the logs, the history and the replicas' files stays.
 
     \b
     Example:  quorate chaos --seconds 600

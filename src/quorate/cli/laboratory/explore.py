@@ -25,8 +25,10 @@ from quorate.lab.small_worlds.weakened import WEAKENED
 @click.command()
 @click.option("--requests", default=1, show_default=True, help="Requests, and sequence numbers: 1 or 2.")
 @click.option("--views", default=2, show_default=True, help="Views 0 up to, not including, this one.")
-@click.option("--depth", type=click.IntRange(min=1), help="Stop after so many steps.  [default: when no state is left]")
-@click.option("--states", type=click.IntRange(min=1), help="Stop after so many states.")
+@click.option(
+    "--depth", type=click.IntRange(min=1), help="Stop after this many steps.  [default: when no state is left]"
+)
+@click.option("--states", type=click.IntRange(min=1), help="Stop after this many states.")
 @click.option("--traitors", metavar="I[,J]", help="Who lies.  [default: each primary, and one backup, in turn]")
 @click.option(
     "--powers", metavar="TYPE,...", help=f"What the traitors may send, of {', '.join(POWERS)}.  [default: all]"

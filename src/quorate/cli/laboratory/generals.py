@@ -134,12 +134,14 @@ def _options(parameter: str, build: Callable[..., object], *options: Decorator) 
 _N = click.option("--n", type=int, default=4, show_default=True, help="How many generals there are.")
 _M = click.option("--m", type=int, default=1, show_default=True, help="How many traitors to withstand.")
 _CHOICE = click.option(
-    "--choice", type=click.Choice(list(CHOICES)), default="majority", show_default=True, help="Makes one order of many."
+    "--choice",
+    type=click.Choice(list(CHOICES)),
+    default="majority",
+    show_default=True,
+    help="How several orders are combined.",
 )
-_SEED = click.option(
-    "--seed", type=int, default=0, show_default=True, help="For what is drawn at random, and the keys."
-)
-_TRAITORS = click.option("--traitors", default="", help="Their numbers, for example 0,3.")
+_SEED = click.option("--seed", type=int, default=0, show_default=True, help="Seed of the random choices and the keys.")
+_TRAITORS = click.option("--traitors", default="", help="The traitors' numbers, for example 0,3.")
 _ORDER = click.option("--order", default="attack", show_default=True, help="What the commander orders.")
 _COMMANDER = click.option("--commander", type=int, default=0, show_default=True, help="His number.")
 _TRACE = click.option("--trace", "with_trace", is_flag=True, help="Show every message.")
@@ -167,8 +169,8 @@ def generals() -> None:
     \b
     Example:  quorate generals om --n 7 --m 2 --traitors 0,3 --strategy split --trace
 
-    Exit codes: 0 the generals were run, whatever became of them; 1 IC1 or IC2 is broken where a theorem promises
-    them; 2 the question cannot be put to them.
+    Exit codes: 0 the generals were run, whatever became of them; 1 IC1 or IC2 is broken where a theorem promises them;
+    2 the command line is wrong.
     """
 
 

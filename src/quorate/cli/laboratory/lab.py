@@ -28,8 +28,8 @@ STOPPING: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 @click.command()
 @click.argument("source", required=False)
 @click.option("--dir", "directory", metavar="DIRECTORY", help="A running laboratory, in place of SOURCE.")
-@click.option("--values", is_flag=True, help="Of a running cluster, show what clients ask for and get.")
-@click.option("--record", type=click.Path(dir_okay=False), help="Of a running cluster, also write a run file.")
+@click.option("--values", is_flag=True, help="Show the operations and results of a running cluster.")
+@click.option("--record", type=click.Path(dir_okay=False), help="Also record a running cluster to this file.")
 @click.option("--port", type=click.IntRange(1, 65535), help=f"Where the page is.  [default: {PORT}, or a free one]")
 @click.option("--no-browser", is_flag=True, help="Only print the link.")
 @click.option(
@@ -59,8 +59,8 @@ def lab(
               quorate lab run.jsonl
               quorate lab --export pbft-tour
 
-    Exit codes: 0 stopped by Ctrl-C, or exported; 2 SOURCE is nothing that can be shown, the port is taken, or FOLDER
-    cannot be written.
+    Exit codes: 0 stopped by Ctrl-C, or exported; 2 SOURCE cannot be shown, the port is taken, or FOLDER cannot be
+    written.
     """
     if source and directory:
         raise ConfigurationError("give SOURCE or --dir, not both")
@@ -131,7 +131,7 @@ def _find(source: str | None) -> tuple[dict[str, str], dict[str, Route], str]:
     path = Path(source)
     if not path.is_file():
         raise ConfigurationError(
-            f"{source} is no run file and no folder; make a run file: quorate sim --seed 1 --record {source}"
+            f"{source} is not a run file or a folder; make a run file: quorate sim --seed 1 --record {source}"
         )
     _check(path)
     return {"kind": "file", "name": path.name}, {"/recording": recording(path)}, "/watch"
@@ -146,7 +146,7 @@ def _check(path: Path) -> None:
     except (ValueError, TypeError, KeyError):
         is_run = False
     if not is_run:
-        raise ConfigurationError(f"{path} is no run file; make one: quorate sim --seed 1 --record FILE")
+        raise ConfigurationError(f"{path} is not a run file; make one: quorate sim --seed 1 --record FILE")
     if header.get("v") != 1:
         raise ConfigurationError(f"{path} has version {header.get('v')} of the format; this version of Quorate reads 1")
 

@@ -86,7 +86,7 @@ def _read(name: str) -> str:
     except OSError as error:
         raise ConfigurationError(f"{name} cannot be read: {error.strerror}") from None
     except UnicodeDecodeError:
-        raise ConfigurationError(f"{name} is no script: it is not text") from None
+        raise ConfigurationError(f"{name} is not a script: it is not text") from None
 
 
 def _print_play(stage: Stage, blocks: Iterator[list[Played]]) -> None:

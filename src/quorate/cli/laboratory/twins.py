@@ -25,7 +25,7 @@ SHOWN_MAX = 10
 @click.command()
 @click.option("--replicas", default=4, show_default=True, help="How many replicas; f of them run twice.")
 @click.option(
-    "--phases", default=3, show_default=True, help="Run every way to partition the network in so many phases."
+    "--phases", default=3, show_default=True, help="Run every way to partition the network in this many phases."
 )
 @click.option("--samples", default=0, metavar="N", help="Instead of all scenarios, run N long ones drawn from seeds.")
 @click.option("--rounds", default=12, show_default=True, help="How many phases a sample has.")
@@ -60,7 +60,7 @@ def twins(
     if scenario is not None:
         _run_one(parse_scenario(scenario), rules, as_json)
     if samples < 0 or jobs < 1:
-        raise ConfigurationError("--samples and --jobs count: from 0, and from 1")
+        raise ConfigurationError("--samples must be at least 0, and --jobs at least 1")
     count = samples or count_scenarios(replicas, phases)
     chosen: Iterable[Scenario] = (
         (sample(replicas, rounds, number) for number in range(seed, seed + samples))
