@@ -54,3 +54,12 @@ def test_the_start_does_not_wait_for_ever_for_one_replica(monkeypatch, capsys, h
     with nullcontext() if has_quorum else pytest.raises(RuntimeError, match="StopIteration"):
         asyncio.run(start())
     assert ("going on" in capsys.readouterr().out) == has_quorum
+
+
+@pytest.mark.parametrize(("service", "can_be_attacked"), [("redis", True), ("objects", False)])
+def test_a_lab_suggests_an_attack_only_if_its_service_has_a_workload(tmp_path, service, can_be_attacked):
+    async def examples():
+        cluster = create_cluster(tmp_path / "cluster", [("127.0.0.1", 1)], service, Settings())
+        return list(supervisor.Supervisor(cluster, {}, print, None, "warning", is_laboratory=True)._examples())
+
+    assert any(" attack " in example for example in asyncio.run(examples())) == can_be_attacked

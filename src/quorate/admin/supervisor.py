@@ -323,7 +323,7 @@ class Supervisor:
         yield f"{command} status {directory}"
         if describe(self._service).load:
             yield f"{command} bench {directory}"
-        if self._is_laboratory:
+        if self._is_laboratory and describe(self._service).dialect:
             meaning = "the primary contradicts itself; attack --list has more"
             yield f"{command} attack equivocate {directory}    # {meaning}"
         if self._quorums.faults and (primary := self._running_members().get(self._primary)) is not None:
