@@ -91,7 +91,7 @@ lock: $(VENV)/.installed  ## Renew requirements.lock, the versions that tests ru
 bench: $(VENV)/.installed-for-development native packages-for-bench  ## Quorate beside its peers, in a quarter of an hour; ARGS="--full --output benchmarks/results" takes hours and writes the page there.
 	$(BIN)/python -m benchmarks $(ARGS)
 
-storage: $(VENV)/.installed-for-development native  ## What checkpoints, fetching a state, and disks cost; docs/operations/performance.md has figures.
+storage: $(VENV)/.installed-for-development native  ## What checkpoints, fetching a state, and disks cost; docs/reference/measurements.md has figures.
 	$(BIN)/python -m benchmarks.checkpoints
 	$(BIN)/python -m benchmarks.transfer
 	$(BIN)/python -m benchmarks.room

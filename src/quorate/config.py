@@ -150,7 +150,7 @@ SETTING_COMMENTS: Final = {
     "separate_requests": "clients send large requests to all replicas, and the primary orders them by their digests",
     "read_only_path": "answer what only reads without ordering it; every answer then needs a quorum of replicas",
     "slow_primary_factor": "leave a primary that proposes so many times later than agreement takes; 0: never",
-    "transport": '"tcp", or "tls": TLS 1.3, every member with a certificate; docs/operations/cluster.md',
+    "transport": '"tcp", or "tls": TLS 1.3, every member with a certificate; docs/operations/security.md',
     "operation_work_ms": "Redis: how much work one command, script or transaction may need; counted, not timed",
     "checkpoint_bytes": "a checkpoint also after so many bytes of requests; bounds the memory that they take",
 }

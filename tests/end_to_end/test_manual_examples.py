@@ -125,7 +125,7 @@ def reader(tmp_path):
 
 def test_the_tutorial(reader):
     tutorial = (ROOT / "docs" / "tutorial.md").read_text()
-    before, with_a_liar, after = re.split(r"Click \*(?:Break|Stop lying)\*", tutorial)
+    before, with_a_liar, after = re.split(r"[Cc]lick \*Break\*", tutorial)
     reader.follow(before)
     assert FOLLOWS["wrong-replies"].does.rstrip(".") in with_a_liar
     reader.click(what="lie", who=3, how="wrong-replies")

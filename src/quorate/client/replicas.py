@@ -43,7 +43,7 @@ _REMEDIES: Final = {
         "that does not needs `quorate join` with a member's cluster.toml"
     ),
     **dict.fromkeys(
-        CERTIFICATE_CODES, "`quorate init DIR --renew-certificates` makes new ones; see docs/operations/cluster.md"
+        CERTIFICATE_CODES, "`quorate init DIR --renew-certificates` makes new ones; see docs/operations/security.md"
     ),
 }
 """What to do about refusals that do not end by themselves."""

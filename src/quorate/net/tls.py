@@ -40,7 +40,7 @@ _RECORDS_MAX: Final = 1 << 24
 records in each direction under one key. Python cannot ask OpenSSL for new keys, so the side that connected makes a
 new connection."""
 _USED_UP: Final = "its TLS keys are used up; the next connection has new ones"
-_RENEW: Final = "`quorate init DIR --renew-certificates` makes new ones; docs/operations/cluster.md tells of your own"
+_RENEW: Final = "`quorate init DIR --renew-certificates` makes new ones; for your own, see docs/operations/security.md"
 _COPY: Final = "copy it from another member: all have the same"
 _Look = tuple[int, int, int]
 
