@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hashlib import sha1
 from random import Random
 
 import msgspec
@@ -43,6 +44,16 @@ def test_nothing_passes_from_one_script_to_the_next():
         new.ask("PING")
     assert used.ask("EVAL", LOOK, 0) == new.ask("EVAL", LOOK, 0)
     assert used.service._keyspace.work.left - new.service._keyspace.work.left in (0, 200_000)  # keeping a new script
+
+
+@pytest.mark.parametrize("state_format", [2, 3])
+def test_a_script_that_returns_a_compile_error_is_not_kept(state_format):
+    """The kept scripts are replicated state, so every release must agree on this."""
+    subject = Subject(state_format=state_format)
+    for error, exists in ((b"ERR Error compiling script", 0), (b"ERR other", 1)):
+        script = b"return redis.error_reply('%b')" % error
+        assert subject.ask("EVAL", script, 0) == b"-%b\r\n" % error
+        assert subject.ask("SCRIPT", "EXISTS", sha1(script).hexdigest()) == b"*1\r\n:%d\r\n" % exists
 
 
 def test_no_setting_of_cjson_outlasts_a_script(subject):

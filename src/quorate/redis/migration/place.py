@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from itertools import takewhile
 from typing import Any, Final, Protocol
@@ -12,12 +13,14 @@ from quorate.errors import ConfigurationError, QuorateError, RequestFailed
 from quorate.gateways.ports import Invoker
 from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError
 from quorate.redis.engine.operation import DATABASES, Pipeline, encode_command, encode_operation
-from quorate.redis.engine.work import POSTPONED
+from quorate.redis.engine.work import POSTPONED, too_much_work
 from quorate.redis.gateway.large import LargeInvoker
 
 Command = Sequence[bytes]
 _ANSWER_SECONDS: Final = 120.0
 _TOO_LARGE: Final = CommandError(REPLY_TOO_LARGE).reply
+_TOO_MUCH: Final = (REPLY_TOO_LARGE, POSTPONED, "ERR " + too_much_work("command", 0))
+"""Whole replies, with 0 in place of the budget, which differs between clusters."""
 
 
 class MovingFailed(QuorateError):
@@ -91,9 +94,7 @@ def given(reply: Any, place: Place, database: int, name: bytes) -> Any:
 
 def is_too_much(reply: object) -> bool:
     """Whether a cluster has refused a command for the size of its reply or for its work, and would answer less."""
-    return isinstance(reply, hiredis.ReplyError) and (
-        str(reply) == REPLY_TOO_LARGE or "operation_work_ms" in str(reply)
-    )
+    return isinstance(reply, hiredis.ReplyError) and re.sub(r"\d+", "0", str(reply)) in _TOO_MUCH
 
 
 def is_unknown_command(reply: object) -> bool:

@@ -100,6 +100,7 @@ def _run(call: Call, arguments: list[bytes], source: bytes | None, *, may_write:
     if source.startswith(b"#!"):
         check_memory(call, flags)
     reply = run_script(call, Script(body, digest), (keys, rest), may_write)
+    # The state format fixes this test: a valid script that returns such an error is not kept either.
     if is_new and not reply.startswith(b"-ERR Error compiling script") and call.keyspace.scripts.get(digest) is None:
         _keep(call, source)
     return reply

@@ -205,10 +205,8 @@ class Sandbox:
             if type(reply) is int:
                 raise OutOfWork if reply == _OUT_OF_WORK else OutOfMemory
             return reply if type(reply) is bytes else b"".join(reply.values())
-        except lua51.LuaError as error:
-            if "not enough memory" in str(error):  # a script's own errors never get here
-                raise MemoryError("a script cannot be run") from error
-            raise
+        except lua51.LuaMemoryError as error:  # a script's own errors never get here
+            raise MemoryError("a script cannot be run") from error
         finally:
             host.surroundings = host.failure = host.random = None
             if garbage > _GARBAGE_MAX:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
 
+from quorate.redis.engine.errors import NO_PERMISSION_FOR_CHANNEL, NO_PERMISSION_FOR_KEY
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.users import DEFAULT
@@ -15,6 +16,8 @@ ENTRIES_MAX: Final = 128
 """How many refusals are kept, as in Redis."""
 _TOGETHER_SECONDS: Final = 60.0
 """The same refusal within a minute is counted, and gets no entry of its own."""
+_DENIALS: Final = {b"key": f"-{NO_PERMISSION_FOR_KEY}".encode(), b"channel": f"-{NO_PERMISSION_FOR_CHANNEL}".encode()}
+"""Replies without their line ending, because a script appends its name and line number."""
 
 
 @dataclass(slots=True)
@@ -48,7 +51,7 @@ class AccessLog:
             if result.startswith(b"-WRONGPASS") and name in (b"auth", b"hello"):
                 self._add(session, b"auth", name, _user_in(words))
             elif result.startswith(b"-NOPERM"):
-                kinds = (kind for kind in (b"key", b"channel") if b"one of the %bs" % kind in result)
+                kinds = (kind for kind, denial in _DENIALS.items() if result.startswith(denial))
                 self._add(session, next(kinds, b"command"), name, session.user.name)
 
     def _add(self, session: Session, reason: bytes, name: bytes, user: bytes) -> None:
