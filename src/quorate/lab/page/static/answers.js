@@ -10,9 +10,9 @@ export function findAnswers(run) {
     if (reply.isHonest) honest.set(reply.r[0], [...(honest.get(reply.r[0]) ?? []), reply.d]);
     for (const t of reply.at ?? []) arrivals.set(`${reply.to} ${t}`, reply);
   }
-  return run.says.flatMap(({ t, who, text }) => {
-    const isError = text.startsWith("fails");
-    const reply = (isError || text.startsWith("gets")) && run.isHonest(who, t) && arrivals.get(`${who} ${t}`);
+  return run.says.flatMap(({ t, who, code }) => {
+    const isError = code === "error";
+    const reply = (isError || code === "result") && run.isHonest(who, t) && arrivals.get(`${who} ${t}`);
     if (!reply) return [];
     const [request] = reply.r;
     const isFalse = honest.get(request)?.includes(reply.d) === false;
@@ -24,12 +24,12 @@ export function findAnswers(run) {
 // and the new one are both true. So an answer is false only if the last executed write was finished before the read began.
 export function findFalseRead(run) {
   const answers = run.messages.filter(({ m }) => m === "READ-REPLY");
-  for (const { t, who, text } of run.says) {
-    const taken = text.startsWith("gets") && answers.find(({ to, at }) => to === who && at?.includes(t));
+  for (const { t, who, code } of run.says) {
+    const taken = code === "result" && answers.find(({ to, at }) => to === who && at?.includes(t));
     if (!taken || !run.isHonest(who, t)) continue;
     const honest = answers.filter(({ to, nonce, isHonest }) => isHonest && to === who && nonce === taken.nonce);
     if (honest.some(({ d }) => d === taken.d)) continue;
-    const began = run.says.findLast((say) => say.who === who && say.t < t && say.text.startsWith("asks"))?.t;
+    const began = run.says.findLast((say) => say.who === who && say.t < t && say.code === "request")?.t;
     const [last, { digest } = {}] = [...run.decided].findLast(([, decided]) => decided.t <= t) ?? [];
     const finished = run.accepted.filter((each) => !each.isError && each.t <= began);
     const isFinished = (request) => finished.some((each) => each.request === request);

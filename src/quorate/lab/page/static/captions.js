@@ -227,7 +227,7 @@ function* viewChanges(run) {
     const { t, e, by, view } = step;
     const primary = run.views.primaryOf(view);
     if (e === "view-change") {
-      const isOwnTimer = by === run.views.primaryOf(view - 1) && step.reason.startsWith("the oldest request");
+      const isOwnTimer = by === run.views.primaryOf(view - 1) && step.code === "request-timeout";
       const why = isOwnTimer ? " It gives up its own view: here the primary has a timer too, unlike in the paper." : "";
       yield {
         t,
@@ -242,7 +242,7 @@ function* viewChanges(run) {
           ? `Replica ${by} has a quorum of VIEW-CHANGEs, and sends NEW-VIEW. View ${view} begins, and it is the primary.`
           : `Replica ${by} accepts ${hasRefused ? "a later" : "the"} NEW-VIEW, and enters view ${view}. Its primary is replica ${primary}.`;
       yield { t, mark: "view", text };
-    } else if (e === "refused" && step.type === "NewView" && step.reason.includes("VIEW-CHANGE")) {
+    } else if (e === "refused" && step.type === "NewView" && step.code === "bad-view-changes") {
       yield {
         t: t + 1,
         mark: "story",

@@ -82,6 +82,7 @@ export function oldRequest(suspect) {
   return (
     old && {
       t: old.arrival,
+      hasDuration: true,
       text: `It sent ${run.names.get(old.r[0])} again, ${duration(old.t - executedAt(old.r[0]))} after it was executed. Replicas know it by its timestamp, and do not execute it again.`,
     }
   );
@@ -119,6 +120,7 @@ function flood({ run, who, since, mine }, kind) {
   if (place < 0) return null;
   return {
     t: sent[place].t,
+    hasDuration: true,
     text: `It sent ${place + 1} ${kind}s in ${duration(Math.max(1, sent[place].t - since))}. Replicas serve clients in turn.`,
   };
 }

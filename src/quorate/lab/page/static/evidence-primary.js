@@ -5,13 +5,7 @@ import { duration, quoted, replicas, versionsOf } from "./words.js";
 const SECOND = 1e6;
 const LATE = 5; // times as long as usual
 const IDLE = 10000; // microseconds in which any primary that is free to propose does so
-const TWO = "the primary told others something else";
-
-const IMPATIENT = [
-  "the oldest request was not executed in time",
-  "the primary proposes late",
-  "no NEW-VIEW came in time",
-];
+const IMPATIENT = ["request-timeout", "slow-primary", "new-view-timeout"];
 
 const proposalsOf = ({ mine }) => mine.filter(({ m, as }) => m === "PRE-PREPARE" && as === undefined);
 const roundsOf = ({ run, who }) => run.rounds.filter(({ view }) => run.views.primaryOf(view) === who);
@@ -48,8 +42,8 @@ export function twoProposals(suspect) {
 // A running cluster shows a view change without the proposals that caused it.
 function reportOfTwoProposals({ run, who, since }) {
   const found = run.steps.find(
-    ({ e, t, view, reason, isHonest }) =>
-      e === "view-change" && isHonest && t >= since && reason === TWO && run.views.primaryOf(view - 1) === who,
+    ({ e, t, view, code, isHonest }) =>
+      e === "view-change" && isHonest && t >= since && code === "equivocation" && run.views.primaryOf(view - 1) === who,
   );
   if (!found) return null;
   return {
@@ -111,9 +105,11 @@ export function wrongTime(suspect) {
   const found = first && proposalsOf(suspect).find((proposal) => Math.abs(lead(proposal)) > SECOND && isFresh(proposal));
   if (!found) return null;
   const error = Math.abs(lead(found));
-  const amount = error > 86400 * 366 * SECOND ? "years" : `${Math.round(error / SECOND)} s`;
+  const hasDuration = error <= 86400 * 366 * SECOND;
+  const amount = hasDuration ? `${Math.round(error / SECOND)} s` : "years";
   return {
     t: found.arrival,
+    hasDuration,
     text: `The time of day in its proposal for number ${found.n} is ${amount} ${lead(found) > 0 ? "ahead of" : "behind"} the backups' clocks.${fateOf(run, found)}`,
   };
 }
@@ -122,9 +118,9 @@ export function wrongTime(suspect) {
 export function ignoredRequest(suspect) {
   const { run, who, since } = suspect;
   for (const step of run.steps) {
-    const { e, t, view, reason, isHonest } = step;
+    const { e, t, view, code, isHonest } = step;
     const isAgainst = e === "view-change" && isHonest && t > since && run.views.primaryOf(view - 1) === who;
-    const found = isAgainst && IMPATIENT.includes(reason) && ignoredUntil(suspect, step);
+    const found = isAgainst && IMPATIENT.includes(code) && ignoredUntil(suspect, step);
     if (found) return found;
   }
   return null;
@@ -145,6 +141,7 @@ function ignoredUntil({ run, who, since, alibi }, gaveUp) {
   const meanwhile = others > 1 ? `, although it made ${others} other proposals` : "";
   return {
     t: gaveUp.t,
+    hasDuration: true,
     text: `It left ${run.names.get(ignored.r[0])} without a sequence number for ${duration(waited)}${meanwhile}. Replica ${gaveUp.by} gave up waiting.`,
   };
 }
@@ -161,6 +158,7 @@ export function slowProposal(suspect) {
   return (
     late && {
       t: late.times.propose,
+      hasDuration: true,
       text: `A request waited ${duration(wait(late))} for sequence number ${late.number}. Before the lie that took ${duration(usual)}.`,
     }
   );

@@ -37,6 +37,7 @@ export function lateNull({ run, since, mine, alibi }) {
     if (r?.length === 0 && recovery && alibi.timeToPropose(v, free, t) > LATE)
       return {
         t,
+        hasDuration: true,
         text: `Replica ${recovery.who} recovers, and needs empty proposals to reach a later checkpoint. The one for number ${n} was held back for ${duration(t - free)}.`,
       };
   }

@@ -49,8 +49,8 @@ function firstRefusal({ run, who, since }, isMeant, isOfLiar = ({ sender }) => s
 const refusalOf =
   (...types) =>
   (suspect) =>
-    firstRefusal(suspect, ({ type, reason }) => {
-      const isIncident = !suspect.ordinary.has(reason) && reason !== "not authentic";
+    firstRefusal(suspect, ({ type, reason, code }) => {
+      const isIncident = !suspect.ordinary.has(reason) && code !== "not-authentic";
       return isIncident && (!types.length || types.includes(paperName(type)));
     });
 
@@ -67,16 +67,16 @@ export const refusedRead = refusalOf("READ");
 const areInStep = ({ run, alibi }, { by, t }) => !alibi.covers(t) && !new Alibi(run, by).covers(t);
 
 export const notAuthentic = (suspect) =>
-  firstRefusal(suspect, (step) => step.reason === "not authentic" && areInStep(suspect, step));
+  firstRefusal(suspect, (step) => step.code === "not-authentic" && areInStep(suspect, step));
 
 export const refusedNumber = (suspect) =>
   firstRefusal(
     suspect,
-    (step) => step.type === "PrePrepare" && step.reason === "above the high watermark" && areInStep(suspect, step),
+    (step) => step.type === "PrePrepare" && step.code === "above-watermark" && areInStep(suspect, step),
   );
 
 // Such a request is refused under its key, not under the number of the replica that has the key.
 export function refusedOwnRequest(suspect) {
   const isOfLiar = ({ by }) => suspect.mine.some(({ m, to }) => m === "REQUEST" && to === by);
-  return firstRefusal(suspect, ({ reason }) => reason === "of a replica, and none to recover", isOfLiar);
+  return firstRefusal(suspect, ({ code }) => code === "not-a-client", isOfLiar);
 }

@@ -65,6 +65,7 @@ export function eagerViewChange(suspect) {
     if (call)
       return {
         t: arrival,
+        hasDuration: true,
         text: `It joined the call for view ${v} with an empty VIEW-CHANGE, ${duration(t - call.arrival)} after that of replica ${call.as ?? call.from} reached it. That still counts towards the quorum of ${run.quorum}.`,
       };
   }
@@ -106,8 +107,8 @@ export function withheldNewView(suspect) {
   const { run, since, sent, alibi } = suspect;
   for (const view of run.viewChanges.keys()) {
     const gaveUp = run.steps.find(
-      ({ e, view: next, reason, isHonest }) =>
-        e === "view-change" && isHonest && next === view + 1 && reason === "no NEW-VIEW came in time",
+      ({ e, view: next, code, isHonest }) =>
+        e === "view-change" && isHonest && next === view + 1 && code === "new-view-timeout",
     );
     const told = sent.filter(({ m, v, t }) => m === "NEW-VIEW" && v === view && t < gaveUp?.t).map(({ to }) => to);
     const begun = alibi.ledSince(view);

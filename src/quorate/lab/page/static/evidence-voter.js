@@ -154,6 +154,7 @@ export function replayed({ run, mine }) {
     if (t > original?.t + OLD)
       return {
         t: arrival,
+        hasDuration: true,
         text: `It sent replica ${to} the ${m} of replica ${as} for number ${n} again, ${duration(t - original.t)} late. A sender counts once for each view and number.`,
       };
   }

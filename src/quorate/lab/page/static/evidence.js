@@ -13,7 +13,6 @@ import { capital, nameOf } from "./words.js";
 
 const SIGNS = { ...ofClients, ...ofPrimaries, ...ofRecoveries, ...ofRefusals, ...ofViews, ...ofVoters };
 const SHOWN = 2;
-const DURATION = /\d (µs|ms|s)\b/;
 
 // For each lie of each liar: the findings in the order of their times, and what became of the liar as the primary.
 export function findEvidence(run, { lies, ordinary }) {
@@ -27,7 +26,7 @@ export function findEvidence(run, { lies, ordinary }) {
       const suspect = { run, who, since, sent, mine, ordinary, alibi: new Alibi(run, who) };
       const isInTime = (finding) => finding && !(finding.t > deed.until);
       // Columns of equal width distort time, so what is measured in them is no evidence.
-      const isSound = (finding) => isInTime(finding) && !(run.header.isInPhases && DURATION.test(finding.text));
+      const isSound = (finding) => isInTime(finding) && !(run.header.isInPhases && finding.hasDuration);
       const sequels = [ofViews.relented(suspect), ofViews.replaced(suspect)].filter(isInTime).sort((a, b) => a.t - b.t);
       return deed.how.map((how) => {
         const lie = lies.get(how);

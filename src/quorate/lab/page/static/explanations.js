@@ -72,7 +72,7 @@ function explainFlight(run, flight, now) {
 
 function whyInVain(run, { to, arrival, flaw }) {
   if (run.deedAt(to, "kill", arrival)) return "the receiver was dead";
-  if (flaw === "of another sender") return "the receiver takes it only from its author";
+  if (flaw === "wrong-sender") return "the receiver takes it only from its author";
   return flaw ? "it is not authentic" : "the receiver found it wrong";
 }
 

@@ -1,6 +1,7 @@
 // In a running cluster a phase may take a tenth of a millisecond or ten, and phases overlap. Nobody can follow that. So each
 // phase gets a column of equal width. Within a phase, messages keep their order. How long each one really took stays known.
 
+import { withCode } from "./codes.js";
 import { isTurnedAway } from "./run.js";
 
 const WIDTH = 1750,
@@ -26,7 +27,7 @@ const APART = 200000; // what is so far apart, in microseconds, belongs to diffe
 export function inPhases([header, ...events]) {
   const shown = [];
   let begin = 0;
-  for (const episode of episodesIn(events.map((event) => ({ ...event, real: event.t })))) {
+  for (const episode of episodesIn(events.map((event) => ({ ...withCode(event), real: event.t })))) {
     const { moved, length } = arrange(episode);
     for (const event of moved) {
       const at = event.at?.map((arrival) => arrival + begin) ?? event.at;
@@ -94,8 +95,8 @@ function columnsOf(events) {
 // One for a later view may be such a cause too. By "sender:view": the view among whose columns it stands, and its wave.
 function rankCalls(events) {
   const ranks = new Map();
-  for (const { e, t, by, view, reason } of events) {
-    if (e !== "view-change" || !reason?.startsWith("f + 1")) continue;
+  for (const { e, t, by, view, code } of events) {
+    if (e !== "view-change" || code !== "joined") continue;
     let wave = 0;
     for (const { m, v, from, as, to, at } of events) {
       if (m !== "VIEW-CHANGE" || to !== by || v < view || !(at?.[0] <= t)) continue;
@@ -112,7 +113,7 @@ function rankCalls(events) {
 function isSecondTry({ m, v, to, at, t }, events) {
   if (m !== "NEW-VIEW") return false;
   const refusals = events.filter((step) => step.type === "NewView" && step.by === to && step.t < (at?.[0] ?? t));
-  return refusals.some((step) => step.reason.includes("VIEW-CHANGE") && refusedBy(step, events)?.v === v);
+  return refusals.some((step) => step.code === "bad-view-changes" && refusedBy(step, events)?.v === v);
 }
 
 // The NEW-VIEW that a refusal is about: the last one that had arrived.

@@ -1,6 +1,7 @@
 // A run: what a run file says, put in the order in which a viewer needs it.
 
 import { findAnswers, findFalseRead } from "./answers.js";
+import { withCode } from "./codes.js";
 import { readDeeds } from "./deeds.js";
 import { findSplit, keepLogs } from "./logs.js";
 import { Numbering } from "./numbering.js";
@@ -15,11 +16,12 @@ const READS = ["READ", "READ-REPLY"];
 const SHOWN = new Set([...VOTES, ...READS, "REQUEST", "REPLY", "CHECKPOINT", "VIEW-CHANGE", "NEW-VIEW", "GARBAGE"]);
 
 // A message that is refused for such a reason arrives, but the rules never hear of it.
-export const isTurnedAway = ({ reason }) => reason === "not authentic" || reason === "of another sender";
+export const isTurnedAway = ({ code }) => code === "not-authentic" || code === "wrong-sender";
 
 export class Run {
-  constructor([header, ...events], numbering = new Numbering()) {
+  constructor([header, ...lines], numbering = new Numbering()) {
     if (header?.k !== "run" || header.v !== 1) throw new Error("This is no run file of version 1.");
+    const events = lines.map(withCode);
     const { n, f, quorum, weak, answers = weak } = header;
     Object.assign(this, { header, events, n, f, quorum, weak, answers });
     const ofKind = (kind) => events.filter(({ k }) => k === kind);
@@ -73,7 +75,7 @@ export class Run {
     const taken = lines.filter(({ at }) => at?.length).map(({ t, at }) => at[0] - t);
     const typical = taken.sort((a, b) => a - b)[taken.length >> 1] || 1000;
     const forged = new Map(
-      this.events.filter(isTurnedAway).map(({ t, sender, by, type, reason }) => [[t, sender, by, type].join(), reason]),
+      this.events.filter(isTurnedAway).map(({ t, sender, by, type, code }) => [[t, sender, by, type].join(), code]),
     );
     const messages = lines.map((line, id) => {
       // Nobody knows when a client of a live cluster sends or gets something. It is drawn as if it took as long as others.
@@ -90,8 +92,8 @@ export class Run {
   // A wrong NEW-VIEW and a correct one can look alike in a run file. The receiver's refusal tells them apart.
   markRefusedNewViews() {
     const lies = this.messages.filter(({ m, isHonest, arrival }) => m === "NEW-VIEW" && !isHonest && arrival !== null);
-    for (const { e, t, by, sender, type, reason } of this.steps) {
-      if (e !== "refused" || type !== "NewView" || reason === "for a view that was entered or left") continue;
+    for (const { e, t, by, sender, type, code } of this.steps) {
+      if (e !== "refused" || type !== "NewView" || code === "past-view") continue;
       const readAt = ({ arrival }) => this.readAt(by, arrival) ?? -Infinity;
       const [meant] = lies
         .filter((each) => each.from === sender && each.to === by && each.arrival <= t && !each.isRefused)

@@ -14,9 +14,9 @@ export class Views {
         this.moves.push({ t: event.t, by: event.who, view: 0, isEntered: true });
       }
       if (event.k === "view") {
-        const { t, who: by, view, reason, entered: isEntered } = event;
+        const { t, who: by, view, reason, code, entered: isEntered } = event;
         entered[by] = isEntered ? view : view - 1;
-        this.moves.push({ t, by, view, reason, isEntered, isReported: true }); // its messages are not in the run
+        this.moves.push({ t, by, view, reason, code, isEntered, isReported: true }); // its messages are not in the run
         const isBelieved = run.isHonest(by, t) && !run.hasLied(by, t);
         if (isBelieved && isEntered && view > this.at(t)) this.begun.set(view, t);
       }
@@ -51,7 +51,7 @@ export class Views {
 }
 
 // Whoever votes in a view has entered it. That matters in recordings that have gaps.
-function moveOf({ t, e, by, view, reason, m, from, as, v }) {
-  if (e === "view-change" || e === "entered-view") return { t, by, view, reason, isEntered: e === "entered-view" };
+function moveOf({ t, e, by, view, reason, code, m, from, as, v }) {
+  if (e === "view-change" || e === "entered-view") return { t, by, view, reason, code, isEntered: e === "entered-view" };
   return m === "PREPARE" && as === undefined ? { t, by: from, view: v, isEntered: true } : null;
 }

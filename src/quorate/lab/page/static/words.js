@@ -99,18 +99,19 @@ const REASONS = {
 };
 
 // Why a replica asks for a view change.
-export function reasonOf({ reason, view }) {
-  if (reason === "no NEW-VIEW came in time") return `view ${view - 1} could not be entered in time`;
-  return reason.startsWith("the new primary's NEW-VIEW was wrong")
-    ? "the NEW-VIEW was wrong"
-    : (REASONS[reason] ?? reason);
+export function reasonOf({ reason, code, view }) {
+  if (code === "new-view-timeout") return `view ${view - 1} could not be entered in time`;
+  return code === "bad-new-view" ? "the NEW-VIEW was wrong" : (REASONS[reason] ?? reason);
 }
+
+const hasView = (run, replica, now) =>
+  isKnown(run, replica, now) && !["kill", "recover"].some((what) => run.deedAt(replica, what, now));
 
 // Why an honest replica has left its view, and what it waits for. Null: it has not.
 export function waitOf(run, replica, now) {
-  if (!roleOf(run, replica, now).startsWith("wants")) return null;
   const own = run.views.of(replica, now),
     { view } = own;
+  if (own.isEntered || !hasView(run, replica, now)) return null;
   const why = own.reason ? `: ${reasonOf(own)}` : "";
   return `Replica ${replica} wants view ${view}${why}. ${stateOfView(run, view, now)} It does not vote until it enters a view.`;
 }
@@ -138,8 +139,7 @@ function stateOfView(run, view, now) {
 export function roleOf(run, replica, now) {
   const view = run.views.at(now),
     own = run.views.of(replica, now);
-  const hasView = isKnown(run, replica, now) && !["kill", "recover"].some((what) => run.deedAt(replica, what, now));
-  if (hasView && !own.isEntered) return `wants view ${own.view}`;
-  if (hasView && own.view !== view) return `${own.view < view ? "still" : "alone"} in view ${own.view}`;
+  if (hasView(run, replica, now) && !own.isEntered) return `wants view ${own.view}`;
+  if (hasView(run, replica, now) && own.view !== view) return `${own.view < view ? "still" : "alone"} in view ${own.view}`;
   return replica === run.views.primaryOf(view) ? "primary" : "backup";
 }
