@@ -58,7 +58,7 @@ class Listener:
     def deliver(self, time: int, sender: int, receiver: int, frame: bytes) -> None:
         self.frames.append((sender, receiver, frame))
 
-    def note(self, time: int, node: int | None, text: str) -> None:
+    def note(self, time: int, node: int | None, text: str, kind: object) -> None:
         pass
 
     def trace(self, time: int, node: int, effect: Trace) -> None:

@@ -107,6 +107,15 @@ def test_what_was_noticed_names_the_attacker() -> None:
     }
 
 
+def test_an_incident_is_noticed_whatever_its_wording() -> None:
+    refusal = Refusal("PrePrepare", "not from the primary of its view", 3, 2)
+    incident = f"{refusal.type}: {refusal.reason}"
+    before = Look({0: {}}, {0: told(0)})
+    after = Look({0: {"incidents": {incident: 2}}}, {0: told(0, refusals=(refusal,))})
+
+    assert noticed({0}, {3}, "lab-liar", before, after, since=0) == {f"{incident} of replica 3": 2}
+
+
 def test_any_broken_promise_is_bad() -> None:
     good = Verdict(attack="mute", kind="replica", row="B1")
 

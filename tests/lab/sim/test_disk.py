@@ -179,7 +179,7 @@ class Votes:
         if isinstance(message, PrePrepare | Prepare | Commit) and message.replica == sender:
             self.times[sender].append(time)
 
-    def note(self, time: int, node: int | None, text: str) -> None:
+    def note(self, time: int, node: int | None, text: str, kind: object) -> None:
         """Not looked at."""
 
     def trace(self, time: int, node: int, effect: Trace) -> None:

@@ -133,10 +133,9 @@ def noticed(
     for replica in correct:
         if replica in before.told and replica in after.told:
             incidents = _grown(before, after, replica, _incidents)
-            named = grown(_named(before.told[replica], attackers), _named(after.told[replica], attackers))
-            ours = {what: count for what, count in named.items() if what.partition(" of ")[0] in incidents}
+            named = grown(*(_named(look.told[replica], attackers, incidents) for look in (before, after)))
             frames = _grown(before, after, replica, lambda report: _frames(report, attackers, liar))
-            for what, count in chain(ours.items(), frames.items()):
+            for what, count in chain(named.items(), frames.items()):
                 counts[what] = counts.get(what, 0) + count
     return dict(sorted(counts.items(), key=lambda item: -item[1]))
 
@@ -150,9 +149,9 @@ def _incidents(report: Mapping[str, object]) -> Counts:
     return incidents if isinstance(incidents, dict) else {}
 
 
-def _named(told: Told, attackers: Collection[int]) -> Counts:
-    """The refused messages in an attacker's name."""
-    found = (refusal for refusal in told.refusals if refusal.sender in attackers)
+def _named(told: Told, attackers: Collection[int], incidents: Counts) -> Counts:
+    """The refused messages in an attacker's name that count among *incidents*."""
+    found = (one for one in told.refusals if one.sender in attackers and f"{one.type}: {one.reason}" in incidents)
     return {f"{one.type}: {one.reason} of replica {one.sender}": one.count for one in found}
 
 

@@ -26,7 +26,7 @@ from quorate.generals.svg import (
     text,
 )
 from quorate.lab.classroom.seen import MILLISECOND, Delivery, Loss, Note, Seen
-from quorate.lab.sim.trace import name_of_node
+from quorate.lab.sim.trace import NoteKind, name_of_node
 
 LEFT: Final = 200
 RIGHT: Final = WIDTH - MARGIN
@@ -48,7 +48,6 @@ COLOURS: Final = {
 }
 """The colours of the messages that have one. All others are grey."""
 PALE: Final = "#d1d5db"
-CRASH, RESTART = "crashes", "starts again"
 BESIDE: Final = 5
 """So far apart are messages that go the same way at the same time."""
 LABEL_WIDTH: Final = 130
@@ -85,7 +84,7 @@ class Picture:
 
     def _as_drawn(self, note: Note) -> Note:
         """A client asks when its request leaves, for before that it may have to open its session."""
-        if not note.text.startswith("asks"):
+        if note.kind is not NoteKind.REQUEST:
             return note
         sent = (each.time - MILLISECOND for each in self._messages if each.sender == note.node)
         return replace(note, time=next((time for time in sent if time >= note.time), note.time))
@@ -122,11 +121,11 @@ class Picture:
             yield text(LEFT - 20, y + 7, name, 22, ALARM if is_traitor else INK, anchor="end")
             since, is_up = float(LEFT), node not in self._down
             for note in self._notes:
-                if note.node == node and note.text in (CRASH, RESTART):
+                if note.node == node and note.kind in (NoteKind.CRASH, NoteKind.RESTART):
                     at = self._places[note.time]
                     yield self._life(since, at, y, is_up)
-                    since, is_up = at, note.text == RESTART
-                    if note.text == CRASH:
+                    since, is_up = at, note.kind is NoteKind.RESTART
+                    if note.kind is NoteKind.CRASH:
                         yield shape(Shape.CROSS, Spot(at, y, 10), "none", ALARM, 4)
             yield self._life(since, end, y, is_up)
 
@@ -206,7 +205,7 @@ class Picture:
 
 def _value(note: Note, name: str) -> str:
     """One of the details in a note, for example `2` of `* executed: sequence_number=2`."""
-    return note.text.partition(f"{name}=")[2].partition(" ")[0]
+    return str(note.details.get(name, ""))
 
 
 def _badge(x: float, y: float, numbers: Sequence[str]) -> Iterator[str]:

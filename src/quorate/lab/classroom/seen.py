@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final
 
-from quorate.lab.sim.trace import name_of_node
+from quorate.lab.sim.trace import NoteKind, name_of_node
 
 MILLISECOND: Final = 1000
 """Every message takes so long."""
@@ -53,6 +53,8 @@ class Note:
     """For what a replica traced, the name of that."""
     digest: str = ""
     """The batch that it is about, if any."""
+    details: dict[str, int | str] = field(default_factory=dict)
+    kind: NoteKind | None = None
 
 
 Seen = Delivery | Loss | Note

@@ -18,7 +18,7 @@ from quorate.lab.classroom.picture import Picture
 from quorate.lab.classroom.seen import MILLISECOND, Delivery, Loss, Note, Seen
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.plan import ClientPlan, NetworkPlan, Plan
-from quorate.lab.sim.trace import DUPLICATE, PAPER_NAMES, describe, describe_details, name_of_node
+from quorate.lab.sim.trace import DUPLICATE, PAPER_NAMES, NoteKind, describe, describe_details, name_of_node
 from quorate.lab.sim.world import World
 from quorate.messages.codec import decode, decode_batch, decode_envelope
 from quorate.messages.digests import NULL_DIGEST
@@ -182,9 +182,9 @@ class Stage:
         if loss.kind != PAPER_NAMES[Status] or self.shows_status:
             self.seen.append(loss)
 
-    def note(self, time: int, node: int | None, text: str) -> None:
+    def note(self, time: int, node: int | None, text: str, kind: NoteKind | None = None) -> None:
         """Something has happened to a node or to the whole world."""
-        self.seen.append(Note(time, node, text))
+        self.seen.append(Note(time, node, text, kind=kind))
 
     def trace(self, time: int, node: int, effect: Trace) -> None:
         """A replica has traced something."""
@@ -197,7 +197,7 @@ class Stage:
         text = f"* {effect.event}: {describe_details(details)}{_remark(effect)}"
         digest = effect.details.get("digest")
         name = self._digest(digest) if isinstance(digest, bytes) else ""
-        self.seen.append(Note(time, node, text, effect.event, name))
+        self.seen.append(Note(time, node, text, effect.event, name, details))
 
     def _digest(self, digest: bytes) -> str:
         return self._names.setdefault(digest, f"d{len(self._names)}")

@@ -21,6 +21,7 @@ from quorate.lab.sim.plan import (
     Turned,
     name_of,
 )
+from quorate.lab.sim.trace import NoteKind
 from quorate.lab.sim.world import Outcome, World
 
 KINDS: dict[type, str] = {
@@ -86,14 +87,14 @@ class Recorder:
         world, replicas = self._world, self._world.plan.replicas
         return not (world.replicas[node] if node < replicas else world.clients[node - replicas]).is_correct
 
-    def note(self, time: int, node: int | None, text: str) -> None:
+    def note(self, time: int, node: int | None, text: str, kind: NoteKind | None = None) -> None:
         """Something has happened to a node, or a client says something."""
         if node is None:
             return
         self._say("say", who=node, text=text[:TEXT_MAX])
-        if text == "takeover":  # the plan has its order, but not its time
+        if kind is NoteKind.TAKEOVER:  # the plan has its order, but not its time
             self._say("do", what="lie", who=node, how=next(self._takeovers).strategies)
-        elif text == "starts again" and node < self._world.plan.replicas:
+        elif kind is NoteKind.RESTART and node < self._world.plan.replicas:
             replica = self._world.replicas[node]
             if replica.is_correct and replica.has_lost_votes:
                 self._say("do", what="recover", who=node)

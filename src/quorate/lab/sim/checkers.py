@@ -97,6 +97,8 @@ class Judge:
         self._executed_here: dict[int, int] = {}
         """For each replica what its present process executed last."""
         self.rotten = Rotten()
+        self.state_incidents: set[str] = set()
+        """The keys under which replicas have counted incidents of their state."""
         self.revocations = Revocations(self.accuse)
         self._calls: list[Call] = []
         self._promised: list[Attempt] = []
@@ -375,6 +377,8 @@ class Judge:
     def _hear_refused(self, replica: int, details: Details) -> None:
         kind, reason, sender = details["type"], details["reason"], details["sender"]
         self.refusals[f"{kind}: {reason}"] += 1
+        if kind == "STATE":
+            self.state_incidents.add(f"{kind}: {reason}")
         if sender in self._replicas and reason not in ORDINARY:
             self.accuse("no slander", f"replica {replica} refused the {kind} of correct replica {sender}: {reason}")
 

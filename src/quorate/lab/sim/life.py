@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from quorate.core.effects import Trace
 from quorate.errors import MalformedMessage
-from quorate.lab.sim.trace import Tracer
+from quorate.lab.sim.trace import NoteKind, Tracer
 from quorate.messages.codec import Envelope, decode, decode_envelope
 from quorate.messages.protocol import (
     Batches,
@@ -74,7 +74,7 @@ class Life:
             self._about = name
             self._tracer.deliver(time, sender, receiver, frame)
 
-    def note(self, time: int, node: int | None, text: str) -> None:
+    def note(self, time: int, node: int | None, text: str, kind: NoteKind | None = None) -> None:
         """What happens to nodes concerns no number."""
 
     def trace(self, time: int, node: int, effect: Trace) -> None:

@@ -73,7 +73,7 @@ def check_states(replicas: Sequence[ReplicaNode], judge: Judge) -> None:
         ends.setdefault(hashed(service, number) + node.behaviour.core.tables.digest(), node.address)
         if not is_whole(service, number):
             judge.accuse("whole states", f"replica {node.address} ends with a state that is damaged")
-        if node.address in judge.rotten.found and not any(what.startswith("STATE: ") for what in report.incidents):
+        if node.address in judge.rotten.found and judge.state_incidents.isdisjoint(report.incidents):
             judge.accuse("told damage", f"replica {node.address} found its state damaged, and reports no incident")
     if len(ends) > 1:
         judge.accuse("equal states", f"these replicas end with different states: {sorted(ends.values())}")

@@ -21,6 +21,7 @@ from quorate.lab.sim.plan import ClockPlan
 from quorate.lab.sim.rules import STATE_EVERY, Rules
 from quorate.lab.sim.signature_cache import Remembering
 from quorate.lab.sim.stored import open_on
+from quorate.lab.sim.trace import NoteKind
 from quorate.messages.records import Record, RecoveryRecord, StableRecord
 from quorate.services.emptying import emptied
 
@@ -62,7 +63,7 @@ class Surroundings(Protocol):
     def address_of(self, client: bytes) -> int | None:
         """The address of a client, if it belongs to this world."""
 
-    def tell(self, node: int, text: str) -> None:
+    def tell(self, node: int, text: str, kind: NoteKind | None = None) -> None:
         """Tell whoever reads the trace."""
 
     def tell_event(self, node: int, event: Trace) -> None:
@@ -153,7 +154,8 @@ class ReplicaNode:
     def start(self) -> None:
         """Start the process, from what its disk holds."""
         self.incarnation += 1
-        self._world.tell(self.address, "starts" if self.incarnation == 1 else "starts again")
+        kind = NoteKind.RESTART if self.incarnation > 1 else None
+        self._world.tell(self.address, "starts again" if kind else "starts", kind)
         self._judge.see_start(self.address)
         self.service = Witness(self._machine.service(), self.disk, self.address, self._judge)
         try:
@@ -185,13 +187,13 @@ class ReplicaNode:
         try:
             contents = self.disk.read()
         except BitRotFound as error:
-            self._befalls(f"bit rot ({error})")
+            self._befalls("bit rot", error)
             self.lose_votes()
             return []
         for record in contents.records if self.is_correct else ():
             self._judge.see_persisted(self.address, record)
         if contents.damage is not None:
-            self._befalls(f"state rot ({contents.damage})")
+            self._befalls("state rot", contents.damage)
         if contents.state is not None and self.service.tree is None:
             emptied(self.service.service)
             self.service.install(*contents.state)
@@ -212,7 +214,7 @@ class ReplicaNode:
         self.behaviour = self._held = None
         self.stay_alive()
         self._inbox.clear()
-        self._world.tell(self.address, "crashes")
+        self._world.tell(self.address, "crashes", NoteKind.CRASH)
         damage = self.disk.crash(kept)
         if damage is not None:
             self._befalls(damage)
@@ -237,7 +239,7 @@ class ReplicaNode:
         what it does."""
         self.is_correct = False
         self.crash()
-        self._befalls("takeover")
+        self._befalls("takeover", kind=NoteKind.TAKEOVER)
         self.start()
 
     def lie(self, traitor: Behaviour) -> None:
@@ -277,9 +279,9 @@ class ReplicaNode:
         if held is not None and type(held.effects[held.first]) is Persist:
             self._world.schedule(self._world.now, lambda: self._go_on(held))
 
-    def _befalls(self, trouble: str) -> None:
-        self._world.count(trouble.partition(" (")[0])
-        self._world.tell(self.address, trouble)
+    def _befalls(self, trouble: str, detail: object = None, kind: NoteKind | None = None) -> None:
+        self._world.count(trouble)
+        self._world.tell(self.address, trouble if detail is None else f"{trouble} ({detail})", kind)
 
     def pause(self, until: int) -> None:
         """The process stands still. Frames that arrive wait for it."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from enum import Enum, auto
 from typing import Any, Final
 
 from quorate.core.effects import Trace
@@ -74,6 +75,15 @@ OUTCOMES: Final = {
 }
 
 Name = Callable[[bytes], str]
+
+
+class NoteKind(Enum):
+    """What a note reports, for recorders that do more than print it."""
+
+    REQUEST = auto()
+    CRASH = auto()
+    RESTART = auto()
+    TAKEOVER = auto()
 
 
 def short(digest: bytes) -> str:
@@ -184,7 +194,7 @@ class Tracer:
             text = f"{len(frame)} bytes that are no message"
         self._line(time, f"{self.name(sender)} -> {self.name(receiver)}", text)
 
-    def note(self, time: int, node: int | None, text: str) -> None:
+    def note(self, time: int, node: int | None, text: str, kind: NoteKind | None = None) -> None:
         """Something has happened to a node or to the whole world."""
         self._line(time, self.name(node), text)
 

@@ -16,6 +16,7 @@ from quorate.lab.sim.checkers import Attempt, Judge
 from quorate.lab.sim.nodes import Surroundings
 from quorate.lab.sim.plan import ClientPlan
 from quorate.lab.sim.register import ABSENT
+from quorate.lab.sim.trace import NoteKind
 from quorate.messages.protocol import Reply
 from quorate.messages.reads import ReadReply
 
@@ -249,7 +250,7 @@ class ClientNode:
             self._judge.see_asked(self.attempt)
         is_query = self._reads is not None and all(map(self._operations.only_reads, operations))
         verb = "asks without order for " if is_query else "asks "
-        self._world.tell(self.address, verb + "; ".join(map(_readable, operations)))
+        self._world.tell(self.address, verb + "; ".join(map(_readable, operations)), NoteKind.REQUEST)
         if is_query and self._reads is not None:
             self._known = Known({}, ())
             self._reads.begin(operations, self._world.now)

@@ -58,6 +58,7 @@ from quorate.lab.sim.signature_cache import Remembering
 from quorate.lab.sim.stored import open_on
 from quorate.lab.sim.takeovers import MovingAdversary
 from quorate.lab.sim.timeliness import Timeliness
+from quorate.lab.sim.trace import NoteKind
 from quorate.lab.sim.workload import ClientNode, Operations, Source, name_of_client
 from quorate.messages.records import Record
 from quorate.net.framing import frame_bytes_max_of
@@ -80,7 +81,7 @@ class Recorder(Protocol):
     def deliver(self, time: int, sender: int, receiver: int, frame: bytes) -> None:
         """A frame has arrived."""
 
-    def note(self, time: int, node: int | None, text: str) -> None:
+    def note(self, time: int, node: int | None, text: str, kind: NoteKind | None = None) -> None:
         """Something has happened to a node or to the whole world."""
 
     def trace(self, time: int, node: int, effect: Trace) -> None:
@@ -199,10 +200,10 @@ class World:
         """The address of a client."""
         return self._addresses.get(client)
 
-    def tell(self, node: int | None, text: str) -> None:
+    def tell(self, node: int | None, text: str, kind: NoteKind | None = None) -> None:
         """Something for whoever reads the trace."""
         if self.recorder is not None:
-            self.recorder.note(self.now, node, text)
+            self.recorder.note(self.now, node, text, kind)
 
     def tell_event(self, node: int, event: Trace) -> None:
         """What a replica traced, for whoever reads the trace."""
