@@ -11,6 +11,8 @@ from pathlib import Path
 from threading import Thread
 from typing import Any
 
+import pytest
+
 from quorate.client.sync import connect_sync
 from quorate.config import Settings
 from quorate.errors import QuorateError
@@ -65,6 +67,7 @@ def ask_in_vain(cluster: ClusterFolder, operation: bytes, seconds: float) -> Non
         ask(cluster, operation, seconds)
 
 
+@pytest.mark.processes
 def test_it_is_refused_after_some_deaths_and_can_be_skipped(tmp_path: Path, helpers: Any) -> None:
     (tmp_path / "deadly.py").write_text(SERVICE)
     addresses = [(LOOPBACK, port) for port in free_ports(4)]
@@ -95,6 +98,7 @@ def test_it_is_refused_after_some_deaths_and_can_be_skipped(tmp_path: Path, help
         replicas.end()
 
 
+@pytest.mark.processes
 def test_a_restart_ends_the_refusal_of_a_batch_that_was_acknowledged(tmp_path: Path, helpers: Any) -> None:
     """A broken release dies in the replay. Clients know the batch's results, so it cannot be skipped."""
     (tmp_path / "deadly.py").write_text(SERVICE)

@@ -22,7 +22,7 @@ from support.increments import increment
 from support.members import done
 from support.samples import long_except
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.cluster_settings(checkpoint_interval=16)]
 
 NAMES = ("bern", "lima", "oslo", "riga")
 

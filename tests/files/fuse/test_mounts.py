@@ -28,12 +28,13 @@ from quorate.files.client import Files
 from quorate.files.fuse import device
 from quorate.files.protocol.operations import FOUND, ROOT, GetRoot, Lookup, Read, SetQuota, SetVolume
 from support.clusters import Helpers, eventually
+from support.deadlines import scaled
 from support.files.rig import SECONDS, Rig, kill, need_fuse, unmount
 from support.needs import need_program
 
 pytestmark = pytest.mark.processes
 
-HANG_SECONDS = 240
+HANG_SECONDS = scaled(80)
 MKDIR_UNDER_SIGNALS = """
 import os, signal, sys
 signal.signal(signal.SIGALRM, lambda *_: None)

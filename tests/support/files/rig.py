@@ -16,9 +16,10 @@ from quorate.lab.attack.control import Lie, ask, tell
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.parent import environment_of_child
 from support.clusters import eventually
+from support.deadlines import scaled
 from support.needs import unavailable
 
-SECONDS = 30
+SECONDS = scaled(30)
 
 
 def why_no_mount(folder: Path) -> str | None:
