@@ -47,7 +47,7 @@ wheels: $(VENV)/.installed native  ## Build the packages quorate and quorate-nat
 
 # Without a Rust toolchain (exit code 3) the tests run in Python, except in CI.
 with_native = tools/build_native.sh $(VENV) $(1) || { [ $$? = 3 ] && [ "$$CI" != true ] && export QUORATE_NATIVE=0; } &&
-FOR_TESTS := $(VENV)/.installed-for-development packages-for-test
+FOR_TESTS := $(VENV)/.tests-compiled packages-for-test
 
 test: $(FOR_TESTS)  ## Lint, types and the quick tests, in about six minutes; ARGS goes to pytest.
 	@$(call with_native,$(PROFILE)) $(PYTEST) --tier quick $(ARGS)
@@ -166,6 +166,11 @@ $(VENV)/.installed-for-development: pyproject.toml requirements.lock | $(BIN)/py
 	@echo "installing Quorate, its dependencies and its tests' into $(VENV)"
 	@$(LOCKED) $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[test,bench]'
 	@touch $@ $(VENV)/.installed
+
+# Otherwise each worker of the first run would compile them. That run reports any error.
+$(VENV)/.tests-compiled: $(VENV)/.installed-for-development
+	@echo "compiling the tests"
+	@QUORATE_NATIVE=0 $(BIN)/pytest --collect-only >/dev/null; touch $@
 
 $(BIN)/python:
 	@[ $(PYTHON) != python3 ] || type -P python3 >/dev/null || $(call apt_install,python3 python3-venv ca-certificates)

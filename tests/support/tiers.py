@@ -11,7 +11,7 @@ import pytest
 TIERS = ("quick", "full", "long")
 ALWAYS_QUICK = ("tests/repository/", "tests/paper/")
 COSTS = Path(__file__).parents[1] / "costs.txt"
-CHEAP_SECONDS = 0.2
+CHEAP_SECONDS = 0.1
 """Maximum CPU time per case for the quick tier. COSTS lists the test functions that need more."""
 CLUSTER_WORKERS = 2
 """Number of workers that run real clusters. More clusters would starve each other on two cores."""
