@@ -242,7 +242,7 @@ def test_a_liar_that_now_and_then_tells_the_truth_changes_nothing(
 def test_what_is_too_large_for_one_answer_comes_in_parts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: int
 ) -> None:
-    monkeypatch.setattr("core.group.KeptCounter", lambda kept: RegisterService())
+    monkeypatch.setattr("support.core.group.KeptCounter", lambda kept: RegisterService())
     monkeypatch.setattr("quorate.core.pieces.largest_piece", lambda core: limit)
     group = Group(4, SMALL)
     session = group.open_session()

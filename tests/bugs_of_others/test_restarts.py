@@ -213,7 +213,7 @@ def test_scenario_12_checkpoints_in_quick_succession(monkeypatch: pytest.MonkeyP
     """etcd #18055: two snapshots in quick succession, and the second one was made of the first one's state. Here
     several checkpoints fall due in one turn, each while the hashing of the one before is under way: every digest is
     that of its own number at every replica (the referee compares them), and all become stable."""
-    monkeypatch.setattr("core.group.KeptCounter", SlowlyHashed)
+    monkeypatch.setattr("support.core.group.KeptCounter", SlowlyHashed)
     stage = Stage(4, Settings(checkpoint_interval=1, batches_in_flight=2))
     stage.open()
     stage.advance(100)

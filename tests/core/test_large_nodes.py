@@ -100,7 +100,7 @@ SMALL = [b"small%d" % number for number in range(40)]
 @pytest.fixture
 def laggard(monkeypatch: pytest.MonkeyPatch) -> Linked:
     """Replica 3 lacks three nodes that are too large, here above 300 KB, and forty that are not."""
-    monkeypatch.setattr("core.group.KeptCounter", lambda kept: RegisterService())
+    monkeypatch.setattr("support.core.group.KeptCounter", lambda kept: RegisterService())
     monkeypatch.setattr(pieces, "largest_piece", lambda core: 300_000)
     group = Linked(4, Settings(checkpoint_interval=4))
     session = group.open_session()

@@ -25,7 +25,7 @@ def table_of(service: Any) -> Any:
 def test_replicas_with_and_without_compiled_parts_are_equal(kinds: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each kind also finds that its memory is damaged, and fetches the state from the others."""
     made = count()
-    monkeypatch.setattr("core.group.KeptCounter", lambda kept: kinds[next(made) % 2]())
+    monkeypatch.setattr("support.core.group.KeptCounter", lambda kept: kinds[next(made) % 2]())
     group = Group(4, Settings(checkpoint_interval=4))
     random, session = Random(1), group.open_session()
     commands = [("SET", b"value"), ("INCR",), ("HSET", b"field", b"value"), ("RPUSH", b"a"), ("DEL",), ("SET", b"7")]

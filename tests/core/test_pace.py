@@ -34,7 +34,7 @@ class LaboriousCounter(CounterService):
 @pytest.fixture
 def group(monkeypatch: pytest.MonkeyPatch) -> Group:
     """Four replicas; with one request a batch."""
-    monkeypatch.setattr("core.group.KeptCounter", lambda kept: LaboriousCounter())
+    monkeypatch.setattr("support.core.group.KeptCounter", lambda kept: LaboriousCounter())
     return Group(4, Settings(checkpoint_interval=16, batch_requests_max=1))
 
 

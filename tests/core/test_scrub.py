@@ -21,7 +21,7 @@ KEYS = [b"key%d" % number for number in range(30)]
 @pytest.fixture
 def group(monkeypatch: pytest.MonkeyPatch) -> Group:
     """Four replicas with thirty registers in sixteen partitions, all of which are part of a stable checkpoint."""
-    monkeypatch.setattr("core.group.KeptCounter", lambda kept: RegisterService())
+    monkeypatch.setattr("support.core.group.KeptCounter", lambda kept: RegisterService())
     group = Group(4, SETTINGS)
     session = group.open_session()
     for timestamp, key in enumerate(KEYS, 1):
@@ -202,7 +202,7 @@ def test_disk_5_all_of_it_is_looked_at_a_little_at_a_time(group: Group, monkeypa
 
 def test_disk_5_who_is_alone_stops_and_tells(monkeypatch: pytest.MonkeyPatch) -> None:
     """Nobody has what was there. It executes nothing on what is damaged."""
-    monkeypatch.setattr("core.group.KeptCounter", lambda kept: RegisterService())
+    monkeypatch.setattr("support.core.group.KeptCounter", lambda kept: RegisterService())
     group = Group(1, SETTINGS)
     session = group.open_session()
     group.submit(group.request((b"write %s right" % KEYS[7],), session, 1), 0)

@@ -59,7 +59,7 @@ def test_a_damaged_replica_repairs_itself_at_the_next_checkpoint() -> None:
 
 def test_a_part_of_the_root_that_is_gone_is_emptied(monkeypatch: pytest.MonkeyPatch) -> None:
     """The Redis service has one table more while there are pieces of large operations."""
-    monkeypatch.setattr("core.group.KeptCounter", lambda kept: RedisService())
+    monkeypatch.setattr("support.core.group.KeptCounter", lambda kept: RedisService())
     group = Group(4, SETTINGS)
     session = group.open_session()
     ping = encode_operation(Pipeline(0, 2, encode_command([b"PING"])))

@@ -19,7 +19,7 @@ KEYS = [b"key%d" % number for number in range(60)]
 @pytest.fixture
 def group(monkeypatch: pytest.MonkeyPatch) -> Group:
     """Replica 2 was away for longer than its peers' history, and lacks all registers; one node a question."""
-    monkeypatch.setattr("core.group.KeptCounter", lambda kept: RegisterService())
+    monkeypatch.setattr("support.core.group.KeptCounter", lambda kept: RegisterService())
     monkeypatch.setattr(state_transfer, "PATHS_MAX", 1)
     group = Group(4, Settings(checkpoint_interval=4))
     session = group.open_session()

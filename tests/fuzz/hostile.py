@@ -286,6 +286,6 @@ def wanted_by(kind: type[Replica], data: bytes) -> list[tuple[int, list[Effect]]
             wanted.append((sender, effects))
             super().perform(sender, effects)
 
-    with patch("core.group.Replica", maker(kind)), patch("fuzz.hostile.Group", Watched):
+    with patch("support.core.group.Replica", maker(kind)), patch("fuzz.hostile.Group", Watched):
         replica(data)
     return wanted
