@@ -37,6 +37,8 @@ def parse(command, *words):
 
 
 def test_every_command_takes_the_argument_the_option_the_variable_and_the_default(commands, monkeypatch):
+    Path("named").mkdir()
+    Path("named/cluster.toml").touch()
     for name in commands.keys() - WITHOUT_A_CLUSTER - OF_ONE_MEMBER - WITH_OTHER_MODES:
         command = commands[name]
         assert isinstance(command, ClusterCommand), name
@@ -82,6 +84,25 @@ def test_optional_arguments(commands, name, words, directory, expected):
 def test_a_mistyped_folder_never_means_the_default(commands, cluster_folder, line):
     result = CliRunner().invoke(cli, line, env={"QUORATE_DIR": str(cluster_folder.path)})
     assert (result.exit_code, "typo" in result.stderr) == (2, True), result.output
+
+
+@pytest.mark.parametrize("line", ["files put cluster notes", "client add cluster"])
+def test_a_forgotten_argument_is_not_replaced_by_the_clusters_folder(commands, cluster_folder, line):
+    """`files put` would upload the private keys."""
+    result = CliRunner().invoke(cli, line, env={"QUORATE_DIR": "cluster"})
+    assert (result.exit_code, "Missing argument" in result.stderr) == (2, True), result.output
+
+
+@pytest.mark.parametrize("name", ["invoke", "rolling"])
+def test_words_after_two_dashes_are_the_command_unless_they_begin_with_a_cluster(commands, cluster_folder, name):
+    _, others = parse(commands[name], "named", "--", "echo", "a")
+    assert parse(commands[name], "--", "echo", "a") == ("quorate-data", others)
+    assert parse(commands[name], "--", "cluster", "echo", "a") == ("cluster", others)
+
+
+def test_a_local_folder_in_place_of_the_cluster_gets_the_remedy(commands, cluster_folder):
+    Path("notes").mkdir()
+    assert "--dir cluster" in CliRunner().invoke(cli, "files ls notes", env={"QUORATE_DIR": "cluster"}).stderr
 
 
 def test_the_default_is_announced_if_a_word_could_have_been_meant_as_the_folder(commands, capsys):

@@ -11,7 +11,7 @@ import click
 
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import (
-    ClusterCommand,
+    ForwardingCommand,
     directory_argument,
 )
 from quorate.cli.common.options import Seconds
@@ -22,7 +22,7 @@ from quorate.services.registry import describe
 REFUSED = 1
 
 
-class _Operation(ClusterCommand):
+class _Operation(ForwardingCommand):
     """The words of the operation. Words that begin with a dash have to be behind `--`, so that a mistyped option is
     noticed."""
 

@@ -14,7 +14,7 @@ from typing import Final
 import click
 
 from quorate.cli.common.directory import (
-    ClusterCommand,
+    ForwardingCommand,
     directory_argument,
 )
 from quorate.cli.common.options import Seconds
@@ -43,7 +43,7 @@ class _Doubt(Exception):
     """Why no further replica is restarted."""
 
 
-@click.command(cls=ClusterCommand)
+@click.command(cls=ForwardingCommand)
 @directory_argument
 @click.argument("command", nargs=-1, required=True)
 @click.option(

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from glob import glob
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
+from quorate.folders.folder import CLUSTER_FILE
 from quorate.wording import printable
 
 VARIABLE: Final = "QUORATE_DIR"
@@ -37,11 +39,16 @@ def default_directory() -> str:
     return os.environ.get(VARIABLE) or DEFAULT
 
 
+def _holds_cluster(word: str) -> bool:
+    """Whether this is the folder of a cluster, or of one of its members."""
+    return bool(word) and any(glob(pattern, root_dir=word) for pattern in (CLUSTER_FILE, f"*/{CLUSTER_FILE}"))
+
+
 class ClusterCommand(click.Command):
     """A command with a `directory_argument`, which may be left out even if other arguments follow it.
 
-    The form of the command line decides whether it is given, not whether a folder exists. Otherwise a mistyped folder
-    would select the default cluster."""
+    The form of the command line decides whether it is given, so a mistyped folder never selects the default cluster.
+    A cluster's folder in first place is always DIRECTORY, so a forgotten argument never shifts the others."""
 
     def __init__(self, *arguments: Any, **attributes: Any) -> None:
         super().__init__(*arguments, **attributes)
@@ -51,8 +58,8 @@ class ClusterCommand(click.Command):
         self._comes_first = positional[0] is self._directory
         self.params.insert(0, click.Option(["--dir"], metavar="DIRECTORY", expose_value=False, help=DIR_HELP))
 
-    def names_directory(self, words: Sequence[str]) -> bool:
-        """Whether DIRECTORY is among the positional words: there are more than the other arguments require."""
+    def names_directory(self, words: Sequence[str], args: Sequence[str]) -> bool:
+        """Whether DIRECTORY is among the positional *words* of *args*: the other arguments require fewer."""
         return len(words) > sum(one.required for one in self._others)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -60,18 +67,30 @@ class ClusterCommand(click.Command):
         options: list[click.Parameter] = [one for one in self.get_params(ctx) if isinstance(one, click.Option)]
         parser = click.Command(self.name, params=options, add_help_option=False).make_parser(ctx)
         given, words, _ = parser.parse_args(list(args))
-        is_positional = "dir" not in given and self.names_directory(words)
+        may_begin_with_it = bool(words) and self._comes_first and "dir" not in given
+        begins_with_it = may_begin_with_it and _holds_cluster(words[0])
+        is_positional = begins_with_it or ("dir" not in given and self.names_directory(words, args))
         directory = given.get("dir", default_directory())
         ctx.meta[_IS_OMITTED] = not is_positional
         ctx.default_map = {str(self._directory.name): directory if self._directory.nargs == 1 else [directory]}
         rest = super().parse_args(ctx, args)
-        if words and self._comes_first and "dir" not in given and not ctx.resilient_parsing:
-            if not is_positional:  # the user may have named a folder, and forgotten another argument
+        if may_begin_with_it and not begins_with_it and not ctx.resilient_parsing:
+            if not is_positional:  # the user may have mistyped a folder, and forgotten another argument
                 click.echo(printable(f"using the cluster in {directory}"), err=True)
-            elif self._has_optional_words() and os.path.isdir(directory) and not os.path.exists(words[0]):
+            elif self._has_optional_words() and _holds_cluster(directory):
                 remedy = f"The first argument is DIRECTORY; for the default cluster, add --dir {directory}"
-                ctx.fail(printable(f"{words[0]} does not exist. {remedy}"))
+                ctx.fail(printable(f"{words[0]} has no readable {CLUSTER_FILE}. {remedy}"))
         return rest
 
     def _has_optional_words(self) -> bool:
         return any(not one.required or one.nargs < 0 for one in self._others)
+
+
+class ForwardingCommand(ClusterCommand):
+    """A command that passes on the words after `--`."""
+
+    def names_directory(self, words: Sequence[str], args: Sequence[str]) -> bool:
+        """Whether a positional word comes before `--`, if that is given."""
+        if "--" in args:
+            return len(words) > len(args[args.index("--") + 1 :])
+        return super().names_directory(words, args)
