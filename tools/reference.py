@@ -27,7 +27,9 @@ What `quorate COMMAND --help` prints, for every command. Many take `--json`, for
 | 0 | all is well |
 | 1 | the cluster is unhealthy, or what was asked of it failed |
 | 2 | the command line, a file or a folder is wrong |
-| 3 | a replica stopped because of a defect, or because its storage failed |
+| 3 | a replica stopped because of a defect, or because its storage failed; for `doctor`, act soon |
+| 4 | the replica has left the cluster |
+| 5 | a change is proposed, and awaits approvals |
 """
 
 _SETTINGS: Final = """# Settings

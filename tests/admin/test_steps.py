@@ -283,6 +283,14 @@ def test_names_can_be_repeated_without_a_record(cluster, tmp_path):
         remove(tmp_path, "replica-9")
 
 
+def test_the_library_refuses_the_numbers_that_the_commands_refuse(cluster, tmp_path):
+    options = watching.Options(tmp_path, 0, 0)
+    with pytest.raises(ConfigurationError, match="invalid count"):
+        asyncio.run(members.change_members(options, count=-1))
+    with pytest.raises(ConfigurationError, match="HOST:PORT"):
+        asyncio.run(members.move_member(options, "0", "127.0.0.1", 70_000))
+
+
 def test_a_replica_that_has_left_is_not_replaced_again(cluster, tmp_path):
     def replace_by(name):
         options = watching.Options(tmp_path, 0, 0)

@@ -45,6 +45,24 @@ ONE_TRY = {"socket_timeout": 100, "retry": Retry(NoBackoff(), 0)}
 
 
 @pytest.mark.quick
+def test_a_replaced_member_serves_and_up_warns_when_too_few_folders_are_left(start_cluster, tmp_path):
+    cluster = start_cluster().wait_until_up()
+    directory = cluster.directory
+    assert cluster.redis().incr("counter") == 1
+    done("member", "replace", directory, "1")
+    cluster.kill_replica(3)  # now the quorum needs the new member
+    assert cluster.redis(**ONE_TRY).incr("counter") == 2
+    done("backup", directory, tmp_path / "backup")
+    done("verify", tmp_path / "backup", "--keys", directory)
+    cluster.end()
+
+    for name in ("replica-2", "replica-3"):
+        shutil.rmtree(directory / name)
+    again = start_cluster(directory=directory, with_redis=False)
+    assert "kill -9" not in again.event("ready")["text"]
+    assert "no-quorum" in [event["event"] for event in again.events]
+
+
 @pytest.mark.default_settings
 def test_a_replica_is_replaced_and_settings_change_under_load_and_all_survives_a_restart(start_cluster, tmp_path):
     cluster = start_cluster("--tls").wait_until_up()

@@ -15,6 +15,7 @@ from typing import Final
 
 import msgspec
 
+from quorate.address import Address
 from quorate.admin import newcomers
 from quorate.admin.changing import Change
 from quorate.admin.refusals import another_change
@@ -26,6 +27,7 @@ from quorate.errors import ConfigurationError
 from quorate.folders.folder import APPLICATION_FOLDER, AUTHORITY_FOLDER, CLIENT_FOLDER
 from quorate.messages.access import NAME_RULE
 from quorate.messages.members import MEMBER_NAME
+from quorate.messages.protocol import REPLICAS_MAX
 from quorate.own_command import own_name
 from quorate.runtime.lifetime import is_running
 
@@ -38,6 +40,8 @@ async def change_members(
 ) -> ClusterConfiguration:
     """Add, remove or replace replicas. *leaving* are ids or names. The newcomers are either *joining*, which run
     already, or *count* replicas whose folders are made in the cluster's folder."""
+    if not 0 <= count <= REPLICAS_MAX:
+        raise ConfigurationError(f"invalid count {count}: expected 0 to {REPLICAS_MAX}")
     if joining and count:
         raise ConfigurationError("--count is for replicas that are made here: leave it out, or the files")
     for one in joining:
@@ -69,6 +73,7 @@ async def change_members(
 
 async def move_member(options: Options, replica: str, host: str, port: int) -> ClusterConfiguration:
     """Give the replica with this id or name another address."""
+    host, port = Address.parse(f"{host}:{port}", "address")
 
     def make_wish(standing: Standing) -> Wish:
         present = find_replica(standing, replica)

@@ -244,6 +244,9 @@ class Supervisor:
                     self._report_up(replica_id, name, answer)
             waiting, now = {replica_id for replica_id, name in names.items() if name not in up}, time.monotonic()
             if not waiting and not self._end.done():
+                if sum(not isinstance(one, NoAnswer) for one in standing.answers) < self._quorums.quorum:
+                    remedy = "start the other replicas; if they are lost, see docs/operations/trouble.md"
+                    self._emit("no-quorum", f"too few replicas answer for a quorum, so clients wait: {remedy}")
                 return
             if standing.report.faults_left >= 0:
                 patience = min(patience, 2 * now - began + STRAGGLER_SECONDS)
@@ -326,7 +329,8 @@ class Supervisor:
         if self._is_laboratory and describe(self._service).dialect:
             meaning = "the primary contradicts itself; attack --list has more"
             yield f"{command} attack equivocate {directory}    # {meaning}"
-        if self._quorums.faults and (primary := self._running_members().get(self._primary)) is not None:
+        can_lose_one = len(self._running_members()) > self._quorums.quorum
+        if can_lose_one and (primary := self._running_members().get(self._primary)) is not None:
             meaning = f"replica {self._primary}, the primary: the next one takes over in a view change"
             yield f"kill -9 {primary.pid}    # {meaning}"
 

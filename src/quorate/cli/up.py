@@ -150,7 +150,7 @@ def up(
       newcomer-started                    name, pid
       replica-left                        pid
       replica-exited, gateway-exited      pid, exit_code (negative for a signal)
-      notice, stopped
+      no-quorum, notice, stopped
 
     \b
     Example:  quorate up --replicas 7 --redis 127.0.0.1:6380
