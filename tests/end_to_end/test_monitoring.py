@@ -138,7 +138,7 @@ def test_the_doctor_checks_a_backup_and_names_a_replica_that_is_down(
     cluster.kill_replica(0)
     found = doctor(cluster.directory, "--bundle", str(tmp_path / "bundle.json"))
     assert (found["exit_code"], found["faults_left"], found["progress"]["answer"]) == (1, 0, "yes")
-    assert "replica-0 does not run; its votes are whole" in found["replicas"]["findings"][1]["text"]
+    assert "replica-0 does not run; its votes are intact" in found["replicas"]["findings"][1]["text"]
     assert json.loads((tmp_path / "bundle.json").read_text())["status"]["replicas"][0]["reachable"] is False
 
 

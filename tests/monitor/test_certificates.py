@@ -75,7 +75,7 @@ def test_a_replicas_certificate_is_not_blamed_on_the_client(
 
     assert not report.is_refused
     assert ("certificates of replicas" in describe_report(report)) == (len(failing) > 1)
-    assert not any("check the way" in note for note in report.notes)
+    assert not any("check the network between this client" in note for note in report.notes)
     found = denied(cluster, answers)
     assert "it has stopped" not in found.get("margin", "")
     for text in (" ".join(report.problems), found["certificates"]):

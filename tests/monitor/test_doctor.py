@@ -140,7 +140,7 @@ def test_the_folders_of_a_cluster_that_is_down_are_read_and_not_changed(tmp_path
 
     assert result.exit_code == 1
     for words in (
-        *("replica-0 does not run; its votes are whole", "replica-1 does not run; its votes are damaged"),
+        *("replica-0 does not run; its votes are intact", "replica-1 does not run; its votes are damaged"),
         *("replica-2 would not start", "replica-3 runs, pid"),
         "replica-4 was never started here: if a copy of it has ever run, start that copy",
         *("unknown Do the clocks agree?", "Act now."),

@@ -294,7 +294,7 @@ def _is_loopback(host: str) -> bool:
 QUESTIONS: Final[dict[str, tuple[str, Callable[[_Case], Trial]]]] = {
     "replicas": ("Do all replicas answer, in one view?", _replicas),
     "links": ("Do those that answer hear each other?", _links),
-    "margin": ("Is a margin left, as far as the cluster's size has one?", _margin),
+    "margin": ("Can another replica fail, if the cluster is large enough for that?", _margin),
     "progress": ("Are operations executed?", _progress),
     "lag": ("Have all caught up?", _lag),
     "states": ("Are their states equal?", _states),

@@ -72,7 +72,7 @@ def _next_start(folder: ReplicaFolder) -> str:
     except StorageDamaged as error:
         return f"its votes are damaged ({error}): {recovers}"
     check_settings(folder)
-    return f"its votes are whole: start it with {start}"
+    return f"its votes are intact: start it with {start}"
 
 
 def _space(folder: ReplicaFolder) -> list[Finding]:

@@ -120,6 +120,6 @@ def seen_by_others(replicas: Sequence[Replica], weak: int, interval: int) -> Ite
             advice = (
                 "links that are open outlast a certificate, so mend that before any restart"
                 if fault_of(replica)
-                else "check the way from this client to it too"
+                else "check the network between this client and that replica too"
             )
             yield f"the others have heard replica {replica.id} lately: {advice}"
