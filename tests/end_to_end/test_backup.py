@@ -89,7 +89,6 @@ def test_from_a_cluster_under_load_to_a_new_one(
     assert min(number for number, _ in digests(helpers, new)) > made["sequence_number"]
 
 
-@pytest.mark.quick
 def test_a_cluster_takes_its_own_backup_back(start_cluster: Any, helpers: Any, quorate: Any, tmp_path: Path) -> None:
     """In place; the same clients go on, and the folder of one stopped replica is as good a source."""
     old, file, other = make(tmp_path / "old"), tmp_path / "file", tmp_path / "other"

@@ -27,7 +27,7 @@ with quorate.connect_sync(sys.argv[1]) as cluster:
 """
 
 
-@pytest.fixture(autouse=True, params=[2, 3])
+@pytest.fixture(autouse=True, params=[2, pytest.param(3, marks=pytest.mark.quick)])
 def unpacked(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     {2: format_2, 3: format_3}[request.param].unpack(tmp_path)
     monkeypatch.chdir(tmp_path)
@@ -54,7 +54,6 @@ def deposit_and_lock(start_cluster: Any, folder: Path) -> tuple[int, int]:
     return balance, token
 
 
-@pytest.mark.quick
 def test_redis(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
     """Its backup, a backup of two of its folders, and the cluster itself."""
     quorate(helpers, "backup", "redis/replica-0", "redis/replica-3", "folders.backup")
@@ -77,7 +76,6 @@ def test_redis(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
         assert cluster.end() == 0
 
 
-@pytest.mark.quick
 def test_classes_whose_version_changed_after_the_last_checkpoint(
     start_cluster: Any, helpers: Any, tmp_path: Path
 ) -> None:
