@@ -697,7 +697,7 @@ def test_silence_is_not_taken_for_an_answer(start_cluster, monkeypatch):
         raise quorate.RequestTimeout("it executes a long operation")
 
     directory = start_cluster(with_redis=False).wait_until_up().directory
-    monkeypatch.setattr("quorate.client.aio.AsyncClient.inspect", inspect)
+    monkeypatch.setattr("quorate.client.inspection.Inspections.ask", inspect)
     for command in (("member", "cancel"), ("member", "list"), ("settings",)):
         result = CliRunner().invoke(cli, [*command, str(directory)])
         assert (result.exit_code, "too few replicas answer" in result.output) == (1, True), result.output

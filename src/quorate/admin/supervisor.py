@@ -244,7 +244,7 @@ class Supervisor:
                     self._report_up(replica_id, name, answer)
             waiting, now = {replica_id for replica_id, name in names.items() if name not in up}, time.monotonic()
             if not waiting and not self._end.done():
-                if sum(not isinstance(one, NoAnswer) for one in standing.answers) < self._quorums.quorum:
+                if not standing.has_quorum:
                     remedy = "start the other replicas; if they are lost, see docs/operations/trouble.md"
                     self._emit("no-quorum", f"too few replicas answer for a quorum, so clients wait: {remedy}")
                 return
