@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import random
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -143,3 +144,10 @@ def test_a_cluster_that_is_down_is_an_error_of_connecting(fake_cluster: Any, run
             await asyncio.to_thread(connect_sync, tmp_path / "nowhere")
 
     run(scenario())
+
+
+def test_reconnecting_leaves_the_programs_random_sequence_alone(cluster_folder):
+    state = random.getstate()
+    with pytest.raises(ClusterUnreachable):
+        connect_sync(cluster_folder.path, wait_seconds=0.5)
+    assert random.getstate() == state

@@ -88,6 +88,10 @@ def _why(error: Exception) -> str:
     return getattr(error, "strerror", None) or str(error)
 
 
+_JITTER: Final = random.SystemRandom()
+"""Not the global generator, which the program may have seeded."""
+
+
 class _Opener:
     """What all links of one listener or dialer have in common."""
 
@@ -290,7 +294,7 @@ class Dialer:
         handler: LinkHandler,
         limits: LinkLimits = _LIMITS,
         counters: dict[str, int] | None = None,
-        jitter: Callable[[], float] = random.random,
+        jitter: Callable[[], float] = _JITTER.random,
         credentials: Credentials | None = None,
         tell: Tell = _tell_nobody,
         switchboard: Switchboard | None = None,
