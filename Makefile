@@ -54,12 +54,22 @@ test: $(FOR_TESTS)  ## Lint, types and the quick tests, in about six minutes; AR
 
 test-full: $(FOR_TESTS)  ## The rest of CI: costly tests with overflow checks, other Pythons, and the manual's site.
 ifeq ($(ARGS),)
-	@$(call with_native,checked) $(MAKE) --no-print-directory --jobs 2 --output-sync $(PASSES)
+	@$(call with_native,checked) $(MAKE) --no-print-directory --jobs 2 $(PASSES)
+else
+	@$(call with_native,checked) $(PYTEST) --tier full $(ARGS)
 endif
-	@$(call with_native,checked) $(PYTEST) --tier full --durations 10 $(ARGS)
 
-PASSES := test-on-newest-python test-without-native test-on-debian-python site
+# Cluster tests import services and start threads, so they get their own processes. They run beside the other passes.
+PASSES := test-with-clusters site test-without-native test-on-debian-python test-on-newest-python test-without-clusters
 .PHONY: $(PASSES)
+
+test-with-clusters: WORKERS = 2
+test-with-clusters:
+	@report=$$($(PYTEST) --tier full -m processes --durations 10 2>&1); code=$$?; printf '\n$@:\n%s\n' "$$report"; exit $$code
+
+test-without-clusters: WORKERS = auto
+test-without-clusters:
+	$(PYTEST) --tier full -m 'not processes' --durations 10
 
 test-without-native:
 	QUORATE_NATIVE=0 $(BIN)/pytest -m 'not processes and not long' --quiet $(SHORT_IN_PYTHON) $(addprefix --ignore ,$(LONG_IN_PYTHON))

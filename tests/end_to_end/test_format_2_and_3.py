@@ -14,6 +14,7 @@ import pytest
 from end_to_end import format_1, format_2, format_3
 from quorate import connect_sync
 from quorate.files.client import Files
+from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.operations import ROOT, Lookup, Write
 from quorate.local.addresses import free_ports
 from support.old_formats import move_to_free_ports, quorate
@@ -132,7 +133,7 @@ def test_files(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
     ):
         cluster = start_cluster(directory=folder, with_redis=False).wait_until_up()
         with connect_sync(folder) as client:
-            files = Files(client, timeout=60)
+            files = Files(client, Caller(uid=0), timeout=60)  # root owns the files
             todo = files.run(Lookup(ROOT, b"todo")).file.inode
             for _ in range(40):  # two more checkpoints
                 files.run(Write(todo, None, b"."))
