@@ -262,7 +262,7 @@ def install(commit: str) -> str:
         venv.create(folder / ".venv", with_pip=True)
         pip = [python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
         subprocess.run([*pip, f"{folder}[tls]"], check=True)
-        subprocess.run(["tools/build_native.sh", ".venv"], cwd=folder, check=True)
+        subprocess.run(["make", "--assume-old=.venv/.installed", "native"], cwd=folder, check=True)
         subprocess.run([python, "-c", "import quorate_native"], check=True)
         installed.touch()
     return str(python)
