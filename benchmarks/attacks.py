@@ -32,7 +32,7 @@ from quorate.core.quorum import quorums_of
 from quorate.lab.attack.catalogue import ATTACKS, Attack, Kind
 
 PART: Final = "attacks"
-FEW: Final = ("equivocate", "flood", "mute", "slow-primary")
+FEW: Final = ("equivocate", "flood", "mute", "slow-primary", "read-flood", "partial-macs", "wrong-bodies")
 """What the short form tries."""
 ALL: Final = tuple(name for name, attack in ATTACKS.items() if attack.kind is not Kind.PERTURBATION)
 _REPLICAS: Final = QUORATE_SYNC.replicas

@@ -288,6 +288,13 @@ SWITCHES_PART: Final = Part(
 
 LARGE: Final = value_of(4096, is_read=False)
 FEW_KEYS, MANY_KEYS = state_of(STATE_SIZES[0]), state_of(STATE_SIZES[-1])
+GETS: Final = (
+    ONE_GET,
+    *(
+        replace(each, name=f"{each.name}-get", title=f"{each.title} GETs, not ordered", operations=ONE_GET.operations)
+        for each in (C64, C1000)
+    ),
+)
 _LONG: Final = Effort(repetitions=1, seconds=15.0, warm_up=1.0)
 """One operation at a time needs longest: the log first uses a segment again after some 3,300 batches."""
 DEFAULT: Final = Part(
@@ -295,7 +302,7 @@ DEFAULT: Final = Part(
     "the default configuration",
     (ETCD, ETCD_TRANSACTIONS, QUORATE_SYNC, QUORATE_SYNC_TLS, REDIS_SERVER),
     # The million keys come last: they stay in the cluster.
-    (ONE, C64, C1000, REDIS, I64, LARGE, FEW_KEYS, MANY_KEYS),
+    (ONE, C64, C1000, *GETS, REDIS, I64, LARGE, FEW_KEYS, MANY_KEYS),
     _LONG,
     replace(_LONG, repetitions=5, warm_up=2.0),
     limited_to={
