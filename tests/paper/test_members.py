@@ -10,21 +10,21 @@ from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
 from quorate.client.changes import LIVE_RANGES, Wish, all_steps, check_proposed, next_step
-from quorate.config import Member, Settings
+from quorate.config import Member
 from quorate.core.members import Members, border_after
 from quorate.core.state import Mode
 from quorate.errors import AuthenticationFailed, ConfigurationError
 from quorate.folders.folder import ReplicaFolder, ReplicaSettings, render_configuration
 from quorate.folders.member_folders import enter
-from quorate.lab.sim.changing_world import ChangingWorld, world_of
-from quorate.lab.sim.plan import ClientPlan, MemberChange, NetworkPlan
+from quorate.lab.sim.changing_world import world_of
+from quorate.lab.sim.plan import MemberChange
 from quorate.lab.sim.profiles import draw_plan
 from quorate.messages.access import Accepted, Refused
-from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.members import Transition, decode_members, encode_members
-from quorate.messages.protocol import Checkpoint, Commit, NewConfiguration, Prepare, PrePrepare, Reply, Request
+from quorate.messages.protocol import Checkpoint, Commit, NewConfiguration, Reply, Request
 from quorate.messages.reads import Read, ReadReply
 from support.core.group import configuration_of, key_pair
+from support.core.scene import Scene
 from support.samples import long_except
 
 FIRST = configuration_of(4)
@@ -36,71 +36,6 @@ REPLACE_3 = MemberChange(20_000, 1, (3,))
 
 def stranger(number):
     return Member("127.0.0.1", number, key_pair(number).public_key.hex(), f"new-{number}")
-
-
-class Scene(ChangingWorld):
-    """Nothing goes wrong but what a test does."""
-
-    def __init__(self, *changes, requests=30, status_interval_ms=20, rules="python", **others):
-        calm = draw_plan(1, "calm", reads=True, defaults=False)
-        settings = Settings(checkpoint_interval=4, view_change_timeout_ms=200, status_interval_ms=status_interval_ms)
-        settings, clients = replace(settings, **others), (ClientPlan(requests=requests),)
-        calm = replace(calm, network=NetworkPlan(delay=1000, spread=500), faults=(), safety=60_000_000, rules=rules)
-        super().__init__(replace(calm, settings=settings, clients=clients, changes=changes), events_max=300_000)
-        self.reaches = lambda sender, receiver, message: True
-        """The message None is the chain."""
-        self.said = []
-        self.begin()
-
-    def _deliver(self, sender, receiver, frame, sent_in, link):
-        message = decode(decode_envelope(frame).payload)
-        self.said.append((sender, sent_in.number, message))
-        is_level = sent_in.number == self.configurations[receiver].number
-        if self.reaches(sender, receiver, message) and (is_level or self.reaches(sender, receiver, None)):
-            super()._deliver(sender, receiver, frame, sent_in, link)
-
-    def _hand_chain(self, sender, receiver):
-        if self.reaches(sender, receiver, None):
-            super()._hand_chain(sender, receiver)
-
-    def _dies_at_border(self, node):
-        return False
-
-    def _pause_primary_at_border(self):
-        pass
-
-    def cut(self, address):
-        self.reaches = lambda sender, receiver, message: address not in (sender, receiver)
-
-    def mend(self):
-        self.reaches = lambda sender, receiver, message: True
-
-    def core(self, address):
-        return self.honest[address].core
-
-    def node(self, address):
-        return self._nodes[address]
-
-    def until(self, condition, seconds=3):
-        end = self.now + seconds * 1_000_000
-        while not condition():
-            assert self.now < end
-            assert not self.judge.verdicts
-            self.advance(self.now + 300)
-
-    def wait(self, seconds):
-        self.advance(self.now + int(seconds * 1_000_000))
-
-    def finish(self):
-        self._heal()
-        self.advance()
-        self.judge.check_histories()
-        assert (self.judge.verdicts, self._end) == ([], None)
-        return self.latest
-
-    def votes_of(self, address, number):
-        kinds = PrePrepare | Prepare | Commit
-        return [one for sender, at, one in self.said if (sender, at) == (address, number) and isinstance(one, kinds)]
 
 
 def test_member_1_the_digest_covers_the_change_and_a_restart_keeps_it():
