@@ -409,6 +409,7 @@ class Clock:
     """`quorate.redis.engine.clock.Clock`."""
 
     milliseconds: int
+    offset: int
     version: int
     querying: bool
     state_format: int

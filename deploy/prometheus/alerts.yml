@@ -106,6 +106,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The clock of replica {{ $labels.replica }} differs from that of Prometheus"}
 
+      - alert: QuorateTimeAhead
+        expr: count by (cluster_id) (quorate_clock_behind == 1) * 3 > max by (cluster_id) (quorate_replicas) - 1
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "The cluster's time is ahead of the clocks: check them, then run `quorate reset-time`"}
+
       - alert: QuorateCertificateEnds
         expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         labels: {severity: warning}

@@ -234,3 +234,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "warning", replica: "1", cluster_id: "a"}
             exp_annotations: {summary: "The clock of replica 1 differs from that of Prometheus"}
+
+  - name: the agreed time is ahead of two clocks in one cluster, and of one clock in another
+    interval: 1m
+    input_series:
+      - {series: 'quorate_replicas{cluster_id="a",replica="0"}', values: 4x10}
+      - {series: 'quorate_replicas{cluster_id="b",replica="0"}', values: 4x10}
+      - {series: 'quorate_clock_behind{cluster_id="a",replica="0"}', values: 1x10}
+      - {series: 'quorate_clock_behind{cluster_id="a",replica="1"}', values: 1x10}
+      - {series: 'quorate_clock_behind{cluster_id="b",replica="0"}', values: 1x10}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: QuorateTimeAhead
+        exp_alerts:
+          - exp_labels: {severity: "warning", cluster_id: "a"}
+            exp_annotations: {summary: "The cluster's time is ahead of the clocks: check them, then run `quorate reset-time`"}

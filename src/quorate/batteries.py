@@ -39,7 +39,7 @@ from quorate.blocking import (
 from quorate.objects.calls import stands_for
 from quorate.objects.classes import Token
 from quorate.objects.opened import AsStored, method_of, watched_as, without_types
-from quorate.objects.surroundings import reply_bytes_max
+from quorate.objects.surroundings import reply_bytes_max, time_offset
 from quorate.objects.values import codec
 
 K = TypeVar("K")
@@ -352,7 +352,7 @@ class Semaphore(Leased):
                 self._expire()
             return None
         self.token = quorate.next_token(self.token)
-        self.taken[self.token] = until
+        self.taken[self.token] = until + time_offset()
         self._expire()
         return Grant(self.token, until)
 
@@ -361,7 +361,7 @@ class Semaphore(Leased):
         until = quorate.now() + span_of(seconds)
         if token not in self._held() or _is_from_before_a_restore(token):
             return None
-        self.taken[token] = until
+        self.taken[token] = until + time_offset()
         self._expire()
         return Grant(token, until)
 
@@ -370,7 +370,7 @@ class Semaphore(Leased):
         until = self.taken.pop(token, None)
         if until is not None:
             self._expire()
-        return until is not None and quorate.now() < until and not _is_from_before_a_restore(token)
+        return until is not None and quorate.now() + time_offset() < until and not _is_from_before_a_restore(token)
 
     @quorate.reads
     def available(self) -> int:
@@ -378,12 +378,14 @@ class Semaphore(Leased):
         return max(0, self.places - len(self.taken if self.timer else self._held()))
 
     def _held(self) -> dict[int, datetime]:
-        return {token: until for token, until in self.taken.items() if quorate.now() < until}
+        now = quorate.now() + time_offset()  # monotonic, because the permits have no timers of their own
+        return {token: until for token, until in self.taken.items() if now < until}
 
     def _expire(self) -> None:
         """Drop the permits whose time is up, and set the timer for the next one."""
         self.taken = self._held()
-        self.timer = _moved(self.timer, min(self.taken.values(), default=None), self._expire)
+        first = min(self.taken.values()) - time_offset() if self.taken else None
+        self.timer = _moved(self.timer, first, self._expire)
 
 
 @dataclass(frozen=True)

@@ -62,9 +62,9 @@ def test_cp_1_the_digest_covers_service_tables_time_and_seed() -> None:
     assert not changed()
     time = core.tables.time
     for other in (AgreedTime(time + 1), AgreedTime(time, 1)):
-        core.tables._time = other
+        core.tables.agreed_time = other
         assert changed()
-    core.tables._time = AgreedTime(time)
+    core.tables.agreed_time = AgreedTime(time)
     seed, core.tables.seed = core.tables.seed, b"s" * 32
     assert changed()
     core.tables.seed = seed

@@ -5,6 +5,7 @@ use pyo3::prelude::*;
 #[pyclass(get_all, set_all, module = "quorate_native")]
 pub struct Clock {
     pub milliseconds: u64,
+    pub offset: u64,
     pub version: u64,
     pub querying: bool,
     pub state_format: u64,
@@ -16,6 +17,14 @@ pub struct Clock {
 impl Clock {
     #[new]
     fn new() -> Self {
-        Clock { milliseconds: 0, version: 0, querying: false, state_format: 1, is_watching: false, watcher: None }
+        Clock {
+            milliseconds: 0,
+            offset: 0,
+            version: 0,
+            querying: false,
+            state_format: 1,
+            is_watching: false,
+            watcher: None,
+        }
     }
 }

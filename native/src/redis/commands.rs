@@ -260,7 +260,7 @@ impl<'py> Run<'_, 'py> {
     /// XADD with the id `*`, without options.
     fn add_entry(&mut self, key: &[u8], fields: &[&[u8]]) -> Result<(), Stop> {
         let (py, moment) = (self.py, self.database.moment);
-        let now = moment.milliseconds.filter(|_| moment.state_format >= 2).ok_or(Stop::Unusual)?;
+        let now = moment.milliseconds.filter(|_| moment.state_format >= 2).ok_or(Stop::Unusual)? - moment.offset;
         let mut last = (0_u64, 0_u64);
         if let Some(present) = self.database.container(key, &self.classes.stream)? {
             let is_whole = present.get_type().is(&self.classes.stream.whole);
@@ -316,9 +316,10 @@ impl<'py> Run<'_, 'py> {
         self.reply(OK)
     }
 
-    /// A deadline in milliseconds since 1970. The time is counted in units, and perhaps from now on.
+    /// A deadline in monotonic milliseconds. The time is counted in units, and perhaps from now on.
     fn deadline(&self, time: i64, unit: i64, is_relative: bool) -> Result<u64, Stop> {
-        let now = if is_relative { self.database.moment.milliseconds.unwrap_or(0) as i64 } else { 0 };
+        let moment = self.database.moment;
+        let now = if is_relative { moment.milliseconds.unwrap_or(0) } else { moment.offset } as i64;
         let deadline = time.checked_mul(unit).and_then(|time| time.checked_add(now)).ok_or(Stop::Unusual)?;
         u64::try_from(deadline).map_err(|_| Stop::Unusual)
     }

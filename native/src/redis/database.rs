@@ -15,8 +15,9 @@ const LONG_STRING: usize = 64 << 10;
 /// The agreed time, and what else an operation brings with it.
 #[derive(Clone, Copy)]
 pub struct Moment {
-    /// The agreed time in milliseconds. None: a query has no time.
+    /// The agreed time in milliseconds, plus `offset`. None: a query has no time.
     pub milliseconds: Option<u64>,
+    pub offset: u64,
     /// The keys that the operation changes get this version.
     pub version: u64,
     pub state_format: u64,

@@ -180,7 +180,7 @@ impl HotCommands {
     /// The same as `query`.
     pub fn answer(&self, py: Python<'_>, operation: &[u8]) -> PyResult<Option<Vec<u8>>> {
         let Some(pipeline) = Pipeline::read(operation) else { return Ok(None) };
-        let moment = Moment { milliseconds: None, version: 0, state_format: 0 };
+        let moment = Moment { milliseconds: None, offset: 0, version: 0, state_format: 0 };
         let (replies, done) = unless_defect(py, self.run(py, &pipeline, moment))?;
         Ok((done == pipeline.len()).then_some(replies))
     }
@@ -211,13 +211,15 @@ impl HotCommands {
     ) -> PyResult<Option<Begun>> {
         let Some(pipeline) = Pipeline::read(operation) else { return Ok(None) };
         let mut clock = self.clock.bind(py).borrow_mut();
+        let milliseconds = milliseconds + clock.offset;
         if state_format >= 2 && (clock.is_watching || self.are_changes_tracked(py, milliseconds)) {
             return Ok(None);
         }
         clock.milliseconds = milliseconds;
         clock.version += 1;
         clock.state_format = state_format;
-        let moment = Moment { milliseconds: Some(milliseconds), version: clock.version, state_format };
+        let moment =
+            Moment { milliseconds: Some(milliseconds), offset: clock.offset, version: clock.version, state_format };
         drop(clock); // Python may look at it now
         if self.known.iter().any(|known| !known.deadlines.bind(py).is_empty()) {
             let most = if state_format >= 2 { self.purged.0 * pipeline.len() } else { self.purged.1 };

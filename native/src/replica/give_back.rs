@@ -48,7 +48,7 @@ impl Replica {
         let (tables, reads) = (self.python.objects.tables.bind(py), self.python.objects.reads.bind(py));
         set!(
             tables,
-            _time,
+            agreed_time,
             self.python.tuple(py, &self.python.known.agreed_time, (state.time.now, state.time.proposed))?
         );
         set!(tables, seed, PyBytes::new(py, &state.seed));

@@ -97,7 +97,7 @@ impl Replica {
     fn read_state(&mut self, py: Python<'_>) -> PyResult<Option<State>> {
         let core = self.python.objects.core.bind(py).clone();
         let (tables, reads) = (self.python.objects.tables.bind(py), self.python.objects.reads.bind(py));
-        let time = get!(tables, _time);
+        let time = get!(tables, agreed_time);
         let (start, size, filled_after, filled_until) = read!(core, interval);
         let (round_trip, block_time, carrying_max) = read!(core, network);
         let mut state = State {

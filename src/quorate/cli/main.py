@@ -74,6 +74,7 @@ GROUPS: Final = {
         "upgrade": _Command("quorate.cli.upgrade:upgrade", "Switch to staged classes, or finish a rolling upgrade."),
         "recover": _Command("quorate.cli.recover:recover", "Recover a replica that was compromised or lost its disk."),
         "skip": _Command("quorate.cli.skip:skip", "Skip a batch of operations that crashes every replica."),
+        "reset-time": _Command("quorate.cli.reset_time:reset_time", "Set the cluster's time back to the clocks."),
     },
     "Run it with others": {
         "found": _Command("quorate.cli.founding:found", "Assemble a cluster from its members' public files."),

@@ -40,6 +40,7 @@ from quorate.messages.access import (
     PermitVersion,
     RaiseStateFormat,
     RequireApprovals,
+    ResetTime,
     RevokeClient,
     decode_operation,
 )
@@ -80,6 +81,8 @@ class _Describer:
                 return [f"put version {version} of the classes into force"]
             case CancelChange(since):
                 return [f"cancel the change that was accepted at sequence number {since:,}"]
+            case ResetTime():
+                return ["set the cluster's time back to the replicas' clocks"]
             case _:
                 assert isinstance(operation, RaiseStateFormat)
                 return [f"raise the format of the state to {operation.state_format}"]

@@ -31,6 +31,7 @@ from quorate.messages.access import (
     RaiseStateFormat,
     Refused,
     RequireApprovals,
+    ResetTime,
     RevokeClient,
     Withdraw,
     decode_result,
@@ -100,6 +101,10 @@ class Administration:
     async def permit_version(self, version: str) -> int:
         """Let any administrator put this version of the replicated classes into force."""
         return _accepted(await self._execute(PermitVersion(version)))
+
+    async def reset_time(self) -> int:
+        """Set the agreed time back to the replicas' clocks, which must be right. Raises PermissionDenied."""
+        return _accepted(await self._execute(ResetTime()))
 
     async def approve(self, operation: AccessOperation) -> int:
         """Approve the operation of a proposal. Returns the sequence number at which it is done."""
@@ -195,7 +200,7 @@ def _of_kind(kind: type[_Result], result: AccessResult) -> _Result:
         return result
     match result:
         case Refused(reason):
-            remedy = ": it needs format 3 of the state, so run `quorate upgrade`" if reason == NO_OPERATION else ""
+            remedy = ": it needs a newer state format, so run `quorate upgrade`" if reason == NO_OPERATION else ""
             raise PermissionDenied(reason + remedy)
         case Proposed(number, approvals, needed):
             waiting = AwaitsApproval(f"proposal {number} has {approvals} of the {needed} approvals that it needs")

@@ -12,10 +12,12 @@ from msgspec.structs import replace
 
 from quorate import features
 from quorate.core.access import AccessTable
+from quorate.core.agreed_time import SECOND, AgreedTime
 from quorate.core.approvals import ORDINARY, Approvals, Policy
 from quorate.core.members import Members
 from quorate.errors import MalformedMessage
 from quorate.messages.access import (
+    NO_OPERATION,
     STATE_FORMAT,
     Accepted,
     AccessOperation,
@@ -29,6 +31,7 @@ from quorate.messages.access import (
     RaiseStateFormat,
     Refused,
     RequireApprovals,
+    ResetTime,
     RevokeClient,
     Withdraw,
     decode_operation,
@@ -41,6 +44,7 @@ class Tables(Protocol):
     """What administrators change of `core.tables.ReplicatedTables`."""
 
     state_format: int
+    agreed_time: AgreedTime
 
     @property
     def access(self) -> AccessTable:
@@ -67,6 +71,7 @@ class _Governed(NamedTuple):
     members: bytes
     policy: Policy
     state_format: int
+    agreed_time: AgreedTime
 
 
 def administer(tables: Tables, client: bytes, operation: bytes, sequence_number: int) -> AccessResult:
@@ -75,6 +80,8 @@ def administer(tables: Tables, client: bytes, operation: bytes, sequence_number:
         decoded = decode_operation(operation)
     except MalformedMessage as error:
         return Refused(str(error))
+    if isinstance(decoded, ResetTime) and tables.state_format < features.TIME_RESET:
+        return Refused(NO_OPERATION)  # as replicas do that cannot decode it
     if tables.state_format < features.APPROVALS:
         is_format = isinstance(decoded, RaiseStateFormat)
         return (
@@ -106,11 +113,18 @@ def change_if_approved(tables: Tables, client: bytes, operation: AccessOperation
         return approvers
     tables.approvals.record(number, tables.time, approvers, action, _subject_of(tables, operation))
     _become(tables, after)
+    tables.approvals.time_set_back(before.agreed_time.now - tables.time)
     return result
 
 
 def _governed(tables: Tables) -> _Governed:
-    return _Governed(tables.access.encode(), tables.members.encode(), tables.approvals.policy, tables.state_format)
+    return _Governed(
+        tables.access.encode(),
+        tables.members.encode(),
+        tables.approvals.policy,
+        tables.state_format,
+        tables.agreed_time,
+    )
 
 
 def _become(tables: Tables, governed: _Governed) -> None:
@@ -118,6 +132,7 @@ def _become(tables: Tables, governed: _Governed) -> None:
         tables.access.restore(governed.access)
     tables.members.restore(governed.members)
     tables.approvals.policy, tables.state_format = governed.policy, governed.state_format
+    tables.agreed_time = governed.agreed_time
 
 
 def _apply(tables: Tables, operation: AccessOperation, sequence_number: int) -> AccessResult:
@@ -139,6 +154,8 @@ def _apply(tables: Tables, operation: AccessOperation, sequence_number: int) -> 
             tables.approvals.policy = Policy(count, lifetime, policy.version if count == policy.needed else "")
         case PermitVersion(version):
             tables.approvals.policy = replace(policy, version=version)
+        case ResetTime():
+            tables.agreed_time = tables.agreed_time.reset()
         case _:
             return tables.access.execute(encode_access(operation), sequence_number)
     return Accepted(sequence_number)
@@ -161,6 +178,7 @@ _ACTIONS: Final[dict[type, str]] = {
     CancelChange: "cancel-change",
     RequireApprovals: "require-approvals",
     PermitVersion: "permit-version",
+    ResetTime: "reset-time",
 }
 
 
@@ -188,6 +206,8 @@ def _subject_of(tables: Tables, operation: AccessOperation) -> str:
             return f"{count}, within {lifetime} seconds"
         case CancelChange(value) | RaiseStateFormat(value):
             return str(value)
+        case ResetTime():
+            return f"back by {(tables.time - tables.agreed_time.reset().now) // SECOND} seconds"
         case _:
             assert isinstance(operation, PermitVersion)
             return operation.version

@@ -1,10 +1,12 @@
 """The agreed time: what a service takes for the present (OSDI'99 6.2). Pure.
 
 TIME-1  It is the time that the primary proposes with a batch, or a microsecond more than the last one. So it never goes
-        back.
+        back by itself.
 TIME-3  If the clocks were ahead for a while, the agreed time is ahead of them afterwards. It then goes on with the
         clocks, at seven eighths of their pace, until they have caught up. If they jump again meanwhile, that is no time
         that has passed (from state format 3 on). To tell a jump from a pause, the primary orders a tick twice a minute.
+TIME-4  Administrators can end TIME-3 early: the agreed time becomes the latest proposed time. Pending deadlines move
+        back by the same amount, so they keep their remaining time.
 
 Example for TIME-3: for a moment all clocks were an hour ahead, then they are right again. With TIME-1 alone the agreed
 time would stand still for an hour, and no key would expire. With TIME-3 a key that is to live for 7 seconds lives for
@@ -50,6 +52,10 @@ class AgreedTime(NamedTuple):
         """In how many microseconds a batch has to show the clocks, which were set back, so that no pause is taken for
         a jump."""
         return 0 if self.has_jumped(wall) else max(0, self.proposed + STEP_MAX // 2 - wall)
+
+    def reset(self) -> AgreedTime:
+        """TIME-4. A lying primary cannot choose the new time, because of `is_doubtful`."""
+        return AgreedTime(self.proposed) if self.proposed else self
 
     def after(self, proposed: int, state_format: int) -> AgreedTime:
         """The agreed time after a batch for which this time is proposed. The null request has time 0."""

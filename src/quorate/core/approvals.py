@@ -70,6 +70,10 @@ class Approvals:
         live = (one for one in self._rows.proposals if one.expires > time)
         self._keep([replace(one, approvers=tuple(filter(stands, one.approvers))) for one in live])
 
+    def time_set_back(self, microseconds: int) -> None:
+        """TIME-4: open proposals keep their remaining time."""
+        self._keep([replace(one, expires=one.expires - microseconds) for one in self._rows.proposals])
+
     def approve(self, client: bytes, operation: bytes, time: int) -> tuple[bytes, ...] | Proposed | Refused:
         """ACCESS-6: count an approval. If there are enough, the proposal is closed, and they are returned."""
         rows = self._rows

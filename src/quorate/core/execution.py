@@ -244,7 +244,10 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
         is_new = core.tables.members.note_ready(request, sequence_number, core.tables.time)
         return Execution(request, Verdict(is_new, Outcome.DENIED, ()))  # a newcomer gets no reply
     if request.session == 0 and request.operations:
+        time = core.tables.time
         verdict, revoked = core.tables.change_access(request, sequence_number, core.settings.reply_bytes_max)
+        if core.tables.time < time:
+            guard.time_set_back(core, time - core.tables.time)
         return Execution(request, verdict, tuple(revoked))
     if request.session == 0:
         return Execution(request, core.tables.open_session(request, sequence_number, index))

@@ -198,6 +198,17 @@ def tick(core: Core, context: Context) -> None:
         core.guard.tick_rests_until = core.now + FIRST_PAUSE
 
 
+def time_set_back(core: Core, microseconds: int) -> None:
+    """TIME-4: let the service move its deadlines, if it has the optional method `time_set_back`."""
+    run = None if core.guard.is_skipping else getattr(core.service, "time_set_back", None)
+    try:
+        if run is not None:
+            run(microseconds)
+    except Exception as error:  # noqa: BLE001 - GUARD-1
+        raise_own_trouble(error)
+        core.refuse("SERVICE", f"raised {type(error).__name__}", "time_set_back")
+
+
 def next_deadline(core: Core) -> int | None:
     """GUARD-1: the agreed time at which the service wants its next tick; None: it wants none, or does not say."""
     try:

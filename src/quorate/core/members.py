@@ -164,7 +164,7 @@ class Members:
 
     def _go_on(self, change: Change, sequence_number: int, time: int) -> None:
         former = self._rows.former
-        if not change.border and all(row.time and time - row.time <= READY_LASTS for row in change.newcomers):
+        if not change.border and all(row.time and 0 <= time - row.time <= READY_LASTS for row in change.newcomers):
             membership = decode_members(change.membership, Membership)
             border = border_after(sequence_number, self._interval, settings_in(membership).checkpoint_interval)
             change = replace(change, border=border)

@@ -19,7 +19,7 @@ class Context(NamedTuple):
     client: bytes
     """The client's public key, 32 bytes."""
     time: int
-    """The agreed time in microseconds since 1970. Each batch has a later one."""
+    """The agreed time in microseconds since 1970. Each batch has a later one, except after `quorate reset-time`."""
     seed: bytes
     """32 bytes that follow from the order of execution. They are the same everywhere, but clients can predict and
     influence them. Never use them for secrets or lotteries."""

@@ -89,7 +89,7 @@ class Recoveries:
         if replica is None or half is None or not self.is_new(request):
             return None
         last = self.rows.get(replica)
-        if last is not None and time < last.time + self._pause:
+        if last is not None and last.time <= time < last.time + self._pause:  # TIME-4 ends the pause
             return None
         row = self.rows[replica] = Recovery(replica, sequence_number, request.timestamp, half, time)
         return row

@@ -119,7 +119,7 @@ class ReplicatedTables:
         self.state_format = state_format
         """The format of the replicated state (FORMAT-1): how operations are executed, and what a checkpoint holds."""
         self._sessions_max = sessions_max
-        self._time = AgreedTime(0)
+        self.agreed_time = AgreedTime(0)
         self.seed = GENESIS_SEED
         self._rows: dict[bytes, ClientRow] = {}
         self._encoded: dict[bytes, bytes] = {}
@@ -135,12 +135,12 @@ class ReplicatedTables:
     @property
     def time(self) -> int:
         """The agreed time, in microseconds since 1970."""
-        return self._time.now
+        return self.agreed_time.now
 
     def time_until(self, deadline: int | None, wall: int) -> int | None:
         """In how many microseconds a tick is needed: to reach the service's deadline (TIME-2), or because the agreed
         time would not go on without one (TIME-3). None: never."""
-        time, state_format = self._time, self.state_format
+        time, state_format = self.agreed_time, self.state_format
         wait = time.until_tick(wall) if time.proposed and state_format >= features.CLOCK_JUMPS else None
         if deadline is None:
             return wait
@@ -150,7 +150,7 @@ class ReplicatedTables:
 
     def advance(self, proposed_time: int, sequence_number: int, digest: bytes) -> None:
         """A batch begins, with its time (TIME-1, TIME-3) and its seed."""
-        self._time = self._time.after(proposed_time, self.state_format)
+        self.agreed_time = self.agreed_time.after(proposed_time, self.state_format)
         self.seed = sha256(self.seed + sequence_number.to_bytes(8, "big") + digest).digest()
 
     def may_use(self, client: bytes) -> bool:
@@ -287,7 +287,7 @@ class ReplicatedTables:
 
     def _with_rows(self, rows: dict[bytes, bytes]) -> TablesSnapshot:
         members = b"" if self._members is None else self._members.encode()
-        access, recoveries, time = self.access.encode(), self.recoveries.encode(), self._time
+        access, recoveries, time = self.access.encode(), self.recoveries.encode(), self.agreed_time
         newer = self.state_format, time.proposed, members, self.approvals.encode()
         return TablesSnapshot(time.now, self.seed, rows, access, recoveries, *newer)
 
@@ -312,7 +312,7 @@ class ReplicatedTables:
         self.approvals.restore(snapshot.approvals)
         is_present = self._members is None or self._members.restore(snapshot.members)
         self.recoveries.restore(snapshot.recoveries if is_present else b"")
-        self._time = AgreedTime(snapshot.time, snapshot.proposed_time)
+        self.agreed_time = AgreedTime(snapshot.time, snapshot.proposed_time)
         self.seed, self.state_format = snapshot.seed, snapshot.state_format
         self._rows = rows
         self._encoded = dict(snapshot.rows)

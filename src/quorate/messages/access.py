@@ -131,6 +131,10 @@ class ListAudit(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     after: Natural
 
 
+class ResetTime(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=13):
+    """Set the agreed time back to the replicas' clocks. It needs format 4."""
+
+
 AccessOperation = (
     AddClient
     | RevokeClient
@@ -144,6 +148,7 @@ AccessOperation = (
     | Withdraw
     | ListProposals
     | ListAudit
+    | ResetTime
 )
 NO_OPERATION: Final = "not an operation on the access table"
 

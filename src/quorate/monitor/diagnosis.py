@@ -11,6 +11,7 @@ from statistics import median_low
 from typing import Any, Final, NamedTuple
 
 from quorate.config import SETTING_CLASSES
+from quorate.core.agreed_time import AHEAD_MAX
 from quorate.core.quorum import Quorums
 from quorate.monitor.answers import Replica
 from quorate.runtime.health.agreement import describe_cause, describe_disagreement, find_disagreement, name_replicas
@@ -55,7 +56,8 @@ def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
         problems += who_lacks_format([replica for replica in replicas if replica.reachable], present)
     for apart, text in clocks(replicas):
         (problems if apart > 1000 * terms.clock_skew_ms else notes).append(text)
-    notes += [*_agreed_time(replicas, terms.quorums), *certificates(replicas), *_versions(replicas, terms.quorums)]
+    notes += [text for _, text in agreed_time(replicas, terms.quorums)]
+    notes += [*certificates(replicas), *_versions(replicas, terms.quorums)]
     return Findings(problems, notes)
 
 
@@ -161,14 +163,17 @@ def clocks(replicas: Sequence[Replica]) -> Iterator[tuple[int, str]]:
             )
 
 
-def _agreed_time(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
-    ahead = sorted((replica.agreed_time_ahead_us or 0 for replica in replicas), reverse=True)[quorums.weak - 1]
-    if ahead > AHEAD:
-        yield (
-            f"the agreed time is {ahead / 1e6:.0f} seconds ahead of the replicas' clocks, which were set back: what "
-            "expires is measured by the agreed time, which waits for the clocks; with format 2 of the state it goes on "
-            "more slowly meanwhile"
-        )
+def agreed_time_ahead(replicas: Sequence[Replica], quorums: Quorums) -> int:
+    """The microseconds by which f + 1 replicas see the agreed time ahead of their clocks."""
+    return sorted((replica.agreed_time_ahead_us or 0 for replica in replicas), reverse=True)[quorums.weak - 1]
+
+
+def agreed_time(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[tuple[bool, str]]:
+    """If the agreed time is ahead of the clocks: whether an administrator has to act, and the finding."""
+    if (ahead := agreed_time_ahead(replicas, quorums)) > AHEAD:
+        needs_reset = ahead > AHEAD_MAX
+        remedy = "correct the clocks, then run `quorate reset-time DIR`" if needs_reset else "they will catch up soon"
+        yield needs_reset, f"the agreed time is {ahead / 1e6:.0f} seconds ahead of the replicas' clocks: {remedy}"
 
 
 def certificates(replicas: Sequence[Replica]) -> Iterator[str]:

@@ -220,6 +220,8 @@ def _clocks(case: _Case) -> Trial:
         Finding("now" if apart > skew else "soon" if apart > skew / 2 else "note", text)
         for apart, text in diagnosis.clocks(case.replicas)
     ]
+    for needs_reset, text in diagnosis.agreed_time(case.replicas, case.quorums):
+        findings.append(Finding("now" if needs_reset else "note", text))
     return Trial(case.is_complete, findings)
 
 

@@ -333,6 +333,11 @@ class Execution:
         """The name of an object."""
         return self._used_as(instance).name
 
+    @property
+    def time_offset(self) -> int:
+        """See `timers.time_offset`."""
+        return timers.time_offset(self._rows)
+
     def set_timer(self, due: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:
         """Have a method called at this agreed time. Returns the number of the timer."""
         used, rows = self._used_as(getattr(method, "__self__", None)), self._rows

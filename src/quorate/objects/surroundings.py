@@ -117,6 +117,11 @@ def reply_bytes_max() -> int | None:
     return None if _present is None else getattr(_present.host, "reply_bytes_max", None)
 
 
+def time_offset() -> timedelta:
+    """How far the agreed time was set back in total. `now() + time_offset()` is monotonic."""
+    return timedelta(microseconds=0 if _present is None else getattr(_present.host, "time_offset", 0))
+
+
 def is_of_older_format() -> bool:
     """Whether a method runs in a cluster of state format 1 or 2."""
     return _present is not None and _present.context.state_format < features.TYPED_CLASSES

@@ -1,4 +1,8 @@
-"""The timers of a service, in its rows: a binary heap by their time, and a row for each with its call."""
+"""The timers of a service, in its rows: a binary heap by their time, and a row for each with its call.
+
+The heap is ordered by monotonic time, which is the agreed time plus `time_offset`. So setting the agreed time back
+changes one row, however many timers there are.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +28,7 @@ _INDEX: Final = b"\0timer index\0"
 _CALL: Final = b"\0timer call\0"
 _AWAITED: Final = b"\0timer methods"
 _SUSPENDED: Final = b"\0timer methods suspended"
+OFFSET: Final = b"\0time offset"
 _FIRST: Final = _HEAP + encode(0)
 
 _Place = tuple[int, int]
@@ -81,10 +86,20 @@ def stamps_of(method: Method, stored: StoredClass) -> dict[str, int]:
     return {name: stored.conversions.stamp_of(f"{method.name}.{name}", one) for name, one in method.types.items()}
 
 
+def time_offset(rows: Rows) -> int:
+    """The total number of microseconds by which the agreed time was set back."""
+    return rows.get(OFFSET) or 0
+
+
+def time_set_back(rows: Rows, microseconds: int) -> None:
+    """Let all timers keep their remaining time."""
+    rows.put(OFFSET, time_offset(rows) + microseconds)
+
+
 def next_due(rows: Rows) -> int | None:
     """The agreed time of the first timer."""
     first = rows.get(_FIRST)
-    return None if first is None else int(first[0])
+    return None if first is None else int(first[0]) - time_offset(rows)
 
 
 def add(rows: Rows, due: int, timer: Timer) -> int:
@@ -92,21 +107,21 @@ def add(rows: Rows, due: int, timer: Timer) -> int:
     if (rows.get(_HEAP) or 0) >= TIMERS_MAX:
         raise OverflowError(f"{TIMERS_MAX:,} timers are set already: cancel some, or let one timer do more")
     number = next_number(rows, _NUMBERS)
-    _insert(rows, (due, number), timer)
+    _insert(rows, due, number, timer)
     return number
 
 
 def put_off(rows: Rows, time: int, number: int, timer: Timer) -> None:
     """Set a timer again that was taken out. The pause doubles each time."""
     pause = min(max(2 * timer.pause, _PAUSE_MIN), _PAUSE_MAX)
-    _insert(rows, (time + pause, number), msgspec.structs.replace(timer, pause=pause))
+    _insert(rows, time + pause, number, msgspec.structs.replace(timer, pause=pause))
 
 
-def _insert(rows: Rows, place: _Place, timer: Timer) -> None:
+def _insert(rows: Rows, due: int, number: int, timer: Timer) -> None:
     count = next_number(rows, _HEAP)
-    rows.put(_CALL + encode(place[1]), encode(timer))
+    rows.put(_CALL + encode(number), encode(timer))
     _count(rows, timer, 1)
-    _settle(rows, count - 1, place, count)
+    _settle(rows, count - 1, (due + time_offset(rows), number), count)
 
 
 def remove(rows: Rows, number: int) -> Timer | None:
@@ -129,7 +144,7 @@ def remove(rows: Rows, number: int) -> Timer | None:
 def take_due(rows: Rows, time: int) -> tuple[int, Timer] | None:
     """Take out the first timer, if it is due. Returns it with its number."""
     first = rows.get(_FIRST)
-    timer = None if first is None or first[0] > time else remove(rows, first[1])
+    timer = None if first is None or first[0] > time + time_offset(rows) else remove(rows, first[1])
     return None if timer is None else (first[1], timer)
 
 

@@ -127,6 +127,11 @@ class WatchedService:
         """What falls due."""
         self._watch(Call("tick", None, context), self._service.tick, context)
 
+    def time_set_back(self, microseconds: int) -> None:
+        """The agreed time was set back."""
+        if (move := getattr(self._service, "time_set_back", None)) is not None:
+            self._watch(Call("time_set_back"), move, microseconds)
+
     def skip_tick(self, context: Context) -> None:
         """What falls due in a batch that is skipped."""
         if (skip := getattr(self._service, "skip_tick", None)) is not None:

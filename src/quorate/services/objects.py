@@ -214,6 +214,12 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             self._write(rows)
             self._put_off(number, timer, context)
 
+    def time_set_back(self, microseconds: int) -> None:
+        """Let timers, and so leases, keep their remaining time."""
+        rows = ChangedRows(self.table)
+        timers.time_set_back(rows, microseconds)
+        self._write(rows)
+
     def _take_due(self, context: Context) -> Iterator[tuple[int, timers.Timer]]:
         for _ in range(_TIMERS_A_TICK):
             rows = ChangedRows(self.table)
@@ -296,7 +302,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _version_of_format_2(self) -> str | None:
         """The version in force, if it has stored something before there was a catalogue. A restore names a version in
         an empty state too."""
-        has_stored = len(self.table) > sum(key in self.table for key in (VERSION_KEY, _TOKENS))
+        has_stored = len(self.table) > sum(key in self.table for key in (VERSION_KEY, _TOKENS, timers.OFFSET))
         return self.version_in_force if has_stored else None
 
     def _note_force(self, state_format: int) -> None:
@@ -380,8 +386,9 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     # What a restore looks at and changes, before any replica has the state
 
     def raise_token_floor(self, floor: int) -> None:
-        """Let all fencing tokens from now on lie above *floor*."""
-        self.table.put(_TOKENS, max(floor, self.token_floor()))
+        """Let all fencing tokens from now on lie above *floor*, a time. It counts as monotonic time, because an
+        earlier restore may have used an agreed time that was set back since."""
+        self.table.put(_TOKENS, max(floor + timers.time_offset(self.table), self.token_floor()))
 
     @property
     def version_in_force(self) -> str | None:

@@ -64,6 +64,7 @@ class Claims(Struct, frozen=True, array_like=True):
 INODES: Final = Table("inode", Inode)
 CLAIMS: Final = Table("claims", Claims, Claims())
 XATTRS: Final = Table("xattrs", dict[bytes, bytes], {})
+_SECOND: Final = 1_000_000_000
 
 
 def changed(inode: Inode, now: int) -> Inode:
@@ -72,9 +73,9 @@ def changed(inode: Inode, now: int) -> Inode:
 
 
 def modified(inode: Inode, now: int) -> Inode:
-    """With a new ctime and mtime."""
+    """With a new ctime and mtime. After the agreed time was set back, only the ctime stays in the future."""
     time = max(now, inode.ctime + 1)
-    return replace(inode, mtime=time, ctime=time)
+    return replace(inode, mtime=time if time < now + _SECOND else now, ctime=time)
 
 
 def change(before: Inode, after: Inode) -> Change:

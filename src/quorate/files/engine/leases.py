@@ -116,6 +116,12 @@ def expire(tx: Transaction, time: int) -> None:
     _store(tx, terms, time + schedule.PAUSE)
 
 
+def time_set_back(tx: Transaction, microseconds: int) -> None:
+    """Move the end of each lease back with the agreed time."""
+    terms = _TERMS.get(tx).items()
+    _TERMS.put(tx, {lease: replace(term, ends=term.ends and term.ends - microseconds) for lease, term in terms})
+
+
 def _aged(term: _Term, time: int, was_outage: bool) -> _Term:
     if term.ends is None:
         return term

@@ -99,6 +99,14 @@ class FileService(StoreService):
                 _CHORES[chore](tx, context.time)
         tx.commit()
 
+    def time_set_back(self, microseconds: int) -> None:
+        """Let leases and chores keep their remaining time."""
+        tx = Transaction(self.store)
+        leases.time_set_back(tx, microseconds)
+        for chore, deadline in schedule.deadlines(tx).items():
+            schedule.plan(tx, chore, max(deadline - microseconds, schedule.AT_ONCE))
+        tx.commit()
+
     def _answer(self, call: Call, context: Context) -> bytes:
         run = Execution(Transaction(self.store), context, call)
         try:

@@ -13,11 +13,13 @@ if TYPE_CHECKING:
 class Clock:
     """What all databases have to know about the operation that runs."""
 
-    __slots__ = ("is_watching", "milliseconds", "querying", "state_format", "version", "watcher")
+    __slots__ = ("is_watching", "milliseconds", "offset", "querying", "state_format", "version", "watcher")
 
     def __init__(self) -> None:
         self.milliseconds = 0
-        """The agreed time."""
+        """Monotonic time: the agreed time plus `offset`. Stored deadlines and delivery times use it."""
+        self.offset = 0
+        """The total number of milliseconds by which the agreed time was set back."""
         self.version = 0
         """The number of the operation. The keys that it changes get this version."""
         self.querying = False

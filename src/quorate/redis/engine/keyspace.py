@@ -424,6 +424,7 @@ class Keyspace:
     _VERSION = b"version"
     _ORDER = b"databases"
     _MEMORY = b"memory"
+    _OFFSET = b"time offset"
 
     def __init__(self) -> None:
         self.clock = Clock()
@@ -466,9 +467,18 @@ class Keyspace:
         self.fetch = self._forest.fetch
         self.record_changes = self._forest.record_changes
 
+    def monotonic(self, microseconds: int) -> int:
+        """An agreed time as `Clock.milliseconds`."""
+        return microseconds // 1000 + self.clock.offset
+
+    def time_set_back(self, microseconds: int) -> None:
+        """Keep the monotonic time where it is. Rounding up keeps expired keys from coming back."""
+        self.clock.offset += -(-microseconds // 1000)
+        self.whole.put(self._OFFSET, self.clock.offset)
+
     def begin(self, microseconds: int, state_format: int) -> None:
         """Begin a new operation at an agreed time. It gets the next version."""
-        self.clock.milliseconds = microseconds // 1000
+        self.clock.milliseconds = self.monotonic(microseconds)
         self.clock.version += 1
         self.clock.state_format = state_format
         if state_format < features.INCREMENTAL_EXPIRY:
@@ -539,6 +549,7 @@ class Keyspace:
     def _learn_whole(self) -> None:
         """Read again what is kept outside of the table for all databases."""
         self.clock.version = self.whole.get(self._VERSION) or 0
+        self.clock.offset = self.whole.get(self._OFFSET) or 0
         self._learn_settings(self.whole.get(self._MEMORY))
 
     def _learn_settings(self, memory: list[Any] | None) -> None:

@@ -117,7 +117,7 @@ class RedisService:
 
     def _execute_part(self, operation: bytes, context: Context) -> bytes:
         """Execute an operation that is about pieces, or one that has come in pieces."""
-        pieces, client, now = self._keyspace.pieces, context.client, context.time // _MICROSECONDS
+        pieces, client, now = self._keyspace.pieces, context.client, self._keyspace.monotonic(context.time)
         largest = self._keyspace.longest_string + AROUND_A_STRING
         pieces.purge(now)
         try:
@@ -157,7 +157,7 @@ class RedisService:
         if not (is_pinned := self._needs_pin(operation, state_format)):
             pieces.make_room_for_reply(client, len(reply), largest, state_format)
         size = min(PIECE_BYTES, self._limits.largest_reply) if state_format >= features.SMALL_PIECES else PIECE_BYTES
-        name, now = b"%x" % self._keyspace.clock.version, context.time // _MICROSECONDS
+        name, now = b"%x" % self._keyspace.clock.version, self._keyspace.monotonic(context.time)
         return pieces.keep(client, name, reply, now, size, is_pinned=is_pinned)
 
     def _needs_pin(self, operation: bytes, state_format: int) -> bool:
@@ -215,6 +215,10 @@ class RedisService:
             self._keyspace.purge(EXPIRED_KEYS_A_STEP)
             self._keyspace.pieces.purge(self._keyspace.clock.milliseconds)
         self._keyspace.end(b"", context.seed)
+
+    def time_set_back(self, microseconds: int) -> None:
+        """Let keys keep their time to live, and pending stream entries their idle time."""
+        self._keyspace.time_set_back(microseconds)
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
         """The answer to commands that only read, or to a question of a gateway. None: the operation has to be
@@ -320,11 +324,12 @@ class RedisService:
 
     def next_deadline(self) -> int | None:
         """The first agreed time at which the key that expires next is gone; or now, if there are too many keys."""
+        clock = self._keyspace.clock
         if self._keyspace.memory.has_to_remove:
-            return self._keyspace.clock.milliseconds * _MICROSECONDS
+            return (clock.milliseconds - clock.offset) * _MICROSECONDS
         deadlines = (self._keyspace.deadlines.next(), self._keyspace.pieces.next_deadline())
         deadline = min((each for each in deadlines if each is not None), default=None)
-        return None if deadline is None else (deadline + 1) * _MICROSECONDS
+        return None if deadline is None else (deadline + 1 - clock.offset) * _MICROSECONDS
 
     def _call(
         self, operation: Pipeline | Transaction, context: Context, microseconds: int, seed: bytes, limits: Limits

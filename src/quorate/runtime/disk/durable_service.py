@@ -35,6 +35,7 @@ class KeptService:
         self.stored_checksums = getattr(inner, "stored_checksums", None)
         self.tick = inner.tick
         self.skip_tick = getattr(inner, "skip_tick", None)
+        self.time_set_back = getattr(inner, "time_set_back", None)
         self.fetch = inner.fetch
         self.next_deadline = inner.next_deadline
         self.revert = inner.revert

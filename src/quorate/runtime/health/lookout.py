@@ -200,7 +200,7 @@ class Lookout:
         wall = self._clock.wall()
         ahead = report.agreed_time - wall
         if ahead >= AHEAD:
-            meaning = "this machine's clock is behind, or the others' clocks were ahead: compare them"
+            meaning = "correct this machine's clock; if it is right, run `quorate reset-time DIR`"
             yield Condition("agreed-time-ahead", logging.WARNING, {"by_seconds": ahead // SECOND, "remedy": meaning})
         expires = self.certificate_expires
         if expires is not None and expires - wall // SECOND < EXPIRY:

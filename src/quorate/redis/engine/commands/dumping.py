@@ -83,10 +83,30 @@ def _stream(plain: rdb.Stream) -> Stream:
     return stream
 
 
+def _shifted(value: rdb.Value, milliseconds: int) -> rdb.Value:
+    """Convert the times of a stream's consumer groups between Unix time and monotonic time."""
+    if not milliseconds or not isinstance(value, rdb.Stream):
+        return value
+
+    def shift(time: int) -> int:
+        return min(max(time + milliseconds, 0), INTEGER_MAX)
+
+    groups = [
+        group._replace(
+            consumers={name: shift(seen) for name, seen in group.consumers.items()},
+            pending=[entry._replace(delivered=shift(entry.delivered)) for entry in group.pending],
+        )
+        for group in value.groups
+    ]
+    return value._replace(groups=groups)
+
+
 def dump(call: Call, arguments: list[bytes]) -> bytes:
     """DUMP key"""
     entry = call.database.find(arguments[1])
-    return call.dialect.null if entry is None else bulk(rdb.dump(as_plain(entry.value)))
+    if entry is None:
+        return call.dialect.null
+    return bulk(rdb.dump(_shifted(as_plain(entry.value), -call.keyspace.clock.offset)))
 
 
 def restore(call: Call, arguments: list[bytes]) -> bytes:
@@ -100,8 +120,8 @@ def restore(call: Call, arguments: list[bytes]) -> bytes:
     if deadline < 0:
         raise CommandError("ERR Invalid TTL value, must be >= 0")
     now = call.keyspace.clock.milliseconds
-    if deadline and b"ABSTTL" not in options:
-        deadline += now
+    if deadline:
+        deadline += call.keyspace.clock.offset if b"ABSTTL" in options else now
     if deadline > INTEGER_MAX:
         raise CommandError("ERR invalid expire time in 'restore' command")
     value = _value_in(payload, call)
@@ -134,7 +154,7 @@ def _value_in(payload: bytes, call: Call) -> object:
     try:
         if not call.is_counted and open_payload(payload, longest, OF_REDIS).byte() not in _FORMS_OF_FORMAT_2:
             raise rdb.MalformedData
-        return from_plain(_read(payload, call))
+        return from_plain(_shifted(_read(payload, call), call.keyspace.clock.offset))
     except rdb.WrongChecksum:
         raise CommandError(WRONG_CHECKSUM) from None
     except rdb.TooLarge:

@@ -30,7 +30,7 @@ DEADLINE_OPTIONS = {b"EX": SECONDS, b"PX": MILLISECONDS, b"EXAT": UNIX_SECONDS, 
 
 
 def deadline_argument(call: Call, text: bytes, time_format: TimeFormat, command: str) -> int:
-    """A deadline in milliseconds since 1970. The argument has to be positive."""
+    """A deadline in monotonic milliseconds. The argument has to be positive."""
     value = integer_argument(text)
     if value <= 0:
         raise _invalid_time(command)
@@ -39,7 +39,7 @@ def deadline_argument(call: Call, text: bytes, time_format: TimeFormat, command:
 
 def _deadline(call: Call, value: int, time_format: TimeFormat, command: str) -> int:
     milliseconds = value * time_format.unit
-    now = call.keyspace.clock.milliseconds if time_format.relative else 0
+    now = call.keyspace.clock.milliseconds if time_format.relative else call.keyspace.clock.offset
     if not INTEGER_MIN <= milliseconds <= INTEGER_MAX - now:
         raise _invalid_time(command)
     return milliseconds + now
@@ -100,7 +100,7 @@ def _time_left(time_format: TimeFormat) -> Handler:
             return integer(NO_KEY)
         if not entry.deadline:
             return integer(NO_DEADLINE)
-        now = call.keyspace.clock.milliseconds if time_format.relative else 0
+        now = call.keyspace.clock.milliseconds if time_format.relative else call.keyspace.clock.offset
         return integer((entry.deadline - now + time_format.unit // 2) // time_format.unit)
 
     return time_left

@@ -264,7 +264,7 @@ def _claim_options(call: Call, options: list[bytes]) -> _ClaimOptions:
             if name == b"RETRYCOUNT":
                 chosen.deliveries = number if number >= 0 else None
             else:
-                delivered = now - number if name == b"IDLE" else number
+                delivered = now - number if name == b"IDLE" else number + call.keyspace.clock.offset
                 chosen.delivered = delivered if 0 <= delivered <= now else now
             place += 1
         elif name == b"LASTID" and value is not None:

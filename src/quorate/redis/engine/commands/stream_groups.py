@@ -48,7 +48,7 @@ _HELP: Final = (
 
 
 def now_of(call: Call) -> int:
-    """The agreed time in milliseconds."""
+    """The monotonic time in milliseconds."""
     return call.keyspace.clock.milliseconds
 
 

@@ -29,6 +29,10 @@ _HELP: Final = (
 )
 
 
+def _unix_time(call: Call, monotonic: int) -> bytes:
+    return integer(monotonic - call.keyspace.clock.offset)
+
+
 def xinfo(call: Call, arguments: list[bytes]) -> bytes:
     """XINFO CONSUMERS | GROUPS | HELP | STREAM"""
     subcommand = subcommand_of(arguments, _ARITIES)
@@ -120,7 +124,7 @@ def _full_group(call: Call, stream: Stream, name: bytes, shown: int | None) -> d
     pending, counts = [], group.pending_counts()
     for identity in islice(group.pending_from(), shown):
         entry = group.pending[identity]
-        numbers = (integer(entry.delivered), counter(call, entry.deliveries))
+        numbers = (_unix_time(call, entry.delivered), counter(call, entry.deliveries))
         pending.append(array((bulk(text_of(identity)), bulk(entry.consumer), *numbers)))
     return {
         **{name: known[name] for name in ("name", "last-delivered-id", "entries-read", "lag")},
@@ -137,10 +141,12 @@ def _full_consumer(call: Call, group: Group, consumer: bytes, count: int, shown:
     pending = []
     for identity in islice(group.pending_from(ZERO, consumer), shown):
         entry = group.pending[identity]
-        pending.append(array((bulk(text_of(identity)), integer(entry.delivered), counter(call, entry.deliveries))))
+        pending.append(
+            array((bulk(text_of(identity)), _unix_time(call, entry.delivered), counter(call, entry.deliveries)))
+        )
     return {
         "name": bulk(consumer),
-        "seen-time": integer(group.consumers[consumer]),
+        "seen-time": _unix_time(call, group.consumers[consumer]),
         "pel-count": integer(count),
         "pending": array(pending),
     }

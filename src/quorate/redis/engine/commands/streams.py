@@ -178,7 +178,7 @@ def xadd(call: Call, arguments: list[bytes]) -> bytes:
     last = ZERO if present is None else present.last
     if last == LAST:
         raise CommandError("ERR The stream has exhausted the last possible ID, unable to add more items")
-    identity = _new_id(text, last, call.keyspace.clock.milliseconds)
+    identity = _new_id(text, last, call.microseconds // 1000)
     if identity is None or identity <= last:
         raise CommandError("ERR The ID specified in XADD is equal or smaller than the target stream top item")
     stream = call.database.change_or_create(key, Stream)
