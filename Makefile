@@ -6,8 +6,9 @@ VENV := .venv
 BIN := $(VENV)/bin
 ARGS ?=
 PROFILE := release
+CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 # One worker more than cores, because clusters often wait. Each worker collects all tests, so the number has a limit.
-WORKERS = $$(cores=$$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN); echo $$((cores < 4 ? cores + 1 : 5)))
+WORKERS = $$(($(CORES) < 4 ? $(CORES) + 1 : 5))
 PYTEST = $(BIN)/pytest --quiet --numprocesses $(WORKERS) --dist loadgroup --no-loadscope-reorder
 IN_PYTHON := $(addprefix tests/,messages state folders runtime redis/gateway cli/test_gateway_command.py cli/test_gateway_tls.py)
 SHORT_IN_PYTHON := $(IN_PYTHON) tests/redis/engine/test_service.py
@@ -65,9 +66,9 @@ PASSES := test-with-clusters site test-without-native test-on-debian-python test
 
 test-with-clusters: WORKERS = 2
 test-with-clusters:
-	@report=$$($(PYTEST) --tier full -m processes --durations 10 2>&1); code=$$?; printf '\n$@:\n%s\n' "$$report"; exit $$code
+	@set -o pipefail; $(PYTEST) --tier full -m processes --durations 10 2>&1 | while IFS= read -r line; do echo "clusters: $$line"; done
 
-test-without-clusters: WORKERS = auto
+test-without-clusters: WORKERS = $$(($(CORES) < 4 ? $(CORES) : 4))
 test-without-clusters:
 	$(PYTEST) --tier full -m 'not processes' --durations 10
 
@@ -177,7 +178,7 @@ $(VENV)/.installed-for-development: pyproject.toml requirements.lock | $(BIN)/py
 	@$(LOCKED) $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[test,bench]'
 	@touch $@ $(VENV)/.installed
 
-# Otherwise each worker of the first run would compile them. That run reports any error.
+# Fill the bytecode cache once, so that the workers do not all compile the tests. The test run reports collection errors.
 $(VENV)/.tests-compiled: $(VENV)/.installed-for-development
 	@echo "compiling the tests"
 	@QUORATE_NATIVE=0 $(BIN)/pytest --collect-only >/dev/null; touch $@
