@@ -91,6 +91,7 @@ def test_a_forgotten_argument_is_not_replaced_by_the_clusters_folder(commands, c
     """`files put` would upload the private keys."""
     result = CliRunner().invoke(cli, line, env={"QUORATE_DIR": "cluster"})
     assert (result.exit_code, "Missing argument" in result.stderr) == (2, True), result.output
+    assert "add --dir cluster" in result.stderr
 
 
 @pytest.mark.parametrize("name", ["invoke", "rolling"])

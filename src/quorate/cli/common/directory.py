@@ -47,8 +47,8 @@ def _holds_cluster(word: str) -> bool:
 class ClusterCommand(click.Command):
     """A command with a `directory_argument`, which may be left out even if other arguments follow it.
 
-    The form of the command line decides whether it is given, so a mistyped folder never selects the default cluster.
-    A cluster's folder in first place is always DIRECTORY, so a forgotten argument never shifts the others."""
+    DIRECTORY counts as given if there are more words than the other arguments require, so a mistyped folder is an
+    error. It also does if the first word is a cluster's folder, so a forgotten argument never shifts the others."""
 
     def __init__(self, *arguments: Any, **attributes: Any) -> None:
         super().__init__(*arguments, **attributes)
@@ -59,7 +59,7 @@ class ClusterCommand(click.Command):
         self.params.insert(0, click.Option(["--dir"], metavar="DIRECTORY", expose_value=False, help=DIR_HELP))
 
     def names_directory(self, words: Sequence[str], args: Sequence[str]) -> bool:
-        """Whether DIRECTORY is among the positional *words* of *args*: the other arguments require fewer."""
+        """Whether DIRECTORY is among *words*, the positional arguments of the command line *args*."""
         return len(words) > sum(one.required for one in self._others)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -67,19 +67,24 @@ class ClusterCommand(click.Command):
         options: list[click.Parameter] = [one for one in self.get_params(ctx) if isinstance(one, click.Option)]
         parser = click.Command(self.name, params=options, add_help_option=False).make_parser(ctx)
         given, words, _ = parser.parse_args(list(args))
-        may_begin_with_it = bool(words) and self._comes_first and "dir" not in given
-        begins_with_it = may_begin_with_it and _holds_cluster(words[0])
-        is_positional = begins_with_it or ("dir" not in given and self.names_directory(words, args))
         directory = given.get("dir", default_directory())
-        ctx.meta[_IS_OMITTED] = not is_positional
         ctx.default_map = {str(self._directory.name): directory if self._directory.nargs == 1 else [directory]}
+        ctx.meta[_IS_OMITTED] = "dir" in given or not self.names_directory(words, args)
+        if "dir" in given or not words or not self._comes_first or ctx.resilient_parsing:
+            return super().parse_args(ctx, args)
+        if _holds_cluster(words[0]):
+            ctx.meta[_IS_OMITTED] = False
+            try:
+                return super().parse_args(ctx, args)
+            except click.MissingParameter as error:
+                error.message = printable(f"{words[0]} was taken as DIRECTORY; if it is not, add --dir {directory}")
+                raise
         rest = super().parse_args(ctx, args)
-        if may_begin_with_it and not begins_with_it and not ctx.resilient_parsing:
-            if not is_positional:  # the user may have mistyped a folder, and forgotten another argument
-                click.echo(printable(f"using the cluster in {directory}"), err=True)
-            elif self._has_optional_words() and _holds_cluster(directory):
-                remedy = f"The first argument is DIRECTORY; for the default cluster, add --dir {directory}"
-                ctx.fail(printable(f"{words[0]} has no readable {CLUSTER_FILE}. {remedy}"))
+        if ctx.meta[_IS_OMITTED]:  # the user may have mistyped a folder, and forgotten another argument
+            click.echo(printable(f"using the cluster in {directory}"), err=True)
+        elif self._has_optional_words() and _holds_cluster(directory):
+            remedy = f"The first argument is DIRECTORY; for the default cluster, add --dir {directory}"
+            ctx.fail(printable(f"{words[0]} has no readable {CLUSTER_FILE}. {remedy}"))
         return rest
 
     def _has_optional_words(self) -> bool:
