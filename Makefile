@@ -99,7 +99,7 @@ lock: $(VENV)/.installed  ## Renew requirements.lock, the versions that tests ru
 	$(BIN)/uv pip compile --quiet --native-tls --universal --python-version 3.11 --no-annotate --custom-compile-command 'make lock' \
 	  --extra test --extra bench --group build $(or $(ARGS),--upgrade) --output-file requirements.lock pyproject.toml
 
-bench: $(VENV)/.installed-for-development native packages-for-bench  ## Quorate beside its peers, in a quarter of an hour; ARGS="--full --output benchmarks/results" takes hours and writes the page there.
+bench: $(VENV)/.installed-for-development native packages-for-bench  ## Quorate beside its peers, in twenty minutes; ARGS="--full --output benchmarks/results" takes hours and writes the page there.
 	$(BIN)/python -m benchmarks $(ARGS)
 
 storage: $(VENV)/.installed-for-development native  ## What checkpoints, fetching a state, and disks cost; docs/reference/measurements.md has figures.

@@ -27,7 +27,7 @@ _OUTPUT = ROOT / "build" / "benchmark"
 _EXAMPLES = """
 \b
 Examples:
-  python -m benchmarks                                       everything, in a quarter of an hour
+  python -m benchmarks                                       everything, in twenty minutes
   python -m benchmarks --only default                        the default configuration, in six minutes
   python -m benchmarks --only default --only c64             one of its workloads
   python -m benchmarks --only full-load                      ten minutes each of 32 bytes, 4 KiB and 1 MiB
@@ -43,7 +43,7 @@ Exit codes: 0 all was measured; 1 something failed or is not installed; 2 an opt
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]}, epilog=_EXAMPLES)
-@click.option("--short/--full", "is_short", default=True, help="A quarter of an hour, or some hours.  [default: short]")
+@click.option("--short/--full", "is_short", default=True, help="Twenty minutes, or some hours.  [default: short]")
 @click.option(
     "--only", "names", multiple=True, metavar="NAME", help="Only this part, system or workload; may be repeated."
 )

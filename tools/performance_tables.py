@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from statistics import median
 from typing import Final
 
 ROOT: Final = Path(__file__).parents[1]
@@ -49,13 +48,13 @@ def beside_etcd(*columns: str) -> str:
 
 
 def reads() -> str:
-    """The latency of a read beside that of a write."""
-    systems = ("Quorate, 4 replicas, links of 1 ms", "same engine, unreplicated, links of 1 ms")
+    """Linearizable reads in the default configuration."""
     rows = []
-    for label, workload in {"write": "one at a time", "linearizable read": "one GET at a time, not ordered"}.items():
-        found = recorded(f"over links that take 1 ms each way: {workload}")
-        rows.append([label, *(f"{found[system]['p50 ms']} ms" for system in systems)])
-    return table(["median latency", "Quorate", "one unreplicated server"], rows)
+    for count in IN_FLIGHT:
+        workload = "one GET at a time" if count == "1" else f"{count} concurrent GETs"
+        found = recorded(f"{DEFAULT}: {workload}, not ordered")[QUORATE]
+        rows.append([count, found["operations/s"], f"{found['p50 ms']} ms"])
+    return table(["reads in flight", "reads per second", "median latency"], rows)
 
 
 def workloads() -> str:
@@ -75,12 +74,10 @@ def workloads() -> str:
 
 
 def attacks() -> str:
-    """The median and the worst of all attacks."""
+    """The throughput under each attack."""
     found = recorded("Under attack, with a flooding client")
-    shares = {name: int(row["share of that"].rstrip("%")) for name, row in found.items()}
-    worst = [[f"`{name}`", f"{shares[name]} %"] for name in sorted(shares, key=shares.__getitem__)[:3]]
     return table(
-        ["attack", "remaining throughput"], [[f"median of all {len(shares)}", f"{median(shares.values()):g} %"], *worst]
+        ["attack", "remaining throughput"], [[f"`{name}`", row["share of that"]] for name, row in found.items()]
     )
 
 
