@@ -71,7 +71,7 @@ def test_redis(seed):
         for _ in range(30):
             compare(*relative_command(draw))
         set_back(subject)
-        subject = subject.successor()
+    subject = subject.successor()
     payloads = {key: twin.ask("DUMP", key).partition(b"\r\n")[2][:-2] for key in ("text", "s")}
     for _ in range(100):
         compare(*relative_command(draw))
