@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sized
-from heapq import heapify, heappop, heappush
 from typing import Any, Final, TypeVar, cast
 
 from quorate import features
 from quorate.messages.tree import Path
 from quorate.redis.engine.changes import Changes
 from quorate.redis.engine.clock import Clock
+from quorate.redis.engine.deadlines import Deadlines
 from quorate.redis.engine.errors import WRONG_TYPE, CommandError, NeedsOrder
 from quorate.redis.engine.events import EVICTED, EXPIRED
 from quorate.redis.engine.journal import Journal, Level
@@ -36,8 +36,6 @@ from quorate.state.compaction import compact
 
 Kind = TypeVar("Kind")
 
-_VOID_DEADLINES = 1000
-"""The heap may hold so many outdated deadlines, and as many more as there are valid ones."""
 _A_REMEMBERED_KEY: Final = 1500
 """The work of remembering a key of a database that a script or transaction empties."""
 _PAGES: Final = DATABASES + 3
@@ -344,77 +342,6 @@ class Database:
                 self.deadlines[key] = entry.deadline
             if entry is not None and type(entry.value) is not bytes:
                 self.large.learn(key, entry, unchanged)
-
-
-class Deadlines:
-    """All keys that expire, in the order of their deadlines. They are the same at all replicas."""
-
-    def __init__(self, clock: Clock) -> None:
-        self._clock = clock
-        self._databases: list[Database] = []
-        self._heap: list[tuple[int, int, bytes]] = []
-        """The deadlines. Some may be outdated: the database knows the valid one."""
-        self._most = _VOID_DEADLINES
-        """The heap is cleaned once it is larger than this."""
-
-    def __bool__(self) -> bool:
-        return bool(self._heap)
-
-    def watch(self, databases: list[Database]) -> None:
-        """Read the deadlines of these databases, and forget all others."""
-        self._databases = databases
-        self.rebuild()
-
-    def add(self, deadline: int, database: int, key: bytes) -> None:
-        """Note that a key expires."""
-        heappush(self._heap, (deadline, database, key))
-        if len(self._heap) > self._most:
-            self.rebuild()
-
-    def next(self) -> int | None:
-        """The earliest deadline in milliseconds."""
-        heap = self._heap
-        while heap and not self._holds(*heap[0]):
-            heappop(heap)
-        return heap[0][0] if heap else None
-
-    def first(self) -> tuple[int, bytes]:
-        """The key that expires next, and the number of its table. There has to be one."""
-        self.next()
-        _, database, key = self._heap[0]
-        return database, key
-
-    @property
-    def is_behind(self) -> bool:
-        """Whether some keys have expired and are not removed yet."""
-        deadline = self.next()
-        return deadline is not None and deadline < self._clock.milliseconds
-
-    def purge(self, most: int) -> None:
-        """Remove up to so many expired keys, those first that expired first."""
-        for _ in range(most):
-            deadline = self.next()
-            if deadline is None or deadline >= self._clock.milliseconds:
-                return
-            _, database, key = heappop(self._heap)
-            self._databases[database].expire(key)
-
-    def settle(self) -> None:
-        """Remove all keys that expired."""
-        self.purge(len(self._heap))
-
-    def _holds(self, deadline: int, database: int, key: bytes) -> bool:
-        return self._databases[database].deadlines.get(key) == deadline
-
-    def rebuild(self) -> None:
-        """Remove outdated deadlines from the heap."""
-        self._heap = [
-            (deadline, database.number, key)
-            for database in self._databases
-            for key, deadline in database.deadlines.items()
-        ]
-        heapify(self._heap)
-        self._most = 2 * len(self._heap) + _VOID_DEADLINES
 
 
 class Keyspace:

@@ -30,7 +30,8 @@ from quorate.redis.engine.values import MemberSet, kind_of
 from quorate.redis.engine.work import UNLIMITED, Work
 
 if TYPE_CHECKING:
-    from quorate.redis.engine.keyspace import Database, Deadlines
+    from quorate.redis.engine.deadlines import Deadlines
+    from quorate.redis.engine.keyspace import Database
 
 OUT_OF_MEMORY: Final = "OOM command not allowed when used memory > 'maxmemory'."
 WITHOUT_MEMORY: Final = CommandError(OUT_OF_MEMORY).reply
