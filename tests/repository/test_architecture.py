@@ -195,8 +195,8 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "client": {*CORE_PORTS, "estimates"},
     "objects": CORE_PORTS,
     "admin": CORE_PORTS,
-    "cli": CORE_PORTS,
-    "monitor": CORE_PORTS,
+    "cli": {*CORE_PORTS, "agreed_time"},
+    "monitor": {*CORE_PORTS, "agreed_time"},
     "backup": {
         *CORE_PORTS,
         "access",

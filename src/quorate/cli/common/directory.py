@@ -77,8 +77,8 @@ class ClusterCommand(click.Command):
             try:
                 return super().parse_args(ctx, args)
             except click.MissingParameter as error:
-                error.message = printable(f"{words[0]} was taken as DIRECTORY; if it is not, add --dir {directory}")
-                raise
+                remedy = f"{words[0]} was taken as DIRECTORY; if it is not, add --dir {directory}"
+                ctx.fail(printable(f"{error.format_message()} {remedy}"))
         rest = super().parse_args(ctx, args)
         if ctx.meta[_IS_OMITTED]:  # the user may have mistyped a folder, and forgotten another argument
             click.echo(printable(f"using the cluster in {directory}"), err=True)
