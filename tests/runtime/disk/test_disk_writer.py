@@ -327,3 +327,27 @@ def test_a_sync_that_fails_in_the_background_is_mended(
 
     play(bench, script())
     assert kept_in(tmp_path) == [DecidedRecord(1, A)]
+
+
+@pytest.mark.parametrize("work", ["check", "commit", "state", "stable"])
+def test_a_keeper_may_be_closed_just_before_work_is_queued(tmp_path, links, monkeypatch, work):
+    bench, submit, finished = Bench(tmp_path, links.replica(1)), keepers.ThreadPoolExecutor.submit, []
+    keeper = bench.keeper
+
+    def overtaken(*arguments):
+        keeper.close()
+        return submit(*arguments)
+
+    async def script():
+        with monkeypatch.context() as patch:
+            patch.setattr(keepers.ThreadPoolExecutor, "submit", overtaken)
+            {
+                "check": lambda: keeper.look(60),
+                "commit": lambda: keeper.commit([DecidedRecord(1, A)], lambda: finished.append(1)),
+                "state": lambda: keeper.keep_state(1, {}),
+                "stable": lambda: keeper._forget_states(1),
+            }[work]()
+        await asyncio.sleep(0)
+
+    play(bench, script())
+    assert finished == kept_in(tmp_path) == []

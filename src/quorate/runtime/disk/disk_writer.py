@@ -18,7 +18,7 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from threading import Event
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, TypeVar
 
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
 from quorate.messages.tree import Path as TreePath
@@ -34,6 +34,7 @@ STATE_A_LOOK: Final = 1 << 20
 """So many bytes of the files are read at a time. Votes that have to be written wait for that."""
 VOTES: Final = "votes"
 STATE: Final = "state"
+_Result = TypeVar("_Result")
 
 
 class GivenUp(Exception):
@@ -105,7 +106,7 @@ class Keeper:
     def keep_state(self, sequence_number: int, leaves: Mapping[Any, bytes]) -> Future[list[TreePath]]:
         """Write what changed up to a checkpoint. Returns what `StateLog.write` returns, once it is on disk."""
         loop = asyncio.get_running_loop()
-        self._newest_state = self._writers[STATE].submit(self._write_state, sequence_number, leaves, loop)
+        self._newest_state = self._submit(self._writers[STATE], self._write_state, sequence_number, leaves, loop)
         return self._newest_state
 
     def look(self, every: float) -> None:
@@ -122,7 +123,7 @@ class Keeper:
                 (VOTES, self._file.look, VOTES_A_LOOK),
                 (STATE, self._states.look, STATE_A_LOOK),
             ):
-                self._writers[name].submit(self._look, name, partial(look, size), loop)
+                self._submit(self._writers[name], self._look, name, partial(look, size), loop)
 
     def close(self) -> None:
         """Stop. What is being written is finished. What the disk refuses is given up."""
@@ -142,8 +143,18 @@ class Keeper:
 
     def _forget_states(self, stable: int) -> None:
         """No state before this checkpoint is needed any more."""
-        if not self._closing.is_set():
-            self._writers[STATE].submit(self._stabilise, stable, asyncio.get_running_loop())
+        self._submit(self._writers[STATE], self._stabilise, stable, asyncio.get_running_loop())
+
+    def _submit(self, thread: ThreadPoolExecutor, work: Callable[..., _Result], *arguments: object) -> Future[_Result]:
+        """Queue work. `close` runs in another thread, and may come at any moment; later work is cancelled."""
+        try:
+            return thread.submit(work, *arguments)
+        except RuntimeError:
+            if not self._closing.is_set():
+                raise
+            dropped: Future[_Result] = Future()
+            dropped.cancel()
+            return dropped
 
     # ---------------------------------------------------------------------------------------- in the threads
 
@@ -231,7 +242,7 @@ class PythonKeeper(Keeper):
             self._after_commit(records, loop)
             return
         state = self._newest_state if _speak_of_a_state(records) else None
-        work = self._writers[VOTES].submit(self._commit, records, state, loop)
+        work = self._submit(self._writers[VOTES], self._commit, records, state, loop)
         self._committing += 1
 
         def end() -> None:
@@ -262,9 +273,9 @@ class PythonKeeper(Keeper):
         return True
 
     def _after_commit(self, records: Sequence[Record], loop: asyncio.AbstractEventLoop) -> None:
-        if not self._is_synced and not self._is_syncing and not self._closing.is_set():
+        if not self._is_synced and not self._is_syncing:
             self._is_syncing = True
-            self._syncer.submit(self._sync, loop)
+            self._submit(self._syncer, self._sync, loop)
         for record in records:
             if isinstance(record, StableRecord):
                 self._forget_states(record.sequence_number)
