@@ -30,4 +30,5 @@ class Address(NamedTuple):
         return f"[{self.host}]" if ":" in self.host else self.host
 
     def __str__(self) -> str:
-        return f"{self.url_host}:{self.port}"
+        text = f"{self.url_host}:{self.port}"
+        return text if text.isprintable() else repr(text)  # another party's line breaks would forge lines of output

@@ -1,9 +1,13 @@
-"""What `--host` of `init` and `restore` takes. A wrong one would show only when the replicas start."""
+"""Which hosts options and files may name. A wrong one would show only when the replicas start."""
 
 import pytest
+import tomli_w
+from msgspec.structs import replace
 
+from quorate.cli import founding, rolling
 from quorate.cli.init import addresses_of
 from quorate.errors import ConfigurationError
+from quorate.folders.folder import load_member
 
 
 @pytest.mark.parametrize(
@@ -28,3 +32,17 @@ def test_names_and_addresses_are_taken(host: str) -> None:
 def test_anything_else_is_refused_with_advice(host: str, advice: str) -> None:
     with pytest.raises(ConfigurationError, match=advice):
         addresses_of(4, (host,), 7100)
+
+
+@pytest.mark.parametrize("host", ["a\n  approvals 3 of 4", "fe80::1%\n  approvals 3 of 4", "-Fconfig", "a b", ""])
+def test_a_host_from_a_file_forges_no_output_and_no_option(cluster_folder, tmp_path, capsys, host):
+    (tmp_path / "member.toml").write_text(tomli_w.dumps({"host": host, "port": 7100, "public_key": "0" * 64}))
+    with pytest.raises(ConfigurationError, match="no machine's name or address"):
+        load_member(tmp_path)
+
+    first, *others = cluster_folder.configuration.replicas
+    configuration = replace(cluster_folder.configuration, replicas=(replace(first, host=host), *others))
+    founding.show(configuration, as_json=False)
+    assert capsys.readouterr().out.count("\n  approvals") == 1
+    with pytest.raises(ConfigurationError, match="no name or address"):
+        rolling._check(configuration, ["ssh", "{host}", "restart", "{n}"], [])

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import ipaddress
 import re
-import socket
 from pathlib import Path
 from typing import Literal
 
@@ -25,6 +23,7 @@ from quorate.cli.common.terminal import Terminal
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder, create_cluster
+from quorate.folders.hosts import is_host
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.services.loading import load_service, service_named
 from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES
@@ -170,7 +169,7 @@ def addresses_of(replicas: int, hosts: tuple[str, ...], port_base: int) -> list[
             f"--port-base {port_base} leaves no {replicas} ports: choose 1 to {PORT_MAX - replicas + 1}"
         )
     for host in hosts:
-        if not _is_host(host):
+        if not is_host(host):
             raise ConfigurationError(f"--host {host!r}: expected a machine's name or address, {_advice_on(host)}")
     each = hosts * replicas if len(hosts) == 1 else hosts
     return [(host, port_base + replica_id) for replica_id, host in enumerate(each)]
@@ -179,23 +178,9 @@ def addresses_of(replicas: int, hosts: tuple[str, ...], port_base: int) -> list[
 def address_of(text: str, option: str) -> tuple[str, int]:
     """The address of one replica, from HOST:PORT."""
     host, port = Address.parse(text, option)
-    if not _is_host(host):
+    if not is_host(host):
         raise ConfigurationError(f"{option} {text}: expected a machine's name or address, {_advice_on(host)}")
     return host, port
-
-
-def _is_host(text: str) -> bool:
-    """Whether it has the form of an address or a name. A name is not looked up: only other machines may know it."""
-    try:
-        if ":" in text:
-            ipaddress.IPv6Address(text)
-        elif re.fullmatch(r"[0-9.]+", text):
-            socket.inet_aton(text)
-        else:
-            return re.fullmatch(rb"[\w.-]+", text.encode("idna")) is not None
-    except (ValueError, OSError):
-        return False
-    return True
 
 
 def _advice_on(host: str) -> str:

@@ -25,6 +25,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import load_client
+from quorate.folders.hosts import is_host
 from quorate.monitor.health import Health, assess
 from quorate.monitor.rolling import doubt, doubt_after, next_of
 from quorate.monitor.survey import ask_all, survey
@@ -124,6 +125,8 @@ def _check(configuration: ClusterConfiguration, command: Sequence[str], chosen: 
 
 def _words(command: Sequence[str], configuration: ClusterConfiguration, replica_id: int) -> tuple[str, ...]:
     host, name = configuration.replicas[replica_id].host, configuration.name_of(replica_id)
+    if not is_host(host) and any("{host}" in word for word in command):
+        raise ConfigurationError(f"{name} has the host {host!r}, which is no name or address: do without {{host}}")
     words = (word.replace("{n}", str(replica_id)) for word in command)
     return tuple(word.replace("{host}", host).replace("{name}", name) for word in words)
 

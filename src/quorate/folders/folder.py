@@ -30,6 +30,7 @@ from quorate.auth.keys import SEED_BYTES, KeyPair
 from quorate.config import FORMAT, NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.cluster_file import render_configuration as render_configuration
+from quorate.folders.hosts import is_host
 from quorate.messages.access import CLIENT_NAME, NAME_RULE
 from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX, ReplicaId
@@ -121,7 +122,7 @@ class ReplicaFolder(NamedTuple):
         """Its address, key and name. Raises ConfigurationError."""
         if self.is_member:
             return self.configuration.replicas[self.replica_id]
-        return load_member(self.path / (LEFT_FILE if self.has_left else MEMBER_FILE))
+        return _load(self.path / (LEFT_FILE if self.has_left else MEMBER_FILE), Member, "restore its copy")
 
     @property
     def listens_at(self) -> tuple[str, int]:
@@ -399,7 +400,10 @@ def load_member(path: Path) -> Member:
     path = path / MEMBER_FILE if path.is_dir() else path
     if not path.exists():
         raise ConfigurationError(f"{path} does not exist; `quorate member prepare` makes such a file")
-    return _load(path, Member, "have it sent again")
+    member = _load(path, Member, "have it sent again")
+    if not is_host(member.host):
+        raise ConfigurationError(f"{path}: the host {member.host!r} is no machine's name or address; have it corrected")
+    return member
 
 
 def load_client_file(path: Path) -> ClientEntry:
@@ -546,7 +550,7 @@ def _public_key(folder: Path, decrypt: bool) -> str | None:
     with suppress(ConfigurationError):
         for path in (folder / MEMBER_FILE, folder / LEFT_FILE):  # `left` may be a predecessor's
             if path.exists():
-                return load_member(path).public_key
+                return _load(path, Member, "restore its copy").public_key
         # A replica that `quorate init` made is named after its first id.
         own, name = load_configuration(folder), f"replica-{load_replica_settings(folder).replica_id}"
         return next((one.public_key for at, one in enumerate(own.replicas) if own.name_of(at) == name), None)

@@ -1,0 +1,21 @@
+"""The form of a member's host."""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+import socket
+
+
+def is_host(text: str) -> bool:
+    """Whether it has the form of an address or a name. A name is not looked up: only other machines may know it.
+
+    Hosts are printed for approval, and passed to commands such as `ssh`, where none may count as an option."""
+    try:
+        if ":" in text:
+            return re.fullmatch(r"[\w.-]*", ipaddress.IPv6Address(text).scope_id or "") is not None
+        if re.fullmatch(r"[0-9.]+", text):
+            socket.inet_aton(text)
+        return text.isprintable() and text[:1] != "-" and re.fullmatch(rb"[\w.-]+", text.encode("idna")) is not None
+    except (ValueError, OSError):
+        return False
