@@ -38,11 +38,13 @@ async def set_attributes(request: Request) -> bytes:
 
 
 async def access(request: Request) -> bytes:
-    """ACCESS."""
+    """ACCESS. The kernel decides `open` by it; a write that is refused only at the write-back would seem to work."""
     asked = request.arguments.word()
     rights = await request.run(operations.Access(request.inode))
+    await request.export.learn_permission()
+    allowed = rights.granted & ~W_OK if request.export.is_read_only else rights.granted
     meanings = _ACCESS_TO_DIRECTORIES if S_ISDIR(rights.file.mode) else _ACCESS_TO_FILES
-    granted = sum(bits for right, bits in meanings.items() if rights.granted & right)
+    granted = sum(bits for right, bits in meanings.items() if allowed & right)
     return post_op(rights.file) + words(asked & granted)
 
 

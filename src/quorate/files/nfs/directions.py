@@ -19,6 +19,7 @@ class Directions(NamedTuple):
     host: str
     port: int
     name: str
+    is_read_only: bool = False
 
     def mount_command(self, platform: str) -> str:
         """For the kernel of a `sys.platform`. It needs root, and a folder after it. Locks stay on the machine."""
@@ -28,6 +29,8 @@ class Directions(NamedTuple):
             protocol = "tcp6" if ":" in self.host else "tcp"
             own = f"proto={protocol},mountproto={protocol},nolock,noacl"
         options = f"vers=3,port={self.port},mountport={self.port},{own},{_OPTIONS}"
+        if self.is_read_only:
+            options += ",ro"
         return shlex.join(["mount", "-t", "nfs", "-o", options, f"{self._server}:/{self.name}"])
 
     def url(self) -> str:

@@ -106,7 +106,7 @@ async def _result(procedure: Procedure, export: Export, call: rpc.Call) -> bytes
     except OSError as refusal:
         status = status_of(refusal)
     except PermissionDenied:  # the gateway's key may only read, or was revoked
-        status = Status.ACCES
+        status = Status.ROFS if export.is_read_only else Status.ACCES
     except OperationFailed as error:
         _log.error("nfs-call-failed", extra={"fields": {"procedure": call.procedure, "reason": str(error)}})
         status = Status.IO

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import secrets
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, TypeVar
 
+from quorate.errors import PermissionDenied
 from quorate.files.client import AsyncFiles
 from quorate.files.nfs import rpc
 from quorate.files.nfs.admission import ExportName, Handle, Handles
 from quorate.files.nfs.xdr import opaque, words
 from quorate.files.protocol.limits import NAME_BYTES_MAX, TRANSFER_BYTES_MAX
-from quorate.files.protocol.operations import DEFAULT_VOLUME, Operation, Query
+from quorate.files.protocol.operations import DEFAULT_VOLUME, EndLease, Operation, Query
 from quorate.files.protocol.results import Result
 
 R = TypeVar("R", bound=Result)
@@ -22,7 +24,7 @@ READ_BYTES_MAX: Final = 128 << 10
 _HANDLE_BYTES_MAX: Final = 64
 
 
-@dataclass(frozen=True)
+@dataclass
 class Export:
     """A volume, as one run of the gateway serves it."""
 
@@ -33,6 +35,21 @@ class Export:
     write_bytes_max: int = TRANSFER_BYTES_MAX
     write_verifier: bytes = field(default_factory=lambda: secrets.token_bytes(VERIFIER_BYTES))
     """It changes when the gateway restarts, and only then. A client that sees it change writes again."""
+    is_read_only: bool | None = None
+    """Whether the gateway's key may only read. None: not known yet. A key's permissions never change."""
+
+    async def learn_permission(self) -> None:
+        """Set `is_read_only`, by a write that changes nothing. A folder from `quorate join` does not tell.
+
+        Call this after a successful read, because a key that the cluster does not know yet is denied too."""
+        if self.is_read_only is None:
+            try:
+                with suppress(OSError):  # there is no lease to end
+                    await self.files.run(EndLease())
+            except PermissionDenied:
+                self.is_read_only = True
+            else:
+                self.is_read_only = False
 
 
 class Request:

@@ -22,6 +22,7 @@ class Status(IntEnum):
     INVAL = 22
     FBIG = 27
     NOSPC = 28
+    ROFS = 30
     MLINK = 31
     NAMETOOLONG = 63
     NOTEMPTY = 66
