@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import Path
 from typing import Any, Final, Literal, NamedTuple
 
@@ -24,8 +24,9 @@ from quorate.backup.file import BackupReader
 from quorate.backup.live import PAUSE_SECONDS, LiveBackup, Result, Tell
 from quorate.backup.live import Progress as Step
 from quorate.backup.offline import back_up_folders, is_replicas_folder
-from quorate.backup.place import put_in_place, refuse_existing
+from quorate.backup.place import put_in_place
 from quorate.backup.restore import Choices, Restored, Restorer, Wanted, other_results
+from quorate.backup.rotation import rotating
 from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in, is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
@@ -76,6 +77,12 @@ _fingerprint = click.option(
 )
 @click.option("--replace", "may_replace", is_flag=True, help="Overwrite FILE once the new backup is complete.")
 @click.option(
+    "--keep",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="FILE is a folder: add a backup of the running cluster, verify it, and then remove all but the last N.",
+)
+@click.option(
     "--timeout",
     default=60.0,
     show_default=True,
@@ -85,7 +92,13 @@ _fingerprint = click.option(
 @_json
 @passphrase_option
 def backup(
-    directories: tuple[Path, ...], file: Path, stable: bool, may_replace: bool, timeout: float, as_json: bool
+    directories: tuple[Path, ...],
+    file: Path,
+    stable: bool,
+    may_replace: bool,
+    keep: int | None,
+    timeout: float,
+    as_json: bool,
 ) -> None:
     """Write all data of a cluster, with the signatures that vouch for it, to FILE.
 
@@ -102,13 +115,23 @@ def backup(
     \b
     Example:  quorate backup quorate-data shop.backup
               quorate backup quorate-data/replica-* shop.backup
+              quorate backup quorate-data backups --keep 7
 
     Exit codes: 0 made; 1 it was refused, or timed out; 2 DIRECTORY or FILE is wrong.
     """
-    refuse_existing(file, may_replace)
     directory = directories[0]
     is_offline = len(directories) > 1 or is_replicas_folder(directory)
-    with signals_as_ctrl_c(), put_in_place(file, may_replace) as out, _steps(not as_json) as tell:
+    if keep is not None and (is_offline or stable or may_replace):
+        raise ConfigurationError(
+            "--keep is for complete backups of a running cluster: name an administrator's folder, "
+            "without --stable or --replace"
+        )
+    with (
+        signals_as_ctrl_c(),
+        _destination(file, directory, keep) as (path, removed),
+        put_in_place(path, may_replace) as out,
+        _steps(not as_json) as tell,
+    ):
         if is_offline:
             result = back_up_folders(directories, out, tell, ask_passphrase)
             directory = result.folder or directory
@@ -118,19 +141,29 @@ def backup(
             result = asyncio.run(_back_up(directory, out, tell, timeout, stable))
         out.seek(0)
         anchor = Anchor(configuration, f"the public keys in {directory}")
-        summary = verify(BackupReader(out, str(file)), anchor, _nothing, lambda position: None)
+        summary = verify(BackupReader(out, str(path)), anchor, _nothing, lambda position: None)
     remarks = [*result.remarks, *([_ONLY_STABLE] if stable and not is_offline else [])]
     if as_json:
-        print_json({**_summary_as_object(file, summary), "liars": result.liars, "remarks": remarks})
-        return
+        more = {"liars": result.liars, "remarks": remarks, "removed": list(map(str, removed))}
+        print_json({**_summary_as_object(path, summary), **more})
+    else:
+        _print_backup(path, summary, anchor, result.liars, [*remarks, *(f"{old} was removed" for old in removed)])
+
+
+def _print_backup(file: Path, summary: Summary, anchor: Anchor, liars: list[int], remarks: list[str]) -> None:
     say(f"{file}: {_size(summary.file_bytes)}, read back and verified; {_vouchers(summary)}")
     _print_summary(summary, anchor, not summary.lacking_versions)
     say("Note the fingerprint down: it verifies this backup if all folders of the cluster are lost.")
-    if result.liars:
-        say(f"  {_replicas(result.liars)} sent something else than what was signed: see `quorate status`")
+    if liars:
+        say(f"  {_replicas(liars)} sent something else than what was signed: see `quorate status`")
     for remark in remarks:
         say(f"note: {remark}")
     _warn(summary, lacks_classes=True)
+
+
+def _destination(file: Path, directory: Path, keep: int | None) -> AbstractContextManager[tuple[Path, list[Path]]]:
+    """Where the backup goes, and the older ones that it displaces."""
+    return nullcontext((file, [])) if keep is None else rotating(file, configuration_at(directory).cluster_id, keep)
 
 
 def _nothing(path: object, data: bytes) -> None:

@@ -1,0 +1,51 @@
+"""Which backups a folder keeps."""
+
+import pytest
+from click.testing import CliRunner
+
+from quorate.backup.rotation import rotating
+from quorate.cli.main import cli
+from quorate.errors import BackupRefused, ConfigurationError
+
+CLUSTER = "a" * 32
+
+
+def add(folder, keep, cluster=CLUSTER):
+    with rotating(folder, cluster, keep) as (path, _):
+        path.touch(exist_ok=False)
+    return path
+
+
+@pytest.mark.parametrize("keep", [1, 3])
+def test_the_last_are_kept_whatever_the_clock_said(tmp_path, keep):
+    (tmp_path / "aaaaaaaa-999997-29990101T000000Z.backup").touch()
+    made = [add(tmp_path, keep) for _ in range(4)]
+    assert set(tmp_path.iterdir()) == set(made[-keep:])
+
+
+def test_other_files_stay_and_the_remains_of_a_killed_run_go(tmp_path):
+    first, others = add(tmp_path, 1), add(tmp_path, 1, "b" * 32)
+    renamed = first.rename(f"{first}.kept")
+    (tmp_path / f".{first.name}-0123abcd").touch()
+    assert {add(tmp_path, 1), others, renamed} == set(tmp_path.iterdir())
+
+
+def test_a_failed_backup_removes_nothing(tmp_path):
+    old = add(tmp_path, 1)
+    with pytest.raises(BackupRefused), rotating(tmp_path, CLUSTER, 1):
+        raise BackupRefused
+    assert list(tmp_path.iterdir()) == [old]
+
+
+def test_a_folder_in_use_and_a_file_are_refused(tmp_path):
+    with rotating(tmp_path, CLUSTER, 1), pytest.raises(ConfigurationError, match="another backup"):
+        add(tmp_path, 1)
+    with pytest.raises(ConfigurationError, match="name a folder"):
+        add(add(tmp_path, 1), 1)
+
+
+@pytest.mark.parametrize(("member", "options"), [("client", ["--stable"]), ("replica-0", [])])
+def test_a_backup_that_may_be_incomplete_displaces_none(cluster_folder, tmp_path, member, options):
+    words = ["backup", str(cluster_folder.path / member), str(tmp_path / "backups"), "--keep", "1", *options]
+    result = CliRunner().invoke(cli, words)
+    assert (result.exit_code, "--keep is for complete backups" in result.output) == (2, True)
