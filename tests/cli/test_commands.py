@@ -20,7 +20,7 @@ from click.testing import CliRunner, Result
 from msgspec.structs import replace
 
 from quorate.cli.bench import Load
-from quorate.cli.gateway import connects
+from quorate.cli.common.startup import Startup
 from quorate.cli.main import COMMANDS, GROUPS, cli
 from quorate.errors import InvariantViolation, RequestFailed
 from quorate.folders.folder import ClusterFolder, load_cluster
@@ -399,13 +399,15 @@ def test_bench_asks_for_what_only_reads() -> None:
 
 def test_a_gateway_that_is_stopped_while_it_connects_stops_at_once() -> None:
     class Unreachable:
+        is_cut_off = True
+
         async def wait_connected(self, seconds: float) -> None:
             await asyncio.sleep(60)
 
     async def stopped() -> bool:
-        is_over = asyncio.Event()
-        asyncio.get_running_loop().call_soon(is_over.set)
-        return await asyncio.wait_for(connects(Unreachable(), 60, is_over), 5)  # type: ignore[arg-type]
+        startup = Startup(60)
+        asyncio.get_running_loop().call_soon(startup.stopped.set)
+        return await asyncio.wait_for(startup.wait_for_cluster(Unreachable()), 5)  # type: ignore[arg-type]
 
     assert asyncio.run(stopped()) is False
 

@@ -31,7 +31,7 @@ def test_a_signal_stops_everything(start_cluster: Any, helpers: Any, number: int
 
 
 def test_a_gateway_may_start_before_the_replicas(start_cluster: Any, helpers: Any) -> None:
-    """If it is told to wait; else it ends, and names them."""
+    """When --wait has run out it ends, and names them."""
     cluster = start_cluster(with_redis=False).wait_until_up()
     assert cluster.end() == 0
     port = free_ports(1)[0]

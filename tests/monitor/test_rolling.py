@@ -85,7 +85,7 @@ def test_the_watchdog_is_fed_until_the_event_loop_is_stuck(run: Callable[[Awaita
     pulse: Pulse[str] = Pulse(lambda: now[0])
 
     async def scenario() -> None:
-        assert standing(pulse, str, 0) == "WATCHDOG=1\nSTATUS=reads its state"
+        assert standing(pulse, str, 0) == "WATCHDOG=1\nSTATUS=reads its state, or waits for its address"
         pulse.start(str)
         assert standing(pulse, str, 0) == "WATCHDOG=1\nSTATUS=busy"
         now[0] += BEAT_SECONDS + LIVE_SECONDS

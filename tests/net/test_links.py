@@ -162,7 +162,7 @@ def test_an_address_that_says_nothing_does_not_hide_the_next_one(
             asked.append((host, port))
             return list(addresses)
 
-        monkeypatch.setattr("quorate.net.addresses.addresses_of", resolve)
+        monkeypatch.setattr("quorate.net.links.addresses_of", resolve)
         monkeypatch.setattr("quorate.net.probe.addresses_of", resolve)
         monkeypatch.setattr("quorate.net.probe.PROBE_SECONDS", 2)
         with socket.socket() as silent, ExitStack() as stack:

@@ -26,11 +26,12 @@ from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
 )
-from quorate.cli.common.options import Seconds, wait_option
+from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.main import Failure
+from quorate.client.aio import CONNECT_SECONDS
 from quorate.errors import ConfigurationError
 from quorate.files.client import refusal
 from quorate.files.paths.connection import CALL_SECONDS, Connection
@@ -85,7 +86,14 @@ def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
         type=Seconds(),
         help="Seconds that each call to the cluster may take.",
     )
-    @wait_option("")
+    @click.option(
+        "--wait",
+        "patience",
+        default=CONNECT_SECONDS,
+        show_default=True,
+        type=Seconds(),
+        help="Seconds that it waits for the cluster when it starts.",
+    )
     @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
     @passphrase_option
     @wraps(command)

@@ -6,7 +6,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import signal
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Final, NamedTuple, cast
@@ -25,9 +24,10 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of
 from quorate.cli.common.metrics import gateway_metrics, metrics_option
 from quorate.cli.common.native_notice import log_if_native_is_missing
-from quorate.cli.common.options import Seconds, log_level_option, wait_option
+from quorate.cli.common.options import Seconds, log_level_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.startup import Startup, transient_errors_as_failures, wait_option
 from quorate.client.aio import AsyncClient
 from quorate.client.request_sizes import largest_operation
 from quorate.config import ClusterConfiguration
@@ -98,7 +98,7 @@ def gateway() -> None:
     type=Seconds(),
     help="Seconds that a command may wait for the cluster before its client gets an error.",
 )
-@wait_option()
+@wait_option
 @click.option(
     "--tls-cert",
     type=click.Path(path_type=Path),
@@ -114,6 +114,7 @@ def gateway() -> None:
 @metrics_option
 @log_level_option()
 @passphrase_option
+@transient_errors_as_failures()
 def redis(
     directory: Path,
     clients: tuple[str, ...],
@@ -147,8 +148,8 @@ def redis(
               quorate gateway redis shop --listen 0.0.0.0:6379 --tls-cert gateway.pem --tls-key gateway.key
               redis-cli --tls --cacert ca.pem -h gateway.example ping
 
-    Exit codes: 0 stopped by a signal; 1 the cluster could not be reached in time; 2 an option or the folder is wrong,
-    or the address is unavailable.
+    Exit codes: 0 stopped by a signal; 1 --wait has run out, or another error that may pass; 2 an option or the folder
+    is wrong, or the port is taken.
     """
     configure_logging("text", log_level)
     log_if_native_is_missing()
@@ -258,9 +259,9 @@ def _facts(configuration: ClusterConfiguration) -> ClusterFacts:
 async def _serve(listener: _Listener, directory: Path, others: dict[bytes, Path], metrics: Address | None) -> None:
     """Serve until a signal comes. Then commands in progress still get their replies. The address is opened first, so
     that a problem with it shows at once."""
-    is_over = asyncio.Event()
-    for number in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(number, is_over.set)
+    startup = Startup(listener.patience)
+    if not await startup.wait_for_addresses(Address(listener.host, listener.port), metrics):
+        return
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(quorate.connect(directory, wait_seconds=0))
         users = []
@@ -284,14 +285,14 @@ async def _serve(listener: _Listener, directory: Path, others: dict[bytes, Path]
         try:
             served = gateway_metrics(metrics, client, REDIS, server.traffic, folders.values(), listener.certificate)
             stack.enter_context(served)
-            if await connects(client, listener.patience, is_over):
+            if await startup.wait_for_cluster(client):
                 is_known = asyncio.Event()
                 longest = follow_longest_string(client, listener.limits.scan, is_known, server.settings.was_set)
                 following.append(asyncio.create_task(longest))
                 with suppress(TimeoutError):
                     await asyncio.wait_for(is_known.wait(), _SETTING_SECONDS)
                 _announce(server, listener.as_json)
-                await is_over.wait()
+                await startup.stopped.wait()
         finally:
             for task in following:
                 task.cancel()
@@ -357,21 +358,6 @@ async def _follow_certificate(certificate: GatewayCertificate) -> None:
     while True:
         await asyncio.sleep(PASSWORD_SECONDS)
         certificate.look_again()
-
-
-async def connects(client: AsyncClient, seconds: float, is_over: asyncio.Event) -> bool:
-    """Wait for the cluster, but no longer than that, and only until a signal comes."""
-    connecting = asyncio.create_task(client.wait_connected(seconds))
-    stopping = asyncio.create_task(is_over.wait())
-    try:
-        await asyncio.wait([connecting, stopping], return_when=asyncio.FIRST_COMPLETED)
-        if not connecting.done():
-            return False
-        connecting.result()
-        return True
-    finally:
-        connecting.cancel()
-        stopping.cancel()
 
 
 def _announce(server: RespServer, as_json: bool) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import shlex
-import signal
 import sys
 import time
 from contextlib import AsyncExitStack, suppress
@@ -26,11 +25,11 @@ from quorate.cli.common.directory import (
 )
 from quorate.cli.common.metrics import gateway_metrics, metrics_option
 from quorate.cli.common.native_notice import log_if_native_is_missing
-from quorate.cli.common.options import log_level_option, wait_option
+from quorate.cli.common.options import log_level_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
-from quorate.cli.gateway import connects
-from quorate.client.aio import CONNECT_SECONDS, AsyncClient
+from quorate.cli.common.startup import Startup, transient_errors_as_failures, wait_option
+from quorate.client.aio import CONNECT_SECONDS
 from quorate.client.request_sizes import largest_operation
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, RequestFailed
@@ -61,9 +60,9 @@ class _Listener(NamedTuple):
     as_json: bool
     metrics: Address | None = None
 
-    def announce(self, headline: str, name: str) -> None:
+    def announce(self, headline: str, name: str, export: Export) -> None:
         """Say how to use an export's name. It is one write, which `quorate up` passes on as a whole."""
-        directions = Directions(self.host, self.port, name)
+        directions = Directions(self.host, self.port, name, bool(export.is_read_only))
         mount, url = directions.mount_command(sys.platform), directions.url()
         if self.as_json:
             place = {"protocol": "nfs", "host": self.host, "port": self.port, "pid": os.getpid()}
@@ -72,10 +71,10 @@ class _Listener(NamedTuple):
         sudo = "sudo " if self.source_ports == RESERVED_PORTS else ""
         say(f"{headline}\n  sudo {mount} FOLDER\n  {sudo}nfs-ls {shlex.quote(url)}")
 
-    def announce_next(self, name: str) -> None:
+    def announce_next(self, name: str, export: Export) -> None:
         """A mount must not fail because nobody reads the output any more."""
         with suppress(OSError):
-            self.announce("The export was mounted. For another mount:", name)
+            self.announce("The export was mounted. For another mount:", name, export)
 
 
 @click.command(cls=ClusterCommand)
@@ -87,13 +86,14 @@ class _Listener(NamedTuple):
     is_flag=True,
     help="Admit clients that are not root. Then only the export's name and the file handles keep other users out.",
 )
-@wait_option()
+@wait_option
 @click.option(
     "--json", "as_json", is_flag=True, help="Print the mount instructions as JSON: one document for each name."
 )
 @metrics_option
 @log_level_option()
 @passphrase_option
+@transient_errors_as_failures()
 def nfs(
     directory: Path,
     listen: str,
@@ -117,8 +117,8 @@ def nfs(
     Example:  quorate gateway nfs quorate-data/client
               quorate gateway nfs camera --volume photos --listen 127.0.0.1:2050
 
-    Exit codes: 0 stopped by a signal; 1 the cluster could not be reached in time; 2 an option or the folder is wrong,
-    or the address is unavailable.
+    Exit codes: 0 stopped by a signal; 1 --wait has run out, or another error that may pass; 2 an option or the folder
+    is wrong, or the port is taken.
     """
     listener = _Listener(
         *Address.parse(listen, "--listen"), ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics
@@ -149,14 +149,13 @@ def _write_bytes_max(configuration: ClusterConfiguration) -> int:
 
 async def _serve(listener: _Listener, directory: Path, handles: Handles, volume: bytes, patience: float) -> None:
     """Serve until a signal comes. The address is opened first, so that a problem with it shows at once."""
-    is_over = asyncio.Event()
-    for number in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(number, is_over.set)
-    host, port = listener.host, listener.port
+    startup, host, port = Startup(patience), listener.host, listener.port
+    if not await startup.wait_for_addresses(Address(host, port), listener.metrics):
+        return
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(quorate.connect(directory, wait_seconds=0))
-        name = ExportName(listener.announce_next)
-        export = Export(AsyncFiles(client), handles, name, volume, _write_bytes_max(client.configuration))
+        name = ExportName(lambda name: listener.announce_next(name, export))
+        export: Export = Export(AsyncFiles(client), handles, name, volume, _write_bytes_max(client.configuration))
         traffic = Traffic()
         serve = partial(answer, export) if listener.metrics is None else partial(_answer_and_count, export, traffic)
         try:
@@ -166,12 +165,12 @@ async def _serve(listener: _Listener, directory: Path, handles: Handles, volume:
                 f"--listen {Address(host, port)}: {error.strerror}; name another address"
             ) from error
         stack.enter_context(gateway_metrics(listener.metrics, client, "nfs", partial(deepcopy, traffic), [directory]))
-        if await connects(client, patience, is_over):
-            await _check_volume(client, volume, patience)
+        if await startup.wait_for_cluster(client):
+            await _check_export(export, patience)
             advice = "The export's name works once. To mount it, or to list it with libnfs:"
-            listener.announce(f"NFS protocol at {Address(host, port)}\n{advice}", name.current)
+            listener.announce(f"NFS protocol at {Address(host, port)}\n{advice}", name.current, export)
             notify("READY=1")
-            await is_over.wait()
+            await startup.stopped.wait()
 
 
 async def _answer_and_count(export: Export, traffic: Traffic, record: bytes) -> bytes:
@@ -185,11 +184,13 @@ async def _answer_and_count(export: Export, traffic: Traffic, record: bytes) -> 
         traffic.note(time.perf_counter() - began)
 
 
-async def _check_volume(client: AsyncClient, volume: bytes, patience: float) -> None:
+async def _check_export(export: Export, patience: float) -> None:
     """Tell of a wrong volume at the start. A cluster that is slow to answer is no reason to give up: mounts wait."""
     try:
-        with suppress(quorate.RequestTimeout):
-            await AsyncFiles(client, timeout=min(patience, CONNECT_SECONDS)).run(GetRoot(volume))
+        with suppress(TimeoutError):
+            async with asyncio.timeout(min(patience, CONNECT_SECONDS)):
+                await export.files.run(GetRoot(export.volume))
+                await export.learn_permission()
     except OSError as error:
         reason = "this client may not use it" if isinstance(error, PermissionError) else "there is no such volume"
-        raise ConfigurationError(f"--volume {os.fsdecode(volume)}: {reason}; name another") from error
+        raise ConfigurationError(f"--volume {os.fsdecode(export.volume)}: {reason}; name another") from error

@@ -23,9 +23,10 @@ from quorate.cli.common.directory import (
     directory_argument,
 )
 from quorate.cli.common.native_notice import log_if_native_is_missing
-from quorate.cli.common.options import log_level_option, wait_option
+from quorate.cli.common.options import log_level_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.startup import transient_errors_as_failures, wait_for_cluster, wait_option
 from quorate.errors import RequestTimeout
 from quorate.files.fuse import device
 from quorate.files.fuse.mount import Wanted, open_volume, serve
@@ -56,10 +57,11 @@ _SAME_SIGNAL_SECONDS: Final = 1
     type=click.IntRange(1, LEASE_SECONDS_MAX),
     help="Seconds after which a mount that is dead or cut off loses its locks.",
 )
-@wait_option("Once mounted, it waits for ever.")
+@wait_option
 @click.option("--json", "as_json", is_flag=True, help="Describe the mount as JSON, once the folder can be used.")
 @log_level_option()
 @passphrase_option
+@transient_errors_as_failures()
 def mount(
     directory: Path,
     folder: Path,
@@ -111,7 +113,8 @@ async def _until_signal(work: Coroutine[None, None, None]) -> None:
 
 
 async def _mount(directory: Path, wanted: Wanted, patience: float, as_json: bool) -> None:
-    async with quorate.connect(directory, wait_seconds=patience) as client:
+    async with quorate.connect(directory, wait_seconds=0) as client:
+        await wait_for_cluster(client, patience)
         seconds = max(patience, _ANSWER_SECONDS)
         try:
             volume = await asyncio.wait_for(open_volume(client, wanted), seconds)

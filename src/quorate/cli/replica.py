@@ -14,12 +14,13 @@ import uvloop
 
 from quorate import native
 from quorate.address import Address
-from quorate.cli.common.metrics import metrics_option, replica_metrics
+from quorate.cli.common.metrics import idle_metrics, metrics_option, replica_metrics
 from quorate.cli.common.native_notice import log_if_native_is_missing
 from quorate.cli.common.options import log_level_option
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.startup import Startup, transient_errors_as_failures
 from quorate.errors import ConfigurationError, UnknownStateFormat
-from quorate.folders.folder import LEFT, HasLeft, load_replica
+from quorate.folders.folder import LEFT, HasLeft, ReplicaFolder, load_replica
 from quorate.messages.records import RecoveryRecord
 from quorate.messages.report import Disk, Report
 from quorate.monitor.pulse import Pulse
@@ -53,26 +54,53 @@ DEFECT = 3
 )
 @log_level_option("What is logged; debug logs every step of the protocol.", default="info")
 @metrics_option
+@click.option(
+    "--idle-after-leaving",
+    is_flag=True,
+    help="Once removed or replaced, stay live and ready until stopped. For containers that restart after any exit.",
+)
 @passphrase_option
-def replica(folder: Path, log_format: LogFormat, log_level: str, metrics: Address | None) -> None:
+@transient_errors_as_failures()
+def replica(
+    folder: Path, log_format: LogFormat, log_level: str, metrics: Address | None, idle_after_leaving: bool
+) -> None:
     """Run the replica of FOLDER until SIGTERM or Ctrl-C.
 
     Started again, it continues from what it kept in FOLDER/storage. If that is gone or damaged, or the cluster's
     durability is memory, it does not know what it voted: it recovers, and is silent until then.
 
+    If its host name does not resolve, or this machine lacks its address, it waits and logs why.
+
     \b
     Example:  quorate replica quorate-data/replica-0 --log-format json --metrics 127.0.0.1:9710
 
-    Exit codes: 0 stopped by a signal; 2 the folder is wrong, its replica runs already, its port is taken, or this
-    version of Quorate is older than the cluster's state; 3 stopped because of a defect or because its storage failed;
-    4 it was removed or replaced, and has destroyed its key.
+    Exit codes: 0 stopped by a signal; 1 it cannot start now, for example on a full disk; 2 the folder is wrong, its
+    replica runs already, its port is taken, or this version of Quorate is older than the cluster's state; 3 stopped
+    because of a defect or because its storage failed; 4 it was removed or replaced, and has destroyed its key.
     """
     configure_logging(log_format, log_level)
     try:
         _run(folder, metrics)
     except HasLeft as left:
         click.echo(printable(str(left)), err=True)
+        if idle_after_leaving:
+            uvloop.run(_idle(metrics))
         sys.exit(LEFT)
+
+
+async def _idle(metrics: Address | None) -> None:
+    startup = Startup()
+    if await startup.wait_for_addresses(metrics):
+        with idle_metrics(metrics):
+            await startup.stopped.wait()
+
+
+async def _serve(folder: ReplicaFolder, metrics: Address | None, fittings: _Watched) -> bool:
+    """`run_replica`, with its metrics."""
+    if not await Startup().wait_for_addresses(metrics):
+        return False
+    with replica_metrics(metrics, folder, fittings.pulse, fittings.disk):
+        return await run_replica(folder, fittings)
 
 
 def _run(folder: Path, metrics: Address | None) -> None:
@@ -87,9 +115,8 @@ def _run(folder: Path, metrics: Address | None) -> None:
     fittings = _Watched()
     keep_informed(fittings.pulse, _describe)
     try:
-        with replica_metrics(metrics, loaded, fittings.pulse, fittings.disk):
-            if uvloop.run(run_replica(loaded, fittings)):
-                begin_anew()
+        if uvloop.run(_serve(loaded, metrics, fittings)):
+            begin_anew()
     except ConfigurationError:
         raise
     except UnknownStateFormat as error:  # nothing is broken: this program is older than its cluster

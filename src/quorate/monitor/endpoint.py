@@ -43,6 +43,20 @@ class Subject(Protocol):
         """None: it is ready."""
 
 
+class Idle:
+    """The `Subject` of a replica that has left."""
+
+    def __init__(self) -> None:
+        self.pulse: Final[Pulse[None]] = Pulse()
+
+    def collect(self) -> Iterable[Metric]:
+        """It has no metrics."""
+        return ()
+
+    def why_not_ready(self) -> None:
+        """It is ready, or its pod would block rollouts and use up the members' disruption budget."""
+
+
 @contextmanager
 def serving(subject: Subject, host: str, port: int) -> Iterator[int]:
     """Serve on *host*:*port*, and give the port. Raises ConfigurationError if the address cannot be had."""

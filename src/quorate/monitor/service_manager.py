@@ -45,5 +45,5 @@ def standing(pulse: Pulse[Any], describe: Callable[[Any], str], seconds: float) 
     facts = pulse.ask(seconds)
     if not pulse.is_live:
         return f"STATUS=stands still for {pulse.standstill:.0f} seconds"
-    without_facts = "busy" if pulse.has_started else "reads its state"
+    without_facts = "busy" if pulse.has_started else "reads its state, or waits for its address"
     return f"WATCHDOG=1\nSTATUS={without_facts if facts is None else describe(facts)}"

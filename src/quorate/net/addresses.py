@@ -6,6 +6,7 @@ import asyncio
 import socket
 from concurrent.futures import Future
 from contextlib import suppress
+from functools import lru_cache
 from threading import Thread
 from time import monotonic
 from typing import Final
@@ -14,70 +15,84 @@ Addresses = list[tuple[str, int]]
 
 KNOWN_SECONDS: Final = 0.5
 """The time limit of a lookup whose name is known. After it, the addresses of the last lookup are used."""
+_NAMES_MAX: Final = 1024
 
 
 class HostName:
-    """The name of one member. Its name server may be in the site that has failed, so a lookup may take half a minute.
-    There is one at a time, and it holds up no other name's."""
+    """What is known of one host. Its name server may be in the site that has failed, so a lookup may take half a
+    minute. There is one at a time, in a thread of its own: the event loop has only a few, and waits for them at its
+    end. Any event loop may use it."""
 
-    def __init__(self, host: str, port: int) -> None:
-        self._where = host, port
-        self._lookup: asyncio.Task[Addresses] | None = None
-        self._began = 0.0
-        self._known: Addresses = []
+    def __init__(self, host: str) -> None:
+        self._host = host
+        self._thread = Thread()
+        self._lookup: Future[OSError | UnicodeError | None] = Future()
+        """The latest lookup. Its result is its error, which only matters while no address is known."""
+        self._overdue_at = 0.0
+        self._known: list[str] = []
+        self.reached: Final[dict[int, tuple[str, int] | None]] = {}
+        """By port, the address of the last link."""
 
     @property
     def is_unanswered(self) -> bool:
         """Whether a lookup takes long, and there is no earlier one to go by."""
-        return self._lookup is not None and not self._known and monotonic() > self._began + KNOWN_SECONDS
+        return self._is_looking_up and not self._known and monotonic() > self._overdue_at
 
-    async def addresses(self) -> Addresses:
+    @property
+    def _is_looking_up(self) -> bool:
+        return self._thread.is_alive() and not self._lookup.done()  # a forked process has lost the thread
+
+    async def addresses(self) -> list[str]:
         """The present ones, or else the last. The handshake tells whether the member is still there. If the caller is
         cancelled, the lookup goes on for the next."""
-        if self._lookup is None:
-            self._lookup, self._began = asyncio.create_task(addresses_of(*self._where)), monotonic()
-        lookup = self._lookup
-        await asyncio.wait([lookup], timeout=KNOWN_SECONDS if self._known else None)
-        if lookup.done():
-            self._lookup = None
-            if lookup.exception() is None or not self._known:
-                self._known = lookup.result()
-        return list(self._known)
+        with suppress(OSError):
+            return _resolve(self._host, socket.AI_NUMERICHOST)
+        if not self._is_looking_up:
+            self._start_lookup()
+        error = None
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._overdue_at - monotonic() if self._known else None):
+                error = await asyncio.wrap_future(self._lookup)
+        if error is not None and not self._known:
+            raise error
+        return self._known
 
-    def close(self) -> None:
-        """Nobody waits for the lookup any more."""
-        if self._lookup is not None and not self._lookup.cancel() and not self._lookup.cancelled():
-            self._lookup.exception()  # else asyncio logs it
+    def _start_lookup(self) -> None:
+        def look_up() -> None:
+            try:
+                self._known = _resolve(self._host)
+            except (OSError, UnicodeError) as error:
+                lookup.set_result(error)
+            else:
+                lookup.set_result(None)
+
+        lookup: Future[OSError | UnicodeError | None] = Future()
+        lookup.set_running_or_notify_cancel()
+        thread = Thread(target=look_up, name="lookup", daemon=True)
+        try:
+            thread.start()
+        except RuntimeError as error:
+            lookup.set_result(OSError(f"its name cannot be looked up: {error}"))
+        self._lookup, self._overdue_at, self._thread = lookup, monotonic() + KNOWN_SECONDS, thread
+
+
+@lru_cache(_NAMES_MAX)
+def host_name(host: str) -> HostName:
+    """The one `HostName` of this process for *host*. It outlasts the listeners and dialers of a configuration."""
+    return HostName(host)
 
 
 async def addresses_of(host: str, port: int) -> Addresses:
-    """Where to connect to reach *host*, the best address first. For example, `localhost` is `::1` and `127.0.0.1`.
-
-    A name gets a thread of its own. The event loop has only a few for all lookups, and waits for them at its end."""
-
-    def look_up() -> None:
-        try:
-            answer.set_result(_resolve(host, port))
-        except (OSError, UnicodeError) as error:
-            answer.set_exception(error)
-
-    with suppress(OSError):
-        return _resolve(host, port, socket.AI_NUMERICHOST)
-    answer: Future[Addresses] = Future()
-    answer.set_running_or_notify_cancel()
-    try:
-        Thread(target=look_up, name="lookup", daemon=True).start()
-    except RuntimeError as error:
-        raise OSError(f"its name cannot be looked up: {error}") from None
-    return await asyncio.wrap_future(answer)
+    """Where to connect to reach *host*, the best address first. For example, `localhost` is `::1` and `127.0.0.1`."""
+    return [(address, port) for address in await host_name(host).addresses()]
 
 
-def _resolve(host: str, port: int, flags: int = 0) -> Addresses:
-    found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=flags)
+def _resolve(host: str, flags: int = 0) -> list[str]:
+    found = socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM, flags=flags)
     addresses = []
     for family, _, _, _, where in found:
         address = str(where[0])
         if family == socket.AF_INET6 and len(where) == 4 and where[3] and "%" not in address:
             address += f"%{where[3]}"  # a link-local address is of use only with its interface
-        addresses.append((address, port))
+        addresses.append(address)
     return list(dict.fromkeys(addresses))

@@ -18,7 +18,7 @@ from typing import Final
 from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.messages.reasons import Code, Reason
-from quorate.net.addresses import HostName
+from quorate.net.addresses import addresses_of, host_name
 from quorate.net.connection import (
     CLOSED_HERE,
     CLOSED_THERE,
@@ -183,9 +183,10 @@ class Listener:
         """Begin to listen. Called by `listen`."""
         loop = asyncio.get_running_loop()
         try:
-            self._server = await loop.create_server(self._accept, host, port, backlog=256)
-        except OSError as error:
-            if error.errno == EADDRINUSE:
+            hosts = await host_name(host).addresses() if host else None  # no host: all interfaces
+            self._server = await loop.create_server(self._accept, hosts, port, backlog=256)
+        except (OSError, UnicodeError) as error:
+            if isinstance(error, OSError) and error.errno == EADDRINUSE:
                 why = "is taken: stop what listens there, or choose another port"
             else:
                 why = f"cannot be listened on ({_why(error)}): choose an address of this machine"
@@ -308,11 +309,9 @@ class Dialer:
         self.has_failed = False
         """Whether a connection has failed or ended so far."""
         self._failure = Reason("no answer yet")
-        self._name = HostName(host, port)
+        self._host, self._port, self._name = host, port, host_name(host)
         self._dialed: tuple[str, int] | None = None
         """The address that was tried last."""
-        self._good: tuple[str, int] | None = None
-        """The address of the last link."""
         self._refused: tuple[str, int] | None = None
         """The address where somebody answered last, and there was no link."""
         self._expected_public_key = expected_public_key
@@ -343,7 +342,6 @@ class Dialer:
     def close(self) -> None:
         """Close the link, and connect no more."""
         self._task.cancel()
-        self._name.close()
         self._abandon_greeting()
         if self.link is not None:
             self.link.close()
@@ -387,11 +385,11 @@ class Dialer:
         Each address gets at most an equal share of the time. A network may swallow all packets to one of them, for
         example to the IPv6 address, without any sign."""
         loop = asyncio.get_running_loop()
-        addresses = await self._name.addresses()
-        addresses.sort(key=lambda address: (address == self._refused, address != self._good))
+        addresses, good = await addresses_of(self._host, self._port), self._name.reached.get(self._port)
+        addresses.sort(key=lambda address: (address == self._refused, address != good))
         for left, address in zip(range(len(addresses), 0, -1), addresses, strict=True):
             share = (end - loop.time()) / left
-            if address != self._good and (self._good is not None or left > 1):
+            if address != good and (good is not None or left > 1):
                 share = min(share, _OTHER_ADDRESS_SECONDS)
             self._dialed = address
             try:
@@ -441,7 +439,7 @@ class Dialer:
 
     def _on_peer(self, greeting: Greeting, peer: Peer, transport: asyncio.Transport) -> Link:
         self._greeting = None
-        self._good = self._dialed
+        self._name.reached[self._port] = self._dialed
         link = self.link = self._opener.open(peer, transport, self._on_gone)
         _count(self.counters, LINKS_OPENED)
         self._opener.handler.link_opened(link)

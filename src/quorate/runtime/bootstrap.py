@@ -18,9 +18,11 @@ from quorate.core.replay import Replay
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.folders.folder import HasLeft, ReplicaFolder
 from quorate.folders.member_folders import enter, forget_left
+from quorate.net.addresses import host_name
 from quorate.net.framing import results_max
 from quorate.net.links import Dialer, Identity, LinkLimits, Listener, Rate, listen
 from quorate.net.tls import Credentials, credentials_of
+from quorate.net.waiting import LOG_SECONDS, wait_for_address
 from quorate.runtime.assembly import Assembly, Fittings
 from quorate.runtime.disk.durability import let_recover
 from quorate.runtime.hand_over import hand_over
@@ -73,13 +75,8 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
         credentials = credentials_of(folder.path, folder.key_pair, folder.configuration)
         if not folder.has_left:
             folder = await _run_configurations(folder, fittings or Fittings(), credentials, end)
-        if not end.done():
-            leaving = asyncio.ensure_future(leave(folder, credentials))
-            await _first_of(leaving, end)
-            if not end.done():
-                leaving.result()
-                raise HasLeft(f"{folder.path} has left the cluster, and has destroyed its key: it can be removed")
-            leaving.cancel()
+        if not end.done() and await _finishes_before(end, leave(folder, credentials)):
+            raise HasLeft(f"{folder.path} has left the cluster, and has destroyed its key: it can be removed")
         is_to_recover = end.result()
         if is_to_recover:
             let_recover(folder, is_clean=False)
@@ -92,11 +89,15 @@ async def _run_configurations(
     """MEMBER-8: run one assembly for each configuration, until *end* or until the replica has left. Returns its folder
     as it is then."""
     assembly, is_first = Assembly(folder, fittings), True
+    host = folder.listens_at[0]
     try:
         while True:
             assembly.credentials = credentials
-            async with fittings.around(assembly):
-                successor = await _work(assembly, end, fittings, is_first)
+            previous_host, host, successor = host, folder.listens_at[0], None
+            # A replica that was moved to another machine does not wait. It exits, so that its folder can follow.
+            if host != previous_host or await _finishes_before(end, wait_for_address(host)):
+                async with fittings.around(assembly):
+                    successor = await _work(assembly, end, fittings, is_first)
             if successor is None:
                 assembly.telemetry.say(logging.INFO, "stopped")
                 return folder
@@ -145,6 +146,17 @@ async def _first_of(*futures: asyncio.Future[Any]) -> None:
     await asyncio.wait(futures, return_when=asyncio.FIRST_COMPLETED)
 
 
+async def _finishes_before(end: asyncio.Future[bool], work: Coroutine[Any, Any, None]) -> bool:
+    """Run *work*, and cancel it at the *end*. Raises the error of either."""
+    task = asyncio.create_task(work)
+    try:
+        await _first_of(task, end)
+        (end if end.done() else task).result()
+        return not end.done()
+    finally:
+        task.cancel()
+
+
 async def _work(
     assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings, is_first: bool
 ) -> ClusterConfiguration | None:
@@ -185,11 +197,30 @@ def _chores(
     """What runs beside the turns."""
     yield _recover_in_time(assembly, end, fittings)
     yield assembly.lookout.watch()
+    yield _log_missing_peers(assembly)
+    yield _look_up_members(assembly.folder.configuration)
     yield probe_unconnected(identity, assembly.folder.replica_id, assembly.roster, assembly.credentials)
     yield assembly.reachability.probe_newcomers(identity, assembly.credentials, assembly.could_vote)
     if assembly.results is not None:
         yield assembly.results.keep_on_disk()
         yield _recover_if_alone(assembly, assembly.results.replay, end, fittings)
+
+
+async def _log_missing_peers(assembly: Assembly) -> None:
+    """Say whom the replica waits for, until it has been connected to a quorum."""
+    folder, quorums = assembly.folder, quorums_of(assembly.folder.configuration.replica_count)
+    peers = [peer for peer in range(quorums.replica_count) if peer != folder.replica_id]
+    while True:
+        await asyncio.sleep(LOG_SECONDS)
+        missing = [folder.configuration.name_of(peer) for peer in peers if assembly.roster.replica(peer) is None]
+        if quorums.replica_count - len(missing) >= quorums.quorum:
+            return
+        assembly.telemetry.say(logging.INFO, "waiting-for-peers", {"missing": ", ".join(missing)})
+
+
+async def _look_up_members(configuration: ClusterConfiguration) -> None:
+    """Also learn the addresses that this replica does not dial. It needs them to leave, perhaps while lookups fail."""
+    await asyncio.gather(*(host_name(one.host).addresses() for one in configuration.replicas), return_exceptions=True)
 
 
 async def _recover_in_time(assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings) -> None:

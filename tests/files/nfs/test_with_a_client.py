@@ -1,5 +1,6 @@
 """Real processes, and an NFS client that others wrote. `make nfs-guest` does more, with Linux' own."""
 
+import errno
 import json
 import os
 import shlex
@@ -19,6 +20,7 @@ from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.clusters import Helpers, RunningCluster, eventually, run_quorate
 from support.deadlines import scaled
+from support.members import done
 
 pytestmark = pytest.mark.processes
 
@@ -52,7 +54,8 @@ class Cluster:
         while lines[-1:] != [b"}\n"]:
             lines.append(self.processes[-1].stdout.readline())
             assert lines[-1], "the gateway has ended"
-        return json.loads(b"".join(lines))["url"]
+        self.announced = json.loads(b"".join(lines))
+        return self.announced["url"]
 
     def kill_primary(self):
         self.processes[Helpers.status(self.folder.path)["view"] % len(self.folder.replicas())].kill()
@@ -116,6 +119,29 @@ def test_a_client_uses_files_directories_and_links(tmp_path, stack):
     assert (absent.returncode, "there is no such volume" in absent.stderr) == (2, True)
     cluster.processes[-1].terminate()
     assert cluster.processes[-1].wait(SECONDS) == 0
+
+
+def test_a_read_only_key_makes_a_read_only_export(tmp_path, stack):
+    cluster, reader = Cluster(tmp_path / "cluster", replicas=1), tmp_path / "reader"
+    stack.callback(cluster.kill)
+    with mount(cluster.start()) as client:
+        write(client, "file", b"old")
+        assert client.access("file", os.W_OK)
+    assert ",ro " not in cluster.announced["mount"]
+    done("client", "prepare", reader)  # such a folder does not know its permissions
+    done("client", "add", cluster.folder.path, "reader", "--key", reader / "client.toml", "--read-only")
+    done("join", reader, cluster.folder.client() / "cluster.toml")
+    cluster.kill()
+    cluster.gateway[2] = str(reader)
+
+    with mount(cluster.start()) as client:
+        assert read(client, "file") == b"old"
+        assert not client.access("file", os.W_OK)
+        with pytest.raises(OSError) as refusal:
+            client.mkdir("folder")
+    assert refusal.value.errno == errno.EROFS
+    cluster.next_url()
+    assert ",ro " in cluster.announced["mount"]
 
 
 @pytest.mark.quick

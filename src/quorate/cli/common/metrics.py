@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -39,6 +39,15 @@ def replica_metrics(
     from quorate.monitor.replica_metrics import ReplicaMetrics
 
     with serving(ReplicaMetrics(folder.configuration, folder.replica_id, pulse, disk), *address):
+        yield
+
+
+@contextmanager
+def idle_metrics(address: Address | None) -> Iterator[None]:
+    """Answer the probes of a replica that has left, if there is an address."""
+    from quorate.monitor.endpoint import Idle, serving
+
+    with nullcontext() if address is None else serving(Idle(), *address):
         yield
 
 

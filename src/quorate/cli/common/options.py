@@ -44,11 +44,3 @@ def log_level_option(
     """--log-level, with *text* as its help."""
     levels = click.Choice(["debug", "info", "warning", "error"])
     return click.option("--log-level", type=levels, default=default, show_default=True, help=text)
-
-
-def wait_option(remark: str = "One that may start before the replicas needs more.") -> Callable[[_Command], _Command]:
-    """--wait, as the argument `patience`."""
-    from quorate.client.aio import CONNECT_SECONDS  # commands without a client shall not wait for its imports
-
-    text = f"Seconds that it waits for the cluster when it starts. {remark}".rstrip()
-    return click.option("--wait", "patience", default=CONNECT_SECONDS, show_default=True, type=Seconds(), help=text)
