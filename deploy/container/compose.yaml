@@ -20,7 +20,7 @@ x-member: &member
 
 x-replica: &replica
   <<: *member
-  command: [replica, /data, --log-format, json, --metrics, "0.0.0.0:9710"]
+  command: [replica, /data, --log-format, json, --metrics, "0.0.0.0:9710", --idle-after-leaving]
 
 services:
   # Makes the cluster once, and gives each member only its own folder. It never fills a volume a second time:
@@ -33,8 +33,13 @@ services:
     entrypoint: [sh, -ec]
     command:
       - |
+        [ -e /cluster/copied ] || [ -d /cluster/shop ] || quorate init /cluster/shop --host replica-0 --host replica-1 --host replica-2 --host replica-3
+        if [ ! -s /members/application/redis.password ]; then
+          cp -a /cluster/shop/application/. /members/application
+          (umask 077; od -An -N16 -tx1 /dev/urandom | tr -d ' ' > /members/application/redis.password)
+        fi
+        chown -R 10001:10001 /members/application
         [ -e /cluster/copied ] && exit
-        [ -d /cluster/shop ] || quorate init /cluster/shop --host replica-0 --host replica-1 --host replica-2 --host replica-3
         for member in client replica-0 replica-1 replica-2 replica-3; do
           cp -a /cluster/shop/$$member/. /members/$$member
           chown -R 10001:10001 /members/$$member
@@ -43,6 +48,7 @@ services:
         touch /cluster/copied
     volumes:
       - cluster:/cluster
+      - application:/members/application
       - client:/members/client
       - replica-0:/members/replica-0
       - replica-1:/members/replica-1
@@ -58,10 +64,19 @@ services:
     <<: *member
     command: [gateway, redis, /data, --listen, "0.0.0.0:6379", --metrics, "0.0.0.0:9710", --wait, "60"]
     ports: ["127.0.0.1:6379:6379"]
+    volumes: ["application:/data"]
+
+  # An administrator's commands: docker compose run --rm admin doctor /data
+  admin:
+    <<: *member
+    profiles: [admin]
+    restart: "no"
+    healthcheck: {disable: true}
     volumes: ["client:/data"]
 
 volumes:
   cluster:
+  application:
   client:
   replica-0:
   replica-1:

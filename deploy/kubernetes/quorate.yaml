@@ -71,7 +71,7 @@ spec:
       containers:
         - name: replica
           image: quorate
-          args: [replica, /data/replica, --log-format, json, --metrics, "0.0.0.0:9710"]
+          args: [replica, /data/replica, --log-format, json, --metrics, "0.0.0.0:9710", --idle-after-leaving]
           ports:
             - {name: metrics, containerPort: 9710}
           resources:

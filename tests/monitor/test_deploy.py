@@ -13,8 +13,9 @@ import click
 import pytest
 import yaml
 
+from quorate.cli.gateway import read_password
 from quorate.cli.main import cli
-from quorate.folders.folder import load_replica
+from quorate.folders.folder import load_client, load_replica
 from support.needs import need_root
 
 ROOT = Path(__file__).parents[2]
@@ -44,12 +45,13 @@ def test_every_alert_has_a_test_and_a_remedy() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", ["quorate-replica@.service", "quorate-gateway.service"])
+@pytest.mark.parametrize("name", ["quorate-replica@.service", "quorate-gateway.service", "quorate-backup.service"])
 def test_systemd_accepts_the_units_and_finds_them_confined(name: str, tmp_path: Path) -> None:
     unit = tmp_path / name.replace("@", "@0")
     text = (DEPLOY / "systemd" / name).read_text()
     unit.write_text(text.replace("/opt/quorate/bin/quorate", sys.executable))  # it checks that the program is there
-    assert unit.name not in tool("systemd-analyze", "verify", unit)
+    timers = [shutil.copy(timer, tmp_path) for timer in (DEPLOY / "systemd").glob(f"{unit.stem}.timer")]
+    assert unit.stem not in tool("systemd-analyze", "verify", unit, *timers)
     tool("systemd-analyze", "security", "--offline=true", "--threshold=25", unit)
 
 
@@ -59,8 +61,9 @@ def test_compose_accepts_its_file() -> None:
 
 
 @pytest.mark.long
-def test_the_manifests_fit_the_schemas_of_kubernetes() -> None:
-    tool("kubernetes-validate", "--strict", DEPLOY / "kubernetes/quorate.yaml")
+@pytest.mark.parametrize("name", ["quorate.yaml", "backup.yaml"])
+def test_the_manifests_fit_the_schemas_of_kubernetes(name: str) -> None:
+    tool("kubernetes-validate", "--strict", DEPLOY / "kubernetes" / name)
 
 
 def test_every_command_line_in_the_files_is_understood() -> None:
@@ -68,9 +71,9 @@ def test_every_command_line_in_the_files_is_understood() -> None:
     *_, stateful_set = yaml.safe_load_all((DEPLOY / "kubernetes/quorate.yaml").read_text())
     lines = [services[name]["command"] for name in ("replica-3", "gateway")]
     lines.append(stateful_set["spec"]["template"]["spec"]["containers"][0]["args"])
-    for unit in (DEPLOY / "systemd").iterdir():
+    for unit in (DEPLOY / "systemd").glob("*.service"):
         [line] = re.findall(r"^ExecStart=\S+ (.*)", unit.read_text(), re.MULTILINE)
-        lines.append(re.sub(r"\$\{\w+\}", "127.0.0.1:1", line).split())
+        lines.append(re.sub(r"\$\{\w+\}", "127.0.0.1:1", line.replace("${KEEP}", "7")).split())
     for words in lines:
         command: Any = cli
         while isinstance(command, click.Group):
@@ -81,14 +84,20 @@ def test_every_command_line_in_the_files_is_understood() -> None:
 @pytest.mark.long
 def test_compose_gives_each_member_its_own_folder_once(tmp_path: Path) -> None:
     need_root()
-    init = yaml.safe_load((DEPLOY / "container/compose.yaml").read_text())["services"]["init"]
+    services = yaml.safe_load((DEPLOY / "container/compose.yaml").read_text())["services"]
+    init = services["init"]
     for volume in init["volumes"]:
         (tmp_path / volume.partition(":/")[2]).mkdir(parents=True)
     script = re.sub(r" /(cluster|members)", rf" {tmp_path}/\1", init["command"][0].replace("$$", "$"))
     script = script.replace("quorate init", f"{sys.executable} -m quorate init")
     tool(*init["entrypoint"], script)
     assert [load_replica(tmp_path / f"members/replica-{n}").replica_id for n in range(4)] == [0, 1, 2, 3]
+    gateway = tmp_path / "members" / services["gateway"]["volumes"][0].partition(":")[0]
+    (key_pair, configuration), password = load_client(gateway), read_password(gateway)
+    assert [one.is_administrator for one in configuration.grants() if one.public_key == key_pair.public_key] == [False]
+    assert len(password) == 32
 
     (tmp_path / "members/replica-1/private.key").unlink()
     tool(*init["entrypoint"], script)
     assert not (tmp_path / "members/replica-1/private.key").exists()
+    assert read_password(gateway) == password
