@@ -13,7 +13,6 @@ import pytest
 import yaml
 
 from quorate.folders.folder import load_configuration
-from quorate.folders.member_folders import destroy_key
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.clusters import eventually
 from support.deadlines import scaled
@@ -82,19 +81,29 @@ def test_all_replicas_get_new_addresses(start_cluster, tmp_path, was_reconfigure
     done("verify", tmp_path / "before", "--keys", directory)
 
 
-def test_a_container_whose_replica_has_left_stays_ready_until_it_is_stopped(cluster_folder, helpers):
-    def answers(path):
-        with suppress(OSError), build_opener(ProxyHandler({})).open(f"http://{address}{path}", timeout=5):
-            return True
+def test_a_pod_replaces_a_replica_at_its_address_and_stays_ready_after_it_has_left(start_cluster, tmp_path, helpers):
+    def get(path):
+        with suppress(OSError), build_opener(ProxyHandler({})).open(f"http://{metrics}{path}", timeout=5) as reply:
+            return reply.read()
 
-    folder, address = cluster_folder.replica(0), f"{LOOPBACK}:{free_ports(1)[0]}"
-    destroy_key(folder, cluster_folder.configuration.replicas[0])
+    cluster = start_cluster(with_redis=False).wait_until_up()
+    client, folder, metrics = cluster.directory / "client", tmp_path / "replica-4", f"{LOOPBACK}:{free_ports(1)[0]}"
     *_, stateful_set = yaml.safe_load_all((DEPLOY / "kubernetes/quorate.yaml").read_text())
-    here = {"/data/replica": str(folder), "0.0.0.0:9710": address}
-    words = stateful_set["spec"]["template"]["spec"]["containers"][0]["args"]
+    here = {"/data/replica": str(folder), "0.0.0.0:9710": metrics}
+    words = [here.get(word, word) for word in stateful_set["spec"]["template"]["spec"]["containers"][0]["args"]]
 
-    process = helpers.quorate_in_background(*(here.get(word, word) for word in words))
+    cluster.kill_replica(2)
+    address = load_configuration(client).replicas[2].address
+    done("member", "prepare", folder, "--address", address, "--cluster", client / "cluster.toml")
+    pod = helpers.quorate_in_background(*words)
+    done("member", "replace", client, "replica-2", folder / "member.toml")
+    eventually(lambda: get("/readyz"), "the new member")
 
-    eventually(lambda: all(map(answers, ("/livez", "/readyz", "/metrics"))), "the probes")
-    process.terminate()
-    assert process.wait(scaled(20)) == 4
+    done("member", "remove", client, "replica-4")
+    for is_restarted in (False, True):
+        pod = helpers.quorate_in_background(*words) if is_restarted else pod
+        eventually(lambda: (text := get("/metrics")) and b"quorate_" not in text, "an idle process")
+        assert get("/livez") == get("/readyz") == b"ok\n"
+        assert not (folder / "private.key").exists()
+        pod.terminate()
+        assert pod.wait(scaled(20)) == 4
