@@ -51,3 +51,4 @@ INTEGER_WRAPAROUND: Final = 3
 
 # Format 4
 TIME_RESET: Final = 4
+APPROVED_CHANGES_WIN: Final = 4  # over an ordinary client with the same key or name

@@ -30,6 +30,8 @@ from quorate.client.changes import LIVE_RANGES, Wish, next_step
 from quorate.folders.folder import load_configuration, load_member
 from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
+from quorate.messages.access import Grant, decode_operation
+from quorate.messages.members import Membership, decode_members
 from quorate.net.handshake import NO_HALF
 from quorate.redis.tools import redis_operation
 from support.clusters import eventually, is_alive, run_quorate
@@ -463,6 +465,29 @@ def test_no_change_shuts_out_a_client_of_an_earlier_version(start_cluster, tmp_p
             assert "would shut out client old" in done(*command, code=1)
     assert not (directory / "replica-4").exists()
     done("settings", directory, "clock_skew_ms=6000")
+    with quorate.connect_sync(tmp_path / "old"):
+        done("settings", directory, "clock_skew_ms=7000", code=1)
+        done("settings", directory, "clock_skew_ms=7000", "--ignore-old-clients")
+
+
+def test_approved_changes_replace_the_clients_that_hold_their_keys_and_names(start_cluster, tmp_path):
+    directory, second, third = start_cluster(with_redis=False).wait_until_up().directory, tmp_path / "b", tmp_path / "c"
+    done("client", "add", directory, "b", "--out", second, "--admin")
+    done("proposal", "require", directory, 2)
+    done("client", "add", directory, "c", "--out", tmp_path / "ordinary")
+    assert "replaces the client c" in done("client", "add", directory, "c", "--out", third, "--admin", code=5)
+    assert "replaces the client c" in done("proposal", "approve", second, 1)
+    done("member", "replace", directory, 3, code=5)
+
+    async def take_the_key():
+        async with quorate.connect(second) as client:
+            [proposal] = (await client.access.proposals()).rows
+            key = decode_members(decode_operation(proposal.operation).membership, Membership).public_keys()[3]
+            await client.access.add(Grant(key, "squatter"))
+
+    asyncio.run(take_the_key())
+    assert "replaces the client squatter" in done("proposal", "approve", third, 2)
+    assert "squatter" not in done("settings", directory, "clock_skew_ms=6000", code=5) + done("proposal", "list", third)
 
 
 def test_a_client_that_has_only_asked_for_the_status_needs_no_retransmission(start_cluster):

@@ -45,8 +45,10 @@ def access(data: bytes) -> None:
             break
         client = source.choose(KEYS)
         operations = tuple(operation(source) for _ in range(source.below(4)))
+        needed = tables.approvals.policy.needed
         step(tables, Request(client, 0, source.choose((number, 1)), operations), number)
-        assert revoked <= tables.access.revoked()
+        assert all(map(tables.may_administer, back := revoked - tables.access.revoked()))
+        assert not back or needed > 1  # ACCESS-8
         revoked = tables.access.revoked()
         assert sum(map(tables.may_administer, KEYS)) >= tables.approvals.policy.needed
         assert not any(map(tables.may_use, [*revoked, MEMBER]))

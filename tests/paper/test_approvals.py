@@ -1,16 +1,20 @@
 """Administration by k of m, on the replicated tables."""
 
+import asyncio
 from itertools import count
 
 import pytest
 from msgspec.structs import replace
 
-from quorate.client.changes import Wish, next_step
-from quorate.config import ClientEntry
+from quorate.admin.standing import describe
+from quorate.client.administration import Administration
+from quorate.client.changes import Wish, check_proposed, next_step
+from quorate.config import ClientEntry, Member
 from quorate.core import approvals
 from quorate.core.access import AccessTable
 from quorate.core.members import Members
 from quorate.core.tables import ReplicatedTables, decode_snapshot, encode_snapshot
+from quorate.errors import ConfigurationError
 from quorate.messages.access import (
     NO_OPERATION,
     Accepted,
@@ -136,6 +140,116 @@ def test_access_7_changes_of_ordinary_clients_do_not_push_the_others_out(monkeyp
     for number in range(5):
         assert isinstance(cluster.ask(D, AddClient(Grant(bytes([number]) * 32, f"c{number}"))), Accepted)
     assert cluster.log() == [("permit-version", (A, B, C)), ("add-client", (D,)), ("add-client", (D,))]
+
+
+NEWCOMER = Member("127.0.0.1", 9, NEW.hex(), "new")
+REPLACEMENT = next_step(CONFIGURATION, CONFIGURATION.settings, Wish((KEYS[3],), (NEWCOMER,)), KEYS)
+ADMISSIONS = pytest.mark.parametrize(
+    "operation", [ChangeMembers(encode_members(REPLACEMENT)), GOVERNED[0]], ids=["replica", "administrator"]
+)
+TAKE_KEY, TAKE_NAME = AddClient(Grant(NEW, "ordinary")), AddClient(Grant(bytes(32), "new"))
+
+
+@ADMISSIONS
+@pytest.mark.parametrize("moment", range(3))
+@pytest.mark.parametrize("obstacle", ["key", "revoked key", "name", "both", "withdrawal", "proposals", "full table"])
+def test_access_8_one_administrator_has_no_veto(operation, moment, obstacle, monkeypatch):
+    monkeypatch.setattr("quorate.core.access.CLIENTS_MAX", 20)
+    obstacles = {
+        "key": [TAKE_KEY],
+        "revoked key": [TAKE_KEY, RevokeClient(NEW)],
+        "name": [TAKE_NAME],
+        "both": [TAKE_KEY, TAKE_NAME],
+        "withdrawal": [operation, Withdraw(1)] if moment < 2 else [Withdraw(1)],
+        "proposals": [*GOVERNED[1:], *(PermitVersion(str(number)) for number in range(20))],
+        "full table": [TAKE_KEY, *(AddClient(Grant(b"%032d" % number, f"c{number}")) for number in range(20))],
+    }
+    cluster = Cluster(state_format=4)
+    for at, approver in enumerate((A, B, C)):
+        for one in obstacles[obstacle] if at == moment else ():
+            cluster.ask(D, one)
+        before = cluster.governed()
+        assert isinstance(cluster.ask(approver, operation), Accepted if approver == C else Proposed)
+        assert (cluster.governed() != before) == (approver == C)
+    if isinstance(operation, AddClient):
+        assert cluster.tables.access.grant(NEW) == operation.grant
+        assert not cluster.tables.may_use(TAKE_NAME.grant.public_key)
+    else:
+        assert cluster.tables.members.is_taken(NEW)
+        assert not cluster.tables.may_use(NEW)
+
+
+@ADMISSIONS
+@pytest.mark.parametrize(("needed", "state_format"), [(1, 4), (3, 3)])
+def test_access_8_needs_several_approvals_and_format_4(operation, needed, state_format):
+    cluster = Cluster(needed, state_format)
+    cluster.ask(D, TAKE_KEY)
+    assert isinstance(cluster.ask(A, operation), Refused)
+
+
+@ADMISSIONS
+def test_access_8_the_key_of_a_revoked_administrator_never_comes_back(operation):
+    cluster = Cluster(state_format=4)
+    for change in (GOVERNED[0], RevokeClient(NEW)):
+        for one in (A, B, C):
+            cluster.ask(one, change)
+    cluster.ask(D, TAKE_NAME)
+    before = cluster.governed()
+    assert isinstance(cluster.ask(A, operation), Refused)
+    assert (cluster.governed(), cluster.open()) == (before, [])
+
+
+def test_one_administrator_cannot_make_the_list_of_proposals_endless():
+    cluster, versions = Cluster(), map(str, range(100))
+    own = [cluster.ask(D, PermitVersion(next(versions))) for _ in range(approvals.OPEN_MAX)]
+    wanted = cluster.ask(A, RevokeClient(D))
+
+    class Disturbed(Administration):
+        async def _execute(self, operation):
+            for _ in range(approvals.PROPOSALS_LISTED):
+                cluster.ask(D, Withdraw(own.pop().number))
+                own.insert(0, cluster.ask(D, PermitVersion(next(versions))))
+            return cluster.ask(B, operation)
+
+    assert wanted.number in [one.number for one in asyncio.run(Disturbed(None, None).proposals()).rows]
+
+
+def test_approvers_see_the_settings_that_a_proposal_leaves_out():
+    present = replace(CONFIGURATION.settings, replica_authentication="signature", recovery_interval_ms=3_600_000)
+    assert set(describe(CONFIGURATION, present, replace(MEMBERSHIP, settings={"clock_skew_ms": 1234}))) >= {
+        "replica_authentication becomes mac (was signature)",
+        "clock_skew_ms becomes 1234 (was 5000)",
+        "recovery_interval_ms becomes 0 (was 3600000)",
+    }
+
+
+ZERO, ONE, TWO, THREE = MEMBERSHIP.replicas
+
+
+@pytest.mark.parametrize(
+    ("last", "shown"),
+    [
+        ((replace(THREE, name=TWO.name), replace(TWO, name=THREE.name)), "replica-3 is renamed to replica-2"),
+        ((THREE, TWO), "replica-3 becomes replica 2 (was 3)"),
+        ((replace(THREE, name=""),), "replica-3 is renamed to replica-2"),
+        ((THREE, replace(NEWCOMER, name="")), "replica-3 joins as replica 3"),
+        ((TWO, replace(NEWCOMER, public_key="00" * 32)), "no replica could run it"),
+    ],
+)
+def test_approvers_see_and_refuse_members_that_no_command_proposes(last, shown):
+    proposed = replace(MEMBERSHIP, replicas=(ZERO, ONE, *last))
+    assert shown in "; ".join(describe(CONFIGURATION, CONFIGURATION.settings, proposed))
+    with pytest.raises(ConfigurationError):
+        check_proposed(CONFIGURATION, CONFIGURATION.settings, proposed, KEYS)
+
+
+def test_approvers_see_the_key_and_address_of_a_replica_that_leaves():
+    proposed = next_step(CONFIGURATION, CONFIGURATION.settings, Wish((KEYS[2],)), KEYS)
+    check_proposed(CONFIGURATION, CONFIGURATION.settings, proposed, KEYS)
+    assert describe(CONFIGURATION, CONFIGURATION.settings, proposed) == [
+        f"replica-2 leaves, at {TWO.address}, with the key {KEYS[2][:16]}…",
+        "replica-3 becomes replica 2 (was 3)",
+    ]
 
 
 def test_older_formats_keep_their_results_and_digests():

@@ -39,7 +39,7 @@ class Change:
         async with connect(self._options.directory) as client:
             standing = await standing_of(client, self._options.timeout)
             refuse_old_format(standing)
-            refuse_outdated_clients(standing)  # before any folder is made
+            refuse_outdated_clients(standing, self._options.ignore_old_clients)  # before any folder is made
             kept = await self._resumed(client, standing) or self._begun(standing.configuration, make_wish(standing))
             self._file.save(kept)  # the folders of its newcomers serve the next run if this one is declined
             await self._take_steps(client, await self._announce(client, standing, kept.wish), kept)
@@ -141,7 +141,7 @@ class Change:
         """The steps of a wish. Raises an error if one would do harm, or a newcomer does not answer."""
         steps = _steps_of(standing, wish)
         for step in steps if standing.change is None else ():
-            await refuse_harm(standing, step)
+            await refuse_harm(standing, step, self._options.ignore_old_clients)
         for member in wish.joining if steps and not self.starts_newcomers else ():
             if member not in standing.configuration.replicas:
                 await self._watcher.await_newcomer(standing.configuration, member)

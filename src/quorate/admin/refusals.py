@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final
 
 from quorate import features
 from quorate.admin.standing import Standing
-from quorate.config import Member, Settings
+from quorate.config import Member, Settings, settings_in
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.messages.members import Membership
@@ -37,10 +36,10 @@ def refuse_old_format(standing: Standing) -> None:
         )
 
 
-async def refuse_harm(standing: Standing, step: Membership) -> None:
+async def refuse_harm(standing: Standing, step: Membership, ignore_old_clients: bool = False) -> None:
     """Raise an error if a step would stop running clients, or needs replicas, links or addresses that it lacks."""
-    refuse_outdated_clients(standing)
-    _refuse_lower_limits(standing, step.settings)
+    refuse_outdated_clients(standing, ignore_old_clients)
+    _refuse_lower_limits(standing, settings_in(step))
     _refuse_end_of_recovery(standing, step)
     refuse_dead_links(standing, step)
     await refuse_taken_addresses(step)
@@ -63,12 +62,12 @@ async def _addresses_if_known(member: Member) -> set[tuple[str, int]]:
     return set()
 
 
-def refuse_outdated_clients(standing: Standing) -> None:
+def refuse_outdated_clients(standing: Standing, ignore: bool) -> None:
     """Raise RequestFailed if a client is connected that would stop with the next change."""
-    if names := standing.outdated_clients:
+    if not ignore and (names := standing.outdated_clients):
         raise RequestFailed(
             f"nothing was changed: that would shut out {', '.join(names)}, whose version of Quorate cannot follow a "
-            "change. Update what uses that key, or stop it, or revoke it"
+            "change. Update what uses that key, stop it, revoke it, or give --ignore-old-clients"
         )
 
 
@@ -94,11 +93,11 @@ def refuse_dead_links(standing: Standing, step: Membership) -> None:
         raise ConfigurationError(f"the cluster would stop: first repair the links that `{own_name()} status` names")
 
 
-def _refuse_lower_limits(standing: Standing, wanted: Mapping[str, bool | int | str]) -> None:
+def _refuse_lower_limits(standing: Standing, wanted: Settings) -> None:
     """Raise ConfigurationError for a limit with which the calls of running clients would fail."""
-    for name in wanted.keys() & registry.describe(standing.configuration.service).fixed_at_start:
+    for name in registry.describe(standing.configuration.service).fixed_at_start:
         least = min(getattr(standing.settings, name), getattr(Settings(), name))
-        if int(wanted[name]) < least:
+        if getattr(wanted, name) < least:
             raise ConfigurationError(
                 f"with a lower {name} large calls of this service's running clients would fail: keep {least} or more"
             )

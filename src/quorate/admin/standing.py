@@ -12,10 +12,10 @@ from typing import Any, Final, NamedTuple, TypeVar
 import msgspec
 
 from quorate.client.aio import AsyncClient, connect
-from quorate.client.changes import named_replicas
-from quorate.config import NEVER_LIVE, ClusterConfiguration, Settings
+from quorate.client.changes import changed_settings, named_replicas, preview
+from quorate.config import ClusterConfiguration, Member, Settings
 from quorate.core.quorum import quorums_of
-from quorate.errors import MalformedMessage, RequestFailed, RequestTimeout
+from quorate.errors import ConfigurationError, MalformedMessage, RequestFailed, RequestTimeout
 from quorate.messages.members import Membership, decode_members
 from quorate.monitor.answers import Answer, NoAnswer
 from quorate.monitor.disks import is_full
@@ -158,19 +158,31 @@ async def in_time(asked: Awaitable[_Answer], timeout: float) -> _Answer:
 
 
 def describe(configuration: ClusterConfiguration, settings: Settings, membership: Membership) -> list[str]:
-    """What a membership changes, a line for each thing."""
-    before = {member.public_key: member for member in named_replicas(configuration)}
-    keys = {member.public_key for member in membership.replicas}
-    lines = [f"{member.name} leaves" for key, member in before.items() if key not in keys]
-    for at, member in enumerate(membership.replicas):
-        where = member.address
-        if member.public_key not in before:
-            lines.append(f"{member.name} joins as replica {at}, at {where}, with the key {member.public_key[:16]}…")
-        elif at in membership.moved:
-            lines.append(f"{member.name} moves to {where}")
-    old = msgspec.structs.asdict(settings)
-    changed = (name for name, value in membership.settings.items() if old.get(name) != value and name not in NEVER_LIVE)
-    return lines + [f"{name} becomes {membership.settings[name]} (was {old.get(name)})" for name in changed]
+    """The whole difference between a configuration and the one that would follow, a line for each thing."""
+    try:
+        successor = preview(configuration, membership)
+    except ConfigurationError as error:  # one bad proposal must not keep the others from being listed
+        return [f"no replica could run it: {error}"]
+    before, after = named_replicas(configuration), named_replicas(successor)
+    ids, keys = {one.public_key: at for at, one in enumerate(before)}, {one.public_key for one in after}
+    lines = [f"{one.name} leaves, {_address_and_key(one)}" for one in before if one.public_key not in keys]
+    for at, member in enumerate(after):
+        if (old_id := ids.get(member.public_key)) is None:
+            lines.append(f"{member.name} joins as replica {at}, {_address_and_key(member)}")
+            continue
+        name = before[old_id].name
+        if member.name != name:
+            lines.append(f"{name} is renamed to {member.name}")
+        if at != old_id:
+            lines.append(f"{name} becomes replica {at} (was {old_id})")
+        if at in membership.moved:  # even if this client has that address already: the others may not
+            lines.append(f"{name} moves to {member.address}")
+    changed = changed_settings(settings, successor.settings)
+    return lines + [f"{name} becomes {value} (was {getattr(settings, name)})" for name, value in changed.items()]
+
+
+def _address_and_key(member: Member) -> str:
+    return f"at {member.address}, with the key {member.public_key[:16]}…"
 
 
 def describe_group(replicas: int) -> str:

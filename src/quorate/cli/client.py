@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import shutil
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Container
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
@@ -35,7 +35,7 @@ from quorate.folders.folder import (
     load_client_file,
 )
 from quorate.folders.member_folders import NO_KEY, prepare_client
-from quorate.messages.access import CLIENT_NAME, NAME_RULE, PREFIXES_MAX, AccessRow
+from quorate.messages.access import CLIENT_NAME, NAME_RULE, PREFIXES_MAX, AccessRow, conflicts
 from quorate.own_command import own_name
 
 _Answer = TypeVar("_Answer")
@@ -222,8 +222,16 @@ def prepare(folder: Path, name: str | None, encrypt_keys: bool, as_json: bool) -
 
 def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: float, *, is_new: bool) -> _ChangedClient:
     """Put a client into the access table. If that is refused, a folder that was made for it is removed."""
+    grant = entry.grant()
+
+    async def submit(access: Administration) -> int:
+        rows = await access.rows() if grant.is_administrator else []
+        for line in describe_conflicts(rows, {grant.public_key}, grant.name):
+            click.echo(f"WARNING: if several administrators approve, {line}", err=True)
+        return await access.add(grant)
+
     try:
-        number = administer(directory, timeout, lambda access: access.add(entry.grant()))
+        number = administer(directory, timeout, submit)
     except PermissionDenied:
         if is_new and out is not None:
             shutil.rmtree(out)
@@ -231,9 +239,7 @@ def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: floa
     except RequestTimeout as error:
         kept = "" if out is None else f"; {out} is kept"
         raise RequestTimeout(f"{error}{kept}: repeating the command submits its key") from error
-    line = (
-        f"{entry.name} may use the cluster since sequence number {number}: it may {describe(AccessRow(entry.grant()))}"
-    )
+    line = f"{entry.name} may use the cluster since sequence number {number}: it may {describe(AccessRow(grant))}"
     return _ChangedClient(entry.name, entry.public_key, number, [line])
 
 
@@ -334,6 +340,15 @@ def describe(row: AccessRow) -> str:
             prefix.decode(errors="backslashreplace") for prefix in grant.prefixes
         )
     return what + ("; administrator" if grant.is_administrator else "")
+
+
+def describe_conflicts(rows: list[AccessRow], keys: Container[bytes], name: str | None = None) -> list[str]:
+    """What an approved change does to the ordinary clients that hold its keys or its name (ACCESS-8)."""
+    return [
+        f"this {'reuses the revoked key of' if row.revoked_at else 'replaces'} the client {row.grant.name}, "
+        f"key {row.grant.public_key.hex()[:KEY_DIGITS]}…"
+        for row in conflicts(rows, keys, name)
+    ]
 
 
 def _as_object(row: AccessRow) -> dict[str, object]:

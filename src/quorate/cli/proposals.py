@@ -16,7 +16,7 @@ from quorate.admin.refusals import refuse_harm
 from quorate.admin.standing import Standing, describe, describe_group, in_time, standing_of
 from quorate.admin.versions import carry_out, pending_version, refuse_unless_staged
 from quorate.admin.watching import Options, Watcher
-from quorate.cli.client import KEY_DIGITS, administer
+from quorate.cli.client import KEY_DIGITS, administer, describe_conflicts
 from quorate.cli.client import describe as describe_client
 from quorate.cli.common.changes import change_options
 from quorate.cli.common.directory import (
@@ -28,8 +28,8 @@ from quorate.cli.common.output import iso_time, print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.administration import Administration
 from quorate.client.aio import AsyncClient, connect
-from quorate.client.changes import check_proposed
-from quorate.config import NEVER_LIVE, ClusterConfiguration, Settings, settings_in
+from quorate.client.changes import changed_settings, check_proposed
+from quorate.config import ClusterConfiguration, Settings, settings_in
 from quorate.errors import AwaitsApproval, ConfigurationError, RequestFailed
 from quorate.messages.access import (
     AccessOperation,
@@ -55,7 +55,7 @@ class _Describer:
     """Says what operations would do to a cluster, and who its clients are."""
 
     def __init__(self, configuration: ClusterConfiguration, settings: Settings, rows: list[AccessRow]) -> None:
-        self._configuration, self._settings = configuration, settings
+        self._configuration, self._settings, self._rows = configuration, settings, rows
         self._names = {row.grant.public_key: row.grant.name for row in rows}
 
     def names(self, keys: tuple[bytes, ...]) -> list[str]:
@@ -70,11 +70,15 @@ class _Describer:
                     return [
                         f"overtaken by another change or a restore: {_summary(self._configuration, membership, chain)}"
                     ]
-                return describe(self._configuration, self._settings, membership) or ["a change of nothing"]
+                lines = describe(self._configuration, self._settings, membership) or ["a change of nothing"]
+                newcomers = set(membership.public_keys()) - self._configuration.member_keys()
+                return lines + describe_conflicts(self._rows, newcomers)
             case AddClient(grant):
-                return [f"add {grant.name}, key {grant.public_key.hex()[:KEY_DIGITS]}…: {_rights(operation)}"]
+                line = f"add {grant.name}, key {grant.public_key.hex()[:KEY_DIGITS]}…: {_rights(operation)}"
+                rows = self._rows if grant.is_administrator else []
+                return [line, *describe_conflicts(rows, {grant.public_key}, grant.name)]
             case RevokeClient(key):
-                return [f"revoke the administrator {self.names((key,))[0]}"]
+                return [f"revoke the administrator {self.names((key,))[0]}, key {key.hex()[:KEY_DIGITS]}…"]
             case RequireApprovals(count, lifetime):
                 return [f"require {count} approvals, within {lifetime / HOUR:g} hours"]
             case PermitVersion(version):
@@ -177,13 +181,13 @@ def approve(options: Options, as_json: bool, number: int) -> None:
         say(outcome)
 
 
-async def _check_change(watcher: Watcher, standing: Standing, membership: Membership) -> None:
+async def _check_change(options: Options, watcher: Watcher, standing: Standing, membership: Membership) -> None:
     """Check again all that the proposer's command has checked: that may have been days ago."""
     configuration = standing.configuration
     if membership.previous != configuration.identity():
         raise RequestFailed("nothing was changed: the proposal is overtaken; withdraw it, and propose it again")
     check_proposed(configuration, standing.settings, membership, standing.working)
-    await refuse_harm(standing, membership)
+    await refuse_harm(standing, membership, options.ignore_old_clients)
     present = {member.public_key for member in configuration.replicas}
     for member in membership.replicas:
         if member.public_key not in present and not is_made_beside(configuration, member):
@@ -201,7 +205,7 @@ async def _open_proposal(client: AsyncClient, number: int, timeout: float) -> Ac
 async def _approve(options: Options, number: int) -> None:
     async def check(standing: Standing) -> None:
         if isinstance(operation, ChangeMembers):
-            await _check_change(watcher, standing, decode_members(operation.membership, Membership))
+            await _check_change(options, watcher, standing, decode_members(operation.membership, Membership))
         if isinstance(operation, PermitVersion):
             await refuse_unless_staged(client, operation.version, options.timeout / 2)
 
@@ -343,13 +347,14 @@ def _summaries_of(configuration: ClusterConfiguration) -> dict[str, str]:
 
 
 def _summary(configuration: ClusterConfiguration, membership: Membership, chain: Iterable[Membership]) -> str:
-    """Names the replicas, and the settings that differ from the configuration before. If the chain does not have that
+    """Names the replicas, and the settings that differ from the configuration before. If the file does not have that
     one, they are compared with the defaults."""
-    defaults = Settings(**{name: getattr(configuration.settings, name) for name in NEVER_LIVE})
-    before = next((settings_in(one) for one in chain if one.number == membership.number - 1), defaults)
+    first = configuration.first() if membership.number == 1 else None
+    earlier = (settings_in(one) for one in chain if one.number == membership.number - 1)
+    before = next(earlier, Settings() if first is None else first.settings)
     replicas = [
         one.name + (f" (to {one.address})" if at in membership.moved else "")
         for at, one in enumerate(membership.replicas)
     ]
-    changed = [f"{name}={value}" for name, value in membership.settings.items() if getattr(before, name, None) != value]
+    changed = [f"{name}={value}" for name, value in changed_settings(before, settings_in(membership)).items()]
     return f"configuration {membership.number}: {', '.join([*replicas, *changed])}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable
 from typing import TypeVar
 
@@ -37,7 +38,7 @@ from quorate.messages.access import (
     decode_result,
     encode_access,
 )
-from quorate.messages.approvals import PROPOSAL_SECONDS, AuditEntry, Proposal
+from quorate.messages.approvals import OPEN_MAX, PROPOSAL_SECONDS, AuditEntry, Proposal
 from quorate.messages.members import Membership, encode_members
 from quorate.messages.protocol import Reply
 from quorate.net.alarm import MICROSECONDS, microseconds_now
@@ -119,6 +120,10 @@ class Administration:
         rows: tuple[Proposal, ...] = ()
         while (some := _of_kind(Proposals, await self._execute(ListProposals(rows[-1].number if rows else 0)))).rows:
             rows += some.rows
+            # One administrator could prolong the list for ever by withdrawing and proposing. Once it shows more of
+            # that one's proposals than can be open at a time, it is past all that were open at its start.
+            if max(Counter(row.approvers[0] for row in rows).values()) > OPEN_MAX:
+                break
         return Proposals(some.needed, some.lifetime, rows)
 
     async def audit_log(self) -> list[AuditEntry]:

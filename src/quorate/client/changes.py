@@ -11,7 +11,7 @@ from typing import Final
 from msgspec import Struct, structs
 
 from quorate.auth.keys import exchange_form
-from quorate.config import ClusterConfiguration, Member, Settings, settings_in
+from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings, settings_in
 from quorate.core.quorum import leavers_max, quorums_of
 from quorate.errors import AuthenticationFailed, ConfigurationError
 from quorate.messages.members import Membership, Transition, encode_members
@@ -148,6 +148,12 @@ def _first_primary(
     return staying[0]
 
 
+def changed_settings(before: Settings, after: Settings) -> dict[str, bool | int | str]:
+    """The new values of the live settings that differ."""
+    values = structs.asdict(after).items()
+    return {name: value for name, value in values if value != getattr(before, name) and name not in NEVER_LIVE}
+
+
 def refuse_extremes(present: Settings, wanted: dict[str, bool | int | str]) -> None:
     """Raise ConfigurationError for a new value outside `LIVE_RANGES`."""
     for name, value in wanted.items():
@@ -161,10 +167,18 @@ def check_proposed(
     configuration: ClusterConfiguration, settings: Settings, membership: Membership, working: Sequence[str]
 ) -> None:
     """Check a proposed configuration before it is approved: replicas may have failed since, and its proposer may not
-    have checked it. Raises ConfigurationError if the cluster would stop."""
+    have checked it. Raises ConfigurationError if the cluster would stop, or a name or an id would mislead."""
     _first_primary(configuration, membership.replicas, membership.moved, working)
-    refuse_extremes(settings, membership.settings)
-    preview(configuration, membership)
+    successor = preview(configuration, membership)
+    refuse_extremes(settings, changed_settings(settings, successor.settings))
+    before, after = (
+        [(one.public_key, one.name) for one in named_replicas(group)] for group in (configuration, successor)
+    )
+    staying = dict(before).keys() & dict(after).keys()
+    if [one for one in before if one[0] in staying] != [one for one in after if one[0] in staying]:
+        raise ConfigurationError("it renames or reorders replicas that stay: propose it again with `quorate member`")
+    if len({name for _, name in after}) < len(after):
+        raise ConfigurationError("two replicas would share a name: propose it again with `quorate member`")
 
 
 def preview(configuration: ClusterConfiguration, membership: Membership) -> ClusterConfiguration:

@@ -3,12 +3,12 @@ tables.
 
 It begins with the clients of the configuration. Only ordered operations change it, so it changes at every correct
 replica at the same sequence number. Permissions never change. A revoked key keeps its row, so it never comes back,
-and nothing that it ever signed can be replayed.
+and nothing that it ever signed can be replayed. The exception is ACCESS-8.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from hashlib import sha256
 
 from quorate.errors import MalformedMessage
@@ -28,6 +28,7 @@ from quorate.messages.access import (
     RaiseStateFormat,
     Refused,
     RevokeClient,
+    conflicts,
     decode_operation,
     decode_rows,
     encode_access,
@@ -51,6 +52,10 @@ class AccessTable:
     def knows(self, key: bytes) -> bool:
         """Whether a key is or was a client's."""
         return key in self._rows
+
+    def knows_administrator(self, key: bytes) -> bool:
+        """Whether a key is or was an administrator's."""
+        return key in self._rows and self._rows[key].grant.is_administrator
 
     def administrators(self) -> set[bytes]:
         """The keys of the administrators that are not revoked."""
@@ -87,6 +92,22 @@ class AccessTable:
                 return Listed(tuple(self._rows[key] for key in sorted(self._rows) if key > after)[:LISTED_MAX])
             case _:
                 return Refused(NO_OPERATION)
+
+    def revoke_conflicts(self, keys: Container[bytes], name: str | None, sequence_number: int) -> None:
+        """ACCESS-8: revoke the ordinary clients that have one of these keys, or this name."""
+        for row in conflicts(self._rows.values(), keys, name):
+            self._revoke(row.grant.public_key, sequence_number)
+
+    def add_despite_conflicts(self, grant: Grant, sequence_number: int) -> AccessResult:
+        """ACCESS-8: add a client in place of the ordinary ones that have its key or its name."""
+        before, key = self._encoded, grant.public_key
+        self.revoke_conflicts({key}, grant.name, sequence_number)
+        if not self.knows_administrator(key):
+            self._rows.pop(key, None)
+        result = self._add(grant, sequence_number)
+        if isinstance(result, Refused):
+            self.restore(before)
+        return result
 
     def encode(self) -> bytes:
         """The rows in the order of their keys, as a checkpoint holds them."""

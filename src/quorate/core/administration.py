@@ -141,11 +141,13 @@ def _apply(tables: Tables, operation: AccessOperation, sequence_number: int) -> 
         case RaiseStateFormat(state_format):
             return raise_state_format(tables, state_format, sequence_number)
         case ChangeMembers(membership):
-            return tables.members.begin(membership, sequence_number, tables.access.knows)
+            return _change_members(tables, membership, sequence_number)
         case CancelChange(since):
             return tables.members.cancel(since, sequence_number)
         case AddClient(grant) if tables.members.is_taken(grant.public_key):
             return Refused("this key is a replica's: make another")
+        case AddClient(grant) if grant.is_administrator and overrides_clients(tables):
+            return tables.access.add_despite_conflicts(grant, sequence_number)
         case RevokeClient(key) if key in administrators and len(administrators) == policy.needed > 1:
             return Refused(f"too few administrators would be left for {policy.needed} approvals: add one first")
         case RequireApprovals(count) if count > len(administrators):
@@ -159,6 +161,21 @@ def _apply(tables: Tables, operation: AccessOperation, sequence_number: int) -> 
         case _:
             return tables.access.execute(encode_access(operation), sequence_number)
     return Accepted(sequence_number)
+
+
+def overrides_clients(tables: Tables) -> bool:
+    """ACCESS-8: whether a new replica or administrator takes its key and name from ordinary clients. A single
+    administrator can add those, and would otherwise have a veto. If one approval is enough, conflicts are refused."""
+    return tables.state_format >= features.APPROVED_CHANGES_WIN and tables.approvals.policy.needed > 1
+
+
+def _change_members(tables: Tables, membership: bytes, sequence_number: int) -> AccessResult:
+    access, members = tables.access, tables.members
+    is_taken = access.knows_administrator if overrides_clients(tables) else access.knows
+    result = members.begin(membership, sequence_number, is_taken)
+    if members.change is not None:
+        access.revoke_conflicts({row.key for row in members.change.newcomers}, None, sequence_number)
+    return result
 
 
 def raise_state_format(tables: Tables, state_format: int, sequence_number: int) -> AccessResult:

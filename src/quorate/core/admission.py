@@ -140,7 +140,7 @@ def may_wait(core: Core, message: Request, frame: bytes) -> Reason:
 
     - it is signed, where its client is not believed without: its MACs may hold here alone (REQ-3);
     - by the access table as it is executed here its client is known and not revoked, and is an administrator where it
-      changes the table (ACCESS-3). Execution judges again, for good; but as grants never change, a client that is no
+      changes the table (ACCESS-3). Execution judges again, for good; but as nobody is demoted, a client that is no
       administrator never was one, and is told so at once. A replica may ask to recover, and for nothing else (REC-1).
       A newcomer may say that it is ready (MEMBER-2).
     """

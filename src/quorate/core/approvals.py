@@ -16,12 +16,11 @@ from msgspec.structs import replace
 
 from quorate.errors import MalformedMessage
 from quorate.messages.access import Accepted, AccessResult, Audited, Proposals, Proposed, Refused
-from quorate.messages.approvals import PROPOSAL_SECONDS, AuditEntry, Proposal
+from quorate.messages.approvals import OPEN_MAX, PROPOSAL_SECONDS, AuditEntry, Proposal
 
 SECOND: Final = 1_000_000
-OPEN_MAX: Final = 16
 OPEN_BYTES_MAX: Final = 64 << 10
-"""Each administrator may have approved so many open proposals, with so many bytes. None can take another's room."""
+"""The open proposals that one administrator has approved may have so many bytes. None can take another's room."""
 LOG_MAX: Final = 500
 """The audit log keeps so many entries on ordinary clients, and as many others. One administrator alone can make the
 first kind, and must not be able to push out the second."""

@@ -2,11 +2,13 @@
 
 A request of session 0 without operations opens a session. With operations it reads or changes the access table, and
 only an administrator may send it. Permissions never change, and a revoked key never comes back. So what was refused
-once is refused for ever, and nothing that a revoked client ever sent can be used again.
+once is refused for ever, and nothing that a revoked client ever sent can be used again. The exception is a key
+that several administrators together give to a new administrator or replica (ACCESS-8).
 """
 
 from __future__ import annotations
 
+from collections.abc import Container, Iterable
 from typing import Annotated, Final
 
 import msgspec
@@ -58,6 +60,12 @@ class AccessRow(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     grant: Grant
     revoked_at: Natural = 0
     """The sequence number at which the client was revoked; 0: it may use the cluster."""
+
+
+def conflicts(rows: Iterable[AccessRow], keys: Container[bytes], name: str | None) -> list[AccessRow]:
+    """The rows of ordinary clients that hold one of these keys, or this name. Revocation frees only the name."""
+    ordinary = (row for row in rows if not row.grant.is_administrator)
+    return [row for row in ordinary if row.grant.public_key in keys or (row.grant.name == name and not row.revoked_at)]
 
 
 class AddClient(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=1):

@@ -26,14 +26,17 @@ def change_options(command: Callable[..., None]) -> Callable[..., None]:
     """Give a command DIRECTORY and the options of a change. It gets `Options` and `as_json` first."""
 
     @wraps(command)
-    def run(directory: Path, timeout: float, wait: float, yes: bool, as_json: bool, **own: Any) -> None:
-        command(Options(directory, timeout, wait, Terminal(as_json, yes)), as_json, **own)
+    def run(
+        directory: Path, timeout: float, wait: float, yes: bool, as_json: bool, ignore_old_clients: bool, **own: Any
+    ) -> None:
+        command(Options(directory, timeout, wait, Terminal(as_json, yes), ignore_old_clients), as_json, **own)
 
     wait = click.option(
         "--wait", default=WAIT_SECONDS, show_default=True, type=Seconds(), help="Seconds to wait for the whole change."
     )
     yes = click.option("--yes", is_flag=True, help="Skip the confirmation, as when there is no terminal.")
-    return directory_argument(yes(wait(timeout_option(json_option(passphrase_option(run))))))
+    ignore = click.option("--ignore-old-clients", is_flag=True, help="Go on even if clients older than 0.3 would stop.")
+    return directory_argument(yes(ignore(wait(timeout_option(json_option(passphrase_option(run)))))))
 
 
 def run_change(change: Coroutine[None, None, ClusterConfiguration], as_json: bool) -> None:
