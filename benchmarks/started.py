@@ -31,4 +31,5 @@ def in_one_view(running: Running) -> Iterator[None]:
     before = running.view()
     yield
     if (after := running.view()) > before:
-        raise MeasurementFailed(f"its view changed from {before} to {after}")
+        reason = running.view_change_reason()
+        raise MeasurementFailed(f"its view changed from {before} to {after}" + (f" ({reason})" if reason else ""))

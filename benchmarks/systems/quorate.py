@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -73,13 +74,14 @@ class Quorate:
         folder = cluster.path
         roles = roles_of(folder, place)
         batches = (lambda: None) if place.outside() else lambda: _batches(folder)
-        view = partial(_view, folder, place)
+        reason = partial(view_change_reason, [processes.log_of(replica.name) for replica in cluster.replicas()])
+        running = partial(Running, batches=batches, view=partial(_view, folder, place), view_change_reason=reason)
         if load is Load.REDIS_BENCHMARK:
             port, pid = _start_gateway(processes, folder)
-            return Running(roles | {"gateway": [pid]}, redis_port=port, batches=batches, view=view)
+            return running(roles | {"gateway": [pid]}, redis_port=port)
         folders = [str(folder / "client"), *(str(_identity(folder, number)) for number in range(1, identities))]
         client = LoadProcess(processes, "quorate", {"folders": folders}, place, self.replicas, environment)
-        return Running(roles, client, batches=batches, interface=place.interface, cluster=folder, view=view)
+        return running(roles, client, interface=place.interface, cluster=folder)
 
 
 def start_replicas(processes: Processes, settings: Settings) -> Path:
@@ -171,6 +173,13 @@ def _view(folder: Path, place: Place) -> int:
     if status["view"] is None:
         raise MeasurementFailed("too few replicas said in which view they are")
     return max(replica["view"] or 0 for replica in status["replicas"])
+
+
+def view_change_reason(logs: list[Path]) -> str:
+    """The reason of each replica's last `view-change` event, the earliest first."""
+    event = re.compile(r'^(\S+) \w+ view-change replica=(\d+) .*reason="?([^"\n]+)', re.MULTILINE)
+    last = sorted(found for log in logs for found in event.findall(log.read_text(errors="replace"))[-1:])
+    return "; ".join(f"replica {replica}: {reason}" for _, replica, reason in last)
 
 
 def _is_healthy(folder: Path, place: Place) -> bool:

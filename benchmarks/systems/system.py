@@ -44,6 +44,8 @@ class Running:
     """The cluster's folder, of Quorate."""
     view: Callable[[], int] = lambda: 0
     """A number that grows when its leader is replaced: Quorate's view, etcd's term."""
+    view_change_reason: Callable[[], str] = lambda: ""
+    """Why that happened, if the system says so."""
 
 
 class System(Protocol):

@@ -9,8 +9,8 @@ from quorate.auth.authenticator import MAC_BYTES
 from quorate.config import Settings
 from quorate.core.state import CLIENTS_MAX, GAPS
 from quorate.core.suspicion import slow_primary
-from quorate.messages.codec import Envelope, decode_envelope, encode_envelope
-from quorate.messages.protocol import Batches, Prepare, PrePrepare
+from quorate.messages.codec import Envelope, decode, decode_envelope, encode_envelope
+from quorate.messages.protocol import Batches, Prepare, PrePrepare, Request
 from support.core.compiled import BOTH_RULES
 from support.core.group import Group
 from support.core.slow_primary import MILLISECOND, SETTINGS, WHILE, Fetched, Slow, core_with
@@ -45,6 +45,33 @@ def test_timer_5_the_primary_has_time_to_receive_and_write_large_requests(rules,
     for _ in range(GAPS):
         slow.ask(delay, operation=bytes(512 << 10))
     assert slow.views == {view}
+
+
+@BOTH_RULES
+@pytest.mark.parametrize(("is_busy", "view"), [(True, 0), (False, 1)])
+def test_timer_5_a_late_proposal_counts_unless_its_votes_are_read_in_the_same_turn(rules, is_busy, view) -> None:
+    """Backup 2 reads each proposal after 15 ms. If it has read the vote of backup 1 before, it was not busy."""
+    group = Group(4, replace(SETTINGS, tentative_execution=True), rules=rules)
+    session, receive, inbox = group.open_session(), group.receive, []
+    group.reaches = lambda sender, receiver, message: (sender, receiver) != (3, 2)
+
+    def delay(receiver: int, frame: bytes) -> None:
+        kind = type(decode(decode_envelope(frame).payload))
+        if receiver == 2 and (kind is PrePrepare or (is_busy and kind is not Request)):
+            inbox.append(frame)
+        else:
+            receive(receiver, frame)
+
+    group.receive = delay
+    for timestamp in range(1, GAPS + 1):
+        group.submit(group.request((b"add 1",), session, timestamp))
+        group.now += 15 * MILLISECOND
+        while inbox:
+            group.replicas[2].receive(group.authenticators[2].open(inbox.pop(0)), group.now, group.wall)
+        for replica in range(4):
+            group.settle(replica)
+        group.run()
+    assert group.core(2).view == view
 
 
 def test_timer_5_it_can_be_turned_off() -> None:

@@ -129,6 +129,7 @@ impl Replica {
 
     fn write_pace(&self, py: Python<'_>, pace: &Pace) -> PyResult<()> {
         let into = self.python.objects.pace.bind(py);
+        set!(into, was_agreeing, pace.was_agreeing);
         set!(into, busy_until, pace.busy_until);
         if !pace.is_changed {
             return Ok(());
@@ -158,6 +159,11 @@ impl Replica {
         }
         refill(&get!(into, agreements), &pace.agreements)?;
         set!(into, proposed, pace.proposed);
+        let pending = PyDict::new(py);
+        for (client, gap) in pace.pending_gaps.iter() {
+            pending.set_item(PyBytes::new(py, client), gap)?;
+        }
+        set!(into, pending_gaps, pending);
         set!(into, shown, write_ordered(py, &pace.shown)?);
         set!(into, hurried, pace.hurried);
         set!(into, is_slow, pace.is_slow);

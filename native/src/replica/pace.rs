@@ -136,7 +136,7 @@ impl Replica {
                 let ended = accepted.min(heard); // from then on the others agreed
                 let began = since.max(pace.busy_until).max(pace.worked_until);
                 let blocks = self.state.waiting.bytes.get(&client).map_or(0, |bytes| bytes / BLOCK_BYTES);
-                pace.note_gap(client, (ended - began - blocks as i64 * TIME_FOR_A_BLOCK - travel).max(0));
+                pace.pending_gaps.insert(client, (ended - began - blocks as i64 * TIME_FOR_A_BLOCK - travel).max(0));
                 pace.proposed = Some((number, ended));
             }
         }
@@ -168,13 +168,30 @@ impl Replica {
         let pace = &mut self.state.pace;
         pace.busy_until = now;
         let Some((_, ended)) = pace.proposed.filter(|(proposed, _)| *proposed == number) else { return };
-        push(&mut pace.agreements, now - ended);
         pace.proposed = None;
+        pace.is_changed = true;
+        let gaps = std::mem::take(&mut pace.pending_gaps);
+        if !pace.was_agreeing {
+            return;
+        }
+        for (client, gap) in gaps.iter() {
+            pace.note_gap(*client, *gap);
+        }
+        push(&mut pace.agreements, now - ended);
         let is_slow = self.judge_primary();
         let pace = &mut self.state.pace;
         pace.is_slow = is_slow;
         pace.hurried = (pace.hurried - 1).max(0);
-        pace.is_changed = true;
+    }
+
+    /// `slow_primary.end_turn`.
+    pub fn end_turn(&mut self, py: Python<'_>) -> PyResult<()> {
+        let (state, log) = (&self.state, &self.state.log);
+        let following = state.last_executed + u64::from(state.tentative.is_some()) + 1;
+        self.state.pace.was_agreeing = self.is_busy()
+            || (!state.pace.samples.is_empty()
+                && (log.slots.contains_key(&following) || log.contents().slots.bind(py).contains(following)?));
+        Ok(())
     }
 
     /// `slow_primary.is_busy`.

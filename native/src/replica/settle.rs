@@ -57,7 +57,8 @@ impl Replica {
         if !self.has_nothing_to_repeat() {
             self.ask(py, |known| &known.settle_retransmission)?;
         }
-        self.restate(py)
+        self.restate(py)?;
+        Ok(self.end_turn(py)?)
     }
 
     /// `Replica.next_deadline`; None: Python has to say it.

@@ -155,6 +155,8 @@ pub struct Pace {
     pub gaps: Ordered<Digest, VecDeque<i64>>,
     pub agreements: VecDeque<i64>,
     pub proposed: Option<(u64, i64)>,
+    pub pending_gaps: Ordered<Digest, i64>,
+    pub was_agreeing: bool,
     pub busy_until: i64,
     pub worked_until: i64,
     pub shown: Ordered<u64, i64>,

@@ -392,6 +392,7 @@ fn read_pace(pace: &Object<'_>) -> PyResult<Pace> {
     let mut read = Pace {
         agreements: get!(pace, agreements).extract::<Vec<i64>>()?.into(),
         proposed: read!(pace, proposed),
+        was_agreeing: read!(pace, was_agreeing),
         busy_until: number!(pace, busy_until),
         worked_until: number!(pace, worked_until),
         shown: read_ordered(&dict!(pace, shown))?,
@@ -406,6 +407,9 @@ fn read_pace(pace: &Object<'_>) -> PyResult<Pace> {
     }
     for ordered in get!(pace, ordered).cast::<PyList>()?.iter() {
         read.ordered.push(ordered.cast::<PyTuple>()?.extract()?);
+    }
+    for (client, gap) in dict!(pace, pending_gaps).iter() {
+        read.pending_gaps.insert(client.extract()?, gap.extract()?);
     }
     for (client, gaps) in dict!(pace, gaps).iter() {
         read.gaps.insert(client.extract()?, gaps.extract::<Vec<i64>>()?.into());

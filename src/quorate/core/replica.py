@@ -33,7 +33,7 @@ from quorate.core.effects import Effect
 from quorate.core.ports import Authenticator, Entropy, Opened, Service
 from quorate.core.report import ReplicaReport, report_of
 from quorate.core.state import Mode, check_invariants
-from quorate.core.suspicion import timers, unequal_primary
+from quorate.core.suspicion import slow_primary, timers, unequal_primary
 from quorate.messages import protocol
 from quorate.messages.reads import Await, Read
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
@@ -245,6 +245,7 @@ def take_part(core: Core) -> None:
     awaits.settle(core)
     retransmission.settle(core)
     timers.restate(core)
+    slow_primary.end_turn(core)
     reconfiguration.settle(core)
 
 

@@ -265,6 +265,10 @@ class Pace:
         """How long the last samples took from their proposal to their execution."""
         self.proposed: tuple[int, int] | None = None
         """The sequence number of the last sample, and since when the others may have been agreeing on it."""
+        self.pending_gaps: dict[bytes, int] = {}
+        """By client the gap before that proposal. Whether it counts is known when the batch is executed."""
+        self.was_agreeing = False
+        """Whether the last turn ended with a proposal or a vote for a batch that was not executed yet."""
         self.busy_until = 0
         """When a batch with requests was executed last."""
         self.worked_until = 0
@@ -307,6 +311,7 @@ class Pace:
         self.samples.clear()
         self.ordered.clear()
         self.gaps.clear()
+        self.pending_gaps.clear()
         self.proposed = None
         self.is_slow = False
 

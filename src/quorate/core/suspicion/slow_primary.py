@@ -24,6 +24,11 @@ The primary is not blamed for what a client does:
   show. For each 64 KiB of the client's requests that wait, 5 ms are subtracted from the gap. So is the network's time
   for the batch.
 
+Nor is it blamed for a backup that is short of CPU. Such a backup reads a proposal late, together with the votes for it.
+Its own delay would lengthen the gap, and the agreement would seem to take no time. So a sample does not count if its
+whole agreement falls into one turn. A slow primary cannot hide behind that: the first backups to get its proposal have
+to wait for votes, and a backup that it keeps waiting sees theirs in an earlier turn.
+
 A backup beside the client has a request at once, and its proposal a round trip later, with the votes of the others
 right behind. That is why the agreement alone does not show how far away the primary is.
 
@@ -112,7 +117,7 @@ def end_gaps(core: Core, accepted: int, heard: int, travel: int) -> None:
             ended = min(accepted, heard)  # from then on the others agreed
             began = max(ordered.since, pace.busy_until, pace.worked_until)
             carrying = core.waiting.bytes_of(ordered.client) // BLOCK_BYTES * TIME_FOR_A_BLOCK + travel
-            pace.note_gap(ordered.client, max(0, ended - began - carrying))
+            pace.pending_gaps[ordered.client] = max(0, ended - began - carrying)
             pace.proposed = (ordered.sequence_number, ended)
     pace.ordered = open_gaps
 
@@ -123,10 +128,20 @@ def executed(core: Core, sequence_number: int) -> None:
     pace = core.pace
     pace.busy_until = core.now
     if pace.proposed is not None and pace.proposed[0] == sequence_number:
-        pace.agreements.append(core.now - pace.proposed[1])
+        if pace.was_agreeing:
+            for client, gap in pace.pending_gaps.items():
+                pace.note_gap(client, gap)
+            pace.agreements.append(core.now - pace.proposed[1])
+            pace.is_slow = judge(core)
+            pace.hurried = max(0, pace.hurried - 1)
         pace.proposed = None
-        pace.is_slow = judge(core)
-        pace.hurried = max(0, pace.hurried - 1)
+        pace.pending_gaps.clear()
+
+
+def end_turn(core: Core) -> None:
+    """Note whether this replica has seen an agreement begin. If so, it is not too late to measure it."""
+    following = core.last_executed + (core.tentative is not None) + 1
+    core.pace.was_agreeing = is_busy(core) or (bool(core.pace.samples) and following in core.log.slots)
 
 
 def is_busy(core: Core) -> bool:

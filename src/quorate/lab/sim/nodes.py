@@ -108,6 +108,9 @@ class Held(NamedTuple):
 class ReplicaNode:
     """One replica: an address, keys, a disk, clocks, and a process that runs or is down."""
 
+    cpu_wait: Callable[[], int] | None = None
+    """How long the process waits for the CPU after a turn."""
+
     def __init__(
         self,
         world: Surroundings,
@@ -407,6 +410,8 @@ class ReplicaNode:
             if self.dies_writing and disk.is_dirty:
                 self.crash(self.crash_kept)
                 return
+        if self.cpu_wait is not None:
+            self.pause(self._world.now + self.cpu_wait())
         self._set_alarm()
         if self._inbox and self._turn_at is None:
             self._plan_turn()

@@ -135,6 +135,15 @@ class Pause(Struct, frozen=True, tag=True):
     replica: int
 
 
+class ShortOfCpu(Struct, frozen=True, tag=True):
+    """After each turn a replica waits up to so long for the CPU. Then it reads all that has arrived in one turn."""
+
+    at: int
+    until: int
+    replica: int
+    longest: int
+
+
 class ClockJump(Struct, frozen=True, tag=True):
     """A replica's wall clock is set."""
 
@@ -198,7 +207,21 @@ class Turned(Struct, frozen=True, tag=True):
     strategies: tuple[str, ...]
 
 
-Fault = Cut | Loss | Crash | Death | Pause | ClockJump | ClientDeath | SlowDisk | FullDisk | BitRot | MemoryRot | Turned
+Fault = (
+    Cut
+    | Loss
+    | Crash
+    | Death
+    | Pause
+    | ClockJump
+    | ClientDeath
+    | SlowDisk
+    | FullDisk
+    | BitRot
+    | MemoryRot
+    | Turned
+    | ShortOfCpu
+)
 
 
 def name_of(fault: Fault) -> str:
@@ -218,6 +241,8 @@ def name_of(fault: Fault) -> str:
             return "death"
         case Pause():
             return "pause"
+        case ShortOfCpu():
+            return "short of CPU"
         case ClockJump():
             return "clock jump"
         case ClientDeath():

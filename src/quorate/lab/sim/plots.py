@@ -25,6 +25,7 @@ from quorate.lab.sim.plan import (
     Loss,
     NetworkPlan,
     Plan,
+    ShortOfCpu,
     TraitorPlan,
     time_to_heal,
 )
@@ -146,6 +147,24 @@ def draw_slow_clients(cast: Cast) -> Plan:
         clients=(ClientPlan(30, think=timeout * MILLISECOND),) * 2,
         traitors=tuple(TraitorPlan(replica, ()) for replica in range(quorums_of(cast.replicas).faults)),
         safety=15 * timeout * MILLISECOND,
+        liveness=time_to_heal(settings, cast.replicas),
+    )
+
+
+def draw_busy_backups(cast: Cast) -> Plan:
+    """Some backups, or all, are short of CPU. The primary is prompt, so no view should end."""
+    random, safety = cast.random, 6 * SECOND
+    settings = Settings(request_authentication="mac", read_only_path=False, tentative_execution=random.random() < 0.5)
+    busy = random.sample(range(1, cast.replicas), random.choice((1, random.randrange(1, cast.replicas))))
+    return Plan(
+        seed=cast.seed,
+        profile=cast.profile,
+        replicas=cast.replicas,
+        settings=settings,
+        network=NetworkPlan(in_order=True),
+        clients=(ClientPlan(40, think=300 * MILLISECOND),),
+        faults=tuple(ShortOfCpu(0, safety, replica, random.choice((20, 50, 80)) * MILLISECOND) for replica in busy),
+        safety=safety,
         liveness=time_to_heal(settings, cast.replicas),
     )
 

@@ -46,6 +46,7 @@ from quorate.lab.sim.plan import (
 from quorate.lab.sim.plots import (
     Cast,
     Draw,
+    draw_busy_backups,
     draw_crowd,
     draw_exile,
     draw_last_words,
@@ -204,6 +205,7 @@ PROFILES: Final[dict[str, Profile]] = {
         ("cut", "pause", "crash"),
         traitors=True,
     ),
+    "busy-backups": Profile("backups are short of CPU, and read their messages late", plot=draw_busy_backups),
 }
 TIMEOUTS: Final = {"country": 400, "globe": 2000, "busy": 1000, "satellite": 2000} | dict.fromkeys(SHAPES, 1000)
 """How many milliseconds replicas wait before a view change, where messages take long."""

@@ -47,6 +47,7 @@ from quorate.lab.sim.plan import (
     MemoryRot,
     Pause,
     Plan,
+    ShortOfCpu,
     SlowDisk,
     Turned,
 )
@@ -427,6 +428,8 @@ class World:
             case Pause():
                 node = self.replicas[fault.replica]
                 self._between(fault, lambda: node.pause(fault.until), lambda: None)
+            case ShortOfCpu():
+                self.schedule(fault.at, lambda: self._starve(fault))
             case SlowDisk():
                 node = self.replicas[fault.replica]
                 self._between(fault, lambda: self._slow_down(node, fault.longest), lambda: self._slow_down(node))
@@ -522,6 +525,12 @@ class World:
 
     def _slow_down(self, node: ReplicaNode, longest: int = 0) -> None:
         node.disk.longest_sync = max(longest, self._longest_sync(node.address))
+
+    def _starve(self, fault: ShortOfCpu) -> None:
+        def wait() -> int:
+            return 0 if self._is_healed or self.now >= fault.until else self._random.randint(0, fault.longest)
+
+        self.replicas[fault.replica].cpu_wait = wait
 
     def _fill(self, node: ReplicaNode) -> None:
         node.disk.is_full = True
