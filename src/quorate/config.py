@@ -217,6 +217,15 @@ def check_settings(settings: Settings) -> None:
         )
 
 
+def recovery_interval_min_ms(settings: Settings, replica_count: int) -> int:
+    """The shortest safe `recovery_interval_ms`. If two of four replicas recover at once, the cluster stops for good.
+
+    Half a slot lies between their starts. It has to cover the difference of their clocks, and two timeouts of at least
+    a second, in which the second replica notices that the first is gone."""
+    half_slot = settings.clock_skew_ms + 2 * max(settings.view_change_timeout_ms, 1000)
+    return max(2 * half_slot * replica_count, settings.recovery_pause_ms)
+
+
 NEVER_LIVE: Final = ("durability", "transport")
 """The settings that a new configuration leaves as they are. They need other files in a member's folder."""
 

@@ -138,6 +138,17 @@ def test_several_sessions_have_requests_under_way_at_once(fake_cluster: Any, run
     run(scenario())
 
 
+def test_a_client_opens_no_more_sessions_than_the_replicas_keep(fake_cluster: Any, run: Any) -> None:
+    async def scenario() -> None:
+        settings = Settings(sessions_per_client=1, request_bytes_max=2048)
+        async with fake_cluster(settings=settings) as cluster, connect(cluster.path, sessions=3) as client:
+            await asyncio.gather(*(client.invoke(b"%1000d" % number) for number in range(10)))
+
+            assert len({request.session for request in cluster.replicas[0].requests} - {0}) == 1
+
+    run(scenario())
+
+
 def test_a_request_is_no_larger_than_the_replicas_take(fake_cluster: Any, run: Any) -> None:
     async def scenario() -> None:
         settings = Settings(request_bytes_max=2048)

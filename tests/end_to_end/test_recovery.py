@@ -14,7 +14,9 @@ from quorate.local.addresses import free_ports
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
-SETTINGS = Settings(durability="sync", checkpoint_interval=8, recovery_interval_ms=24_000, key_refresh_ms=5000)
+SETTINGS = Settings(
+    durability="sync", checkpoint_interval=8, recovery_interval_ms=24_000, key_refresh_ms=5000, clock_skew_ms=1000
+)
 LOOK_SECONDS = 3.0
 PATIENCE_SECONDS = 150.0
 

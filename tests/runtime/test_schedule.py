@@ -6,17 +6,19 @@ from itertools import pairwise
 
 import pytest
 
+from quorate.config import Settings
 from quorate.core.quorum import quorums_of
 from quorate.messages.protocol import Status
 from quorate.runtime.schedule import Colleagues, Schedule, may_be_spared
 
 HOUR = 3_600_000_000
+HOURLY = Settings(recovery_interval_ms=HOUR // 1000)
 WALL = 1_800_000_000_123_456
 
 
 @pytest.mark.parametrize("count", [4, 5, 7, 10])
 def test_each_replica_has_a_slot_of_its_own_in_reverse_order(count: int) -> None:
-    dues = {replica: Schedule(replica, count, HOUR, WALL).due for replica in range(count)}
+    dues = {replica: Schedule(replica, count, HOURLY, WALL).due for replica in range(count)}
     assert all(WALL < due <= WALL + HOUR for due in dues.values())
     slots = {replica: due % HOUR // (HOUR // count) for replica, due in dues.items()}
     assert slots == {replica: count - 1 - replica for replica in range(count)}
@@ -25,7 +27,7 @@ def test_each_replica_has_a_slot_of_its_own_in_reverse_order(count: int) -> None
 
 
 def test_a_slot_comes_again_after_an_interval_and_what_was_missed_is_left_out() -> None:
-    schedule = Schedule(2, 4, HOUR, WALL)
+    schedule = Schedule(2, 4, HOURLY, WALL)
     due = schedule.due
     half = HOUR // 4 // 2
     assert [schedule.is_time(due + at) for at in (-1, 0, half - 1)] == [False, True, True]
@@ -35,11 +37,27 @@ def test_a_slot_comes_again_after_an_interval_and_what_was_missed_is_left_out() 
     assert schedule.is_time(due + 6 * HOUR)
 
 
+@pytest.mark.parametrize("count", [4, 10])
+def test_recoveries_stay_apart_however_short_the_interval_is(count: int) -> None:
+    settings = Settings(recovery_interval_ms=60, view_change_timeout_ms=10)
+    schedules = [Schedule(replica, count, settings, WALL) for replica in range(count)]
+    walls = range(WALL, WALL + HOUR // 10, 99_000)
+    starts = [(wall, one) for wall in walls for one in schedules if one.is_time(wall)]
+    assert {one for _, one in starts} == set(schedules)
+    apart = min(later - earlier for (earlier, one), (later, other) in pairwise(starts) if one is not other)
+    assert apart >= (settings.clock_skew_ms + 2000) * 1000
+
+
+def test_no_recovery_begins_during_a_reconfiguration() -> None:
+    schedule = Schedule(2, 4, HOURLY, WALL)
+    assert [schedule.is_time(schedule.due, is_reconfiguring) for is_reconfiguring in (True, False)] == [False, True]
+
+
 def test_when_it_starts_its_own_slot_is_past_or_to_come() -> None:
     """Else a replica that has just recovered would do so again."""
-    due = Schedule(2, 4, HOUR, WALL).due
+    due = Schedule(2, 4, HOURLY, WALL).due
     for late in (0, 1, 1_000_000):
-        assert Schedule(2, 4, HOUR, due + late).due == due + HOUR
+        assert Schedule(2, 4, HOURLY, due + late).due == due + HOUR
 
 
 @pytest.mark.parametrize(

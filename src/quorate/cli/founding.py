@@ -109,7 +109,7 @@ def found(
     origin = refounding.Origin(**source)
     old = _old_cluster(origin, service)
     settings = Settings(durability="sync") if old is None else old.settings
-    refuse_extremes(settings, wanted := dict(map(parse_setting, changes)))
+    refuse_extremes(settings, wanted := dict(map(parse_setting, changes)), len(replicas))
     settings = replace(settings, **wanted | ({"transport": "tls"} if tls else {}))
     members, clients = [_member(one, old) for one in replicas], list(map(load_client_file, admins))
     service = service or (DEFAULT_SERVICE if old is None else old.service)

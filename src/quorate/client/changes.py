@@ -11,7 +11,7 @@ from typing import Final
 from msgspec import Struct, structs
 
 from quorate.auth.keys import exchange_form
-from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings, settings_in
+from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings, recovery_interval_min_ms, settings_in
 from quorate.core.quorum import leavers_max, quorums_of
 from quorate.errors import AuthenticationFailed, ConfigurationError
 from quorate.messages.members import Membership, Transition, encode_members
@@ -35,6 +35,8 @@ be unable to order the change that undoes it, or to send the chunks of a large R
 
 The client checks this, and only for the settings that it changes. Replicas could not agree on which those are: before
 the first change, each has the settings of its own `cluster.toml`."""
+KEY_REFRESH_MIN_MS: Final = 2000
+"""A refresh discards unfinished votes (KEY-3), so keys have to outlive an agreement over long links."""
 
 
 class Wish(Struct, frozen=True):
@@ -96,7 +98,7 @@ def next_step(
     before = named_replicas(configuration)
     replicas, moved = _replicas_after(before, wish, working)
     wanted = structs.asdict(settings) | wish.settings
-    refuse_extremes(settings, wanted)
+    refuse_extremes(settings, wanted, len(replicas))
     if replicas == before and wanted == structs.asdict(settings) and configuration.number >= wish.number_min:
         return None
     number, view = configuration.number + 1, _first_primary(configuration, replicas, moved, working)
@@ -154,13 +156,29 @@ def changed_settings(before: Settings, after: Settings) -> dict[str, bool | int 
     return {name: value for name, value in values if value != getattr(before, name) and name not in NEVER_LIVE}
 
 
-def refuse_extremes(present: Settings, wanted: dict[str, bool | int | str]) -> None:
-    """Raise ConfigurationError for a new value outside `LIVE_RANGES`."""
+def refuse_extremes(present: Settings, wanted: dict[str, bool | int | str], replica_count: int) -> None:
+    """Raise ConfigurationError for a new value outside `LIVE_RANGES`, or a period that becomes too short."""
     for name, value in wanted.items():
         lowest, highest = LIVE_RANGES.get(name, (0, _LARGEST))
         if isinstance(value, int) and value != getattr(present, name, None) and not lowest <= value <= highest:
             bound = f"at least {lowest:,}" if value < lowest else f"at most {highest:,}"
             raise ConfigurationError(f"{name}={value} could stop the cluster for good: choose {bound}")
+    known = {name: value for name, value in wanted.items() if name in Settings.__struct_fields__}
+    before = _short_periods(present, replica_count)
+    for name, (period, shortest) in _short_periods(structs.replace(present, **known), replica_count).items():
+        if name not in before or period != getattr(present, name):
+            raise ConfigurationError(
+                f"{name}={period} could stop the cluster for good: choose 0, or at least {shortest:,}"
+            )
+
+
+def _short_periods(settings: Settings, replica_count: int) -> dict[str, tuple[int, int]]:
+    """The periods that are on and too short, each with its value and its minimum."""
+    periods = {
+        "key_refresh_ms": (settings.key_refresh_ms, KEY_REFRESH_MIN_MS),
+        "recovery_interval_ms": (settings.recovery_interval_ms, recovery_interval_min_ms(settings, replica_count)),
+    }
+    return {name: (period, shortest) for name, (period, shortest) in periods.items() if 0 < period < shortest}
 
 
 def check_proposed(
@@ -170,7 +188,7 @@ def check_proposed(
     have checked it. Raises ConfigurationError if the cluster would stop, or a name or an id would mislead."""
     _first_primary(configuration, membership.replicas, membership.moved, working)
     successor = preview(configuration, membership)
-    refuse_extremes(settings, changed_settings(settings, successor.settings))
+    refuse_extremes(settings, changed_settings(settings, successor.settings), successor.replica_count)
     before, after = (
         [(one.public_key, one.name) for one in named_replicas(group)] for group in (configuration, successor)
     )

@@ -95,6 +95,7 @@ class Coalescer:
         """Says which replicas are connected, for the text of a timeout."""
         self._loop = asyncio.get_running_loop()
         self._lanes: list[_Lane] = []
+        self._sessions_max = configuration.settings.sessions_per_client
         self._queue = queue_of(configuration, limits)
         self.put = self._queue.put
         """Takes an operation that may change something, if others were submitted in the same turn of the event loop.
@@ -235,6 +236,7 @@ class Coalescer:
     def follow(self, configuration: ClusterConfiguration, mailbox: Mailbox | None) -> None:
         """Go on in a later configuration. `recall` comes before, with the keys of the earlier one."""
         self._mailbox, self._refusal = mailbox, None
+        self._sessions_max = configuration.settings.sessions_per_client
         self._queue = moved_to(queue_of(configuration, self._limits), self._queue)
         self.put = self._queue.put
         now = microseconds_now()
@@ -306,6 +308,9 @@ class Coalescer:
         """A session that can send at once. If there is none, one that has to be opened first. Only one is opened at
         a time: replicas keep one opening of each client waiting, and a later one would take its place."""
         free = [lane for lane in self._lanes if lane.session.is_idle or self._desert(lane)]
+        if len(self._lanes) - len(free) >= self._sessions_max:  # one more would close a session that is in use
+            return None
+        free = [lane for lane in free if lane in self._lanes[: self._sessions_max]]
         ready = next((lane for lane in free if not lane.session.needs_opening(now)), None)
         if ready is not None or any(lane.session.is_opening for lane in self._lanes):
             return ready

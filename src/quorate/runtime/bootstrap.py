@@ -226,17 +226,18 @@ async def _look_up_members(configuration: ClusterConfiguration) -> None:
 async def _recover_in_time(assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings) -> None:
     """Stop the replica when it is its turn to recover and the group can do without it."""
     configuration, replica = assembly.folder.configuration, assembly.replica
-    quorums, interval = quorums_of(configuration.replica_count), configuration.settings.recovery_interval_ms * 1000
-    if not interval or not quorums.faults:
+    quorums, settings = quorums_of(configuration.replica_count), configuration.settings
+    if not settings.recovery_interval_ms or not quorums.faults:
         return
     wall = SystemClock().wall
-    schedule = Schedule(assembly.folder.replica_id, configuration.replica_count, interval, wall())
+    schedule = Schedule(assembly.folder.replica_id, configuration.replica_count, settings, wall())
     while not end.done():
         await asyncio.sleep(_LOOK_SECONDS)
         report = replica.report()
         is_well = report.status == NORMAL and not report.needs_state and fittings.may_recover()
         well = _who_takes_part(assembly)
-        if schedule.is_time(wall()) and is_well and may_be_spared(quorums, len(well)) and not end.done():
+        is_time = schedule.is_time(wall(), replica.core.tables.members.change is not None)
+        if is_time and is_well and may_be_spared(quorums, len(well)) and not end.done():
             assembly.telemetry.say(logging.INFO, "recovers-on-schedule")
             end.set_result(True)
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate.config import Settings, recovery_interval_min_ms
 from quorate.core.quorum import Quorums
 from quorate.messages.protocol import Status
 
@@ -16,18 +17,21 @@ class Schedule:
     """The slots of one replica, in microseconds since 1970. They are the same for all members, as far as their
     clocks agree."""
 
-    def __init__(self, replica_id: int, replica_count: int, interval: int, wall: int) -> None:
+    def __init__(self, replica_id: int, replica_count: int, settings: Settings, wall: int) -> None:
+        # The commands refuse a shorter interval, but a file can be edited and a group can grow.
+        interval = 1000 * max(settings.recovery_interval_ms, recovery_interval_min_ms(settings, replica_count))
         self._interval: Final = interval
         self._slot: Final = interval // replica_count
         offset = (replica_count - 1 - replica_id) * self._slot
         self.due = wall + self._interval - (wall - offset) % self._interval
         """When its next slot begins."""
 
-    def is_time(self, wall: int) -> bool:
-        """Whether a recovery may begin: in the first half of the slot. A slot that was missed is left out."""
+    def is_time(self, wall: int, is_reconfiguring: bool = False) -> bool:
+        """Whether a recovery may begin: in the first half of the slot, and not during a reconfiguration, which may
+        lower f. A slot that was missed is left out."""
         while wall >= self.due + self._slot // 2:
             self.due += self._interval
-        return wall >= self.due
+        return wall >= self.due and not is_reconfiguring
 
 
 class Colleagues:

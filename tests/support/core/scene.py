@@ -13,12 +13,12 @@ from quorate.messages.protocol import Commit, Prepare, PrePrepare
 class Scene(ChangingWorld):
     """Nothing goes wrong but what a test does."""
 
-    def __init__(self, *changes, requests=30, status_interval_ms=20, rules="python", **others):
+    def __init__(self, *changes, requests=30, status_interval_ms=20, rules="python", events_max=300_000, **others):
         calm = draw_plan(1, "calm", reads=True, defaults=False)
         settings = Settings(checkpoint_interval=4, view_change_timeout_ms=200, status_interval_ms=status_interval_ms)
         settings, clients = replace(settings, **others), (ClientPlan(requests=requests),)
         calm = replace(calm, network=NetworkPlan(delay=1000, spread=500), faults=(), safety=60_000_000, rules=rules)
-        super().__init__(replace(calm, settings=settings, clients=clients, changes=changes), events_max=300_000)
+        super().__init__(replace(calm, settings=settings, clients=clients, changes=changes), events_max=events_max)
         self.reaches = lambda sender, receiver, message: True
         """The message None is the chain."""
         self.said = []
@@ -40,6 +40,10 @@ class Scene(ChangingWorld):
 
     def _pause_primary_at_border(self):
         pass
+
+    def change(self, change):
+        self._changes_left.append(change)
+        self._next_change()
 
     def cut(self, address):
         self.reaches = lambda sender, receiver, message: address not in (sender, receiver)
