@@ -456,18 +456,18 @@ def test_a_proposal_from_before_a_restore_is_listed_as_overtaken(start_cluster, 
     assert "propose it again" in done("proposal", "approve", directory, 1, code=1)
 
 
-def test_no_change_shuts_out_a_client_of_an_earlier_version(start_cluster, tmp_path, monkeypatch):
+@pytest.mark.parametrize("is_overridden", [False, True])
+def test_no_change_shuts_out_a_client_of_an_earlier_version(start_cluster, tmp_path, monkeypatch, is_overridden):
     directory = start_cluster(with_redis=False).wait_until_up().directory
     done("client", "add", directory, "old", "--out", tmp_path / "old")
     monkeypatch.setattr("quorate.client.replicas.FOLLOWS_CHANGES", NO_HALF)  # as af37676 greets
     with quorate.connect_sync(tmp_path / "old"):
         for command in (("settings", directory, "clock_skew_ms=6000"), ("member", "replace", directory, 0)):
             assert "would shut out client old" in done(*command, code=1)
+        if is_overridden:
+            done("settings", directory, "clock_skew_ms=7000", "--ignore-old-clients")
     assert not (directory / "replica-4").exists()
     done("settings", directory, "clock_skew_ms=6000")
-    with quorate.connect_sync(tmp_path / "old"):
-        done("settings", directory, "clock_skew_ms=7000", code=1)
-        done("settings", directory, "clock_skew_ms=7000", "--ignore-old-clients")
 
 
 def test_approved_changes_replace_the_clients_that_hold_their_keys_and_names(start_cluster, tmp_path):
