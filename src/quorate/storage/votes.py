@@ -9,6 +9,8 @@ from typing import Final
 
 import msgspec
 
+from quorate import system
+from quorate.folder_sync import sync_folder
 from quorate.messages.records import Record
 from quorate.storage.log_file import ROOM_BYTES, VOTES, LogFile, Owner, damaged, read_log_file, rename_durably
 from quorate.storage.patrol import Damage, Patrol
@@ -48,6 +50,12 @@ class FileJournal:
                 self._kept.append(decode_group(group))
             except msgspec.DecodeError as error:
                 raise damaged(self.path, f"holds something else than records: {error}") from None
+
+    def sync_loaded(self) -> None:
+        """Wait until what `load` has read is on disk, and the file's name too. Raises OSError."""
+        with self.path.open("rb") as file:
+            system.sync_data(file.fileno())
+        sync_folder(self.path.parent)
 
     @property
     def is_ready(self) -> bool:

@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from quorate import system
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import (
@@ -275,3 +276,12 @@ def test_where_none_can_be_spared_none_recovers(tmp_path: Path) -> None:
 
     with pytest.raises(ConfigurationError, match="fewer than four replicas"):
         let_recover(load_replica(cluster.replica(0)), is_clean=False)
+
+
+def test_what_a_killed_process_wrote_is_synced_before_it_is_used(folder: ReplicaFolder, monkeypatch) -> None:
+    synced = set()
+    for name in ("sync_data", "sync_file"):
+        monkeypatch.setattr(system, name, lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
+    found = find(folder)
+    assert synced >= {path.stat().st_ino for path in (votes_of(folder), storage_of(folder), folder.path)}
+    close(found)

@@ -101,6 +101,7 @@ def find(folder: ReplicaFolder) -> Found:
     lost = _load(journal, was_there) or _why_not_this_newcomer(folder, journal.records())
     if lost is None:
         _check_settings(folder, journal.records())
+        _sync_found(folder, journal)
     elif quorums_of(configuration.replica_count).faults == 0 and folder.is_member:
         return Found(service, [], lost, None, None)
     else:
@@ -110,6 +111,16 @@ def find(folder: ReplicaFolder) -> Found:
     if lost is None and RecoveryRecord(False) in journal.records():
         lost = "a recovery that was asked for, or begun before, has not ended"
     return _with_state(Found(service, journal.records(), lost, None, None, conditions), folder, journal)
+
+
+def _sync_found(folder: ReplicaFolder, journal: FileJournal) -> None:
+    """DISK-1: the last process may have died between a write and its sync. This one must not repeat votes, or vote
+    under a `cluster.toml`, that a power cut could still take back."""
+    try:
+        journal.sync_loaded()
+        sync_folder(folder.path)
+    except OSError as error:
+        raise ConfigurationError(f"{journal.path} cannot be synced: {error.strerror}; check the disk") from error
 
 
 def _in_memory(folder: ReplicaFolder, service: Service, was_there: bool) -> Found:
