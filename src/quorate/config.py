@@ -3,6 +3,7 @@ checked when it is read."""
 
 from __future__ import annotations
 
+from functools import lru_cache
 from hashlib import sha256
 from typing import Annotated, Final, Literal
 
@@ -353,7 +354,12 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     @property
     def number(self) -> int:
         """How many changes of members or settings have led to it."""
-        return 0 if (membership := self.membership) is None else membership.number
+        return _number_after(self.chain[-1]) if self.chain else 0
+
+    @property
+    def border(self) -> int:
+        """The last sequence number of the configuration before; 0: there is none."""
+        return 0 if (transition := self.transition) is None else transition.border
 
     @property
     def first_checkpoint(self) -> tuple[int, bytes]:
@@ -466,3 +472,9 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         """The digest by which the next configuration names this one."""
         keys = bytes.fromhex("".join(self._keys()))
         return sha256(b"quorate members" + sha256(self.voting_domain()).digest() + keys).digest()
+
+
+@lru_cache(maxsize=16)
+def _number_after(transition: bytes) -> int:
+    """Cached, because the simulator asks for each message."""
+    return decode_members(decode_members(transition, Transition).membership, Membership).number

@@ -16,8 +16,8 @@ from quorate.backup.gathering import digest_of, nodes_of
 from quorate.backup.offline import back_up_folders
 from quorate.backup.replay import State, _Skipping
 from quorate.backup.restore import Choices, Restorer
-from quorate.backup.tail import witnesses_needed
 from quorate.backup.verification import Summary, anchor_of, open_backup
+from quorate.backup.witnesses import witnesses_needed
 from quorate.config import Settings
 from quorate.core.access import AccessTable
 from quorate.core.ports import Context

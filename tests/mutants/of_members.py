@@ -48,8 +48,8 @@ OF_MEMBERS = [
     ),
     mutant(
         "a replica that has left ends at once",
-        "auth.chain:is_handed_over",
-        "len(informed) >= quorums_of(configuration.replica_count).quorum",
+        "auth.chain:Departure.is_complete",
+        "len(self.informed) >= quorums_of(self._configuration.replica_count).quorum",
         "True",
         "members",
         budget=12,
@@ -73,5 +73,45 @@ OF_MEMBERS = [
         budget=12,
         rule="MEMBER-11",
         played=PLAYED,
+    ),
+    mutant(
+        "a transition is judged by the reader's epochs",
+        "core.reconfiguration:end",
+        "core.mode = Mode.ENDED",
+        "from quorate.messages.codec import decode, decode_envelope\n"
+        "signed = [decode(decode_envelope(frame).payload) for frame in successor.transition.certificate]\n"
+        "is_next = successor.number == core.configuration.number + 1\n"
+        "if is_next and any(one.epoch < core.tables.recoveries.epoch_of(one.replica) for one in signed): return\n"
+        "core.mode = Mode.ENDED",
+        "members",
+        replicas=7,
+        budget=200,
+        rule="MEMBER-7",
+    ),
+    mutant(
+        "a backup counts the votes of earlier configurations",
+        "backup.witnesses:Log.__init__",
+        "configuration.border",
+        "0",
+        "members",
+        budget=400,
+        rule="MEMBER-8",
+    ),
+    mutant(
+        "a replica that has left believes in a later configuration",
+        "auth.chain:Departure.on_chain",
+        "follow(self._configuration, chain).number > self._configuration.number",
+        "True",
+        "members",
+        budget=200,
+        rule="MEMBER-12",
+    ),
+    mutant(
+        "a transition needs a signature less",
+        "auth.chain:_is_certified",
+        "len(signers)",
+        "len(signers) + 1",
+        "members",
+        rule="MEMBER-7",
     ),
 ]

@@ -25,7 +25,7 @@ WORLDS = {
 }
 
 
-@pytest.mark.parametrize("mutant", OF_MEMBERS, ids=lambda mutant: mutant.name)
+@pytest.mark.parametrize("mutant", [mutant for mutant in OF_MEMBERS if mutant.played], ids=lambda mutant: mutant.name)
 def test_the_world_of_a_rule_of_members_fails_without_it(mutant):
     with mutated(mutant), pytest.raises((AssertionError, pytest.fail.Exception)):
         WORLDS[mutant.name]()

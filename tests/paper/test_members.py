@@ -12,6 +12,7 @@ from quorate.auth.newcomer import authenticator_of
 from quorate.client.changes import LIVE_RANGES, Wish, all_steps, check_proposed, next_step
 from quorate.config import Member
 from quorate.core.members import Members, border_after
+from quorate.core.reconfiguration import due_transition
 from quorate.core.state import Mode
 from quorate.errors import AuthenticationFailed, ConfigurationError
 from quorate.folders.folder import ReplicaFolder, ReplicaSettings, render_configuration
@@ -239,6 +240,24 @@ def test_member_7_a_client_follows_only_what_a_quorum_of_the_old_members_has_sig
         later,
     ):
         assert follow(first, (encode_members(forged), *last.chain[1:])) is first
+
+
+def test_member_7_a_transition_counts_whatever_recoveries_its_reader_knows_of():
+    """Replica 3 signs with the epoch before its recovery. A replica that has missed the recovery would follow, and sign
+    no more. So the others have to follow too."""
+    scene = Scene(MemberChange(1_000_000, settings={"clock_skew_ms": 1234}), requests=5)
+    scene.wait(0.1)
+    scene.node(3).recover(is_clean=False)
+    scene.until(lambda: scene.core(3).mode is Mode.NORMAL)
+    scene.reaches = lambda sender, receiver, message: not isinstance(message, NewConfiguration)
+    scene.until(lambda: due_transition(scene.core(0)))
+    first, transition = scene.latest, due_transition(scene.core(0))
+    assert scene.core(0).tables.recoveries.epoch_of(3) > 0
+    frames = [
+        authenticator_of(scene._keys[at], first).seal(NewConfiguration(transition.digest(), at, 0)) for at in (1, 2, 3)
+    ]
+    scene._hear_of(0, first.after(replace(transition, certificate=tuple(frames))))
+    scene.until(lambda: all(scene.configurations[at].number for at in range(4)))
 
 
 def test_member_8_the_new_core_has_the_new_f_and_a_promotion_survives_a_restart():

@@ -80,7 +80,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},
     "lab.sim": {
         *("auth", "client", "compiled_replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
-        *("lab.sites", "net", "services", "state", "storage", "store"),
+        *("backup", "lab.sites", "net", "services", "state", "storage", "store"),
     },
     "lab.run_file": {"core", "errors", "lab.sim", "messages"},
     "lab.page": {
@@ -109,7 +109,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "lab.chaos": {
         *("client", "config", "core", "errors", "folders", "lab.attack", "lab.sim", "local", "objects", "runtime"),
-        *("lab.relay", "services", "storage", "store"),
+        *("admin", "lab.relay", "messages", "services", "storage", "store"),
     },
     # Outermost: nothing but the command line imports them.
     "gateways": set(),

@@ -21,7 +21,7 @@ from quorate.auth.chain import follow
 from quorate.auth.files import replace_file
 from quorate.auth.keys import KeyPair, exchange_form
 from quorate.backup.certificate import fingerprint, is_signed
-from quorate.backup.tail import witnesses_needed
+from quorate.backup.witnesses import witnesses_needed
 from quorate.config import NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.errors import AuthenticationFailed, ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE, ENDORSED_FILE, ReplicaFolder, render_configuration

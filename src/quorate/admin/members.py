@@ -68,7 +68,12 @@ async def change_members(
             options.ui.tell(f"start it: {own_name()} replica {options.directory / one.name}")
         return Wish(keys, made)
 
-    return await change.run(make_wish)
+    configuration = await change.run(make_wish)
+    options.ui.tell(
+        "client folders that are offline or read-only still trust the former group: give them the new cluster.toml "
+        f"with `{own_name()} join`"
+    )
+    return configuration
 
 
 async def move_member(options: Options, replica: str, host: str, port: int) -> ClusterConfiguration:

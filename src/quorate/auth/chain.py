@@ -1,26 +1,28 @@
-"""Follows the chain of configurations (MEMBER-7). It needs public keys alone. Pure."""
+"""The chain of configurations: what it proves, and when a replica that has left may exit. Pure.
+
+Replicas, clients, backups and the simulator all decide with these rules, which need only public keys.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
 
+from quorate import features
 from quorate.auth.keys import PublicKey
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, MalformedMessage
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.members import Membership, Transition, decode_members
-from quorate.messages.protocol import NewConfiguration
+from quorate.messages.protocol import FromReplica, NewConfiguration
 
 
-def follow(
-    configuration: ClusterConfiguration, chain: Iterable[bytes], epoch_of: Callable[[int], int] = lambda replica: 0
-) -> ClusterConfiguration:
+def follow(configuration: ClusterConfiguration, chain: Iterable[bytes]) -> ClusterConfiguration:
     """MEMBER-7: the latest configuration that these transitions prove, from a known one on. Anybody may have sent them.
 
-    Each has to name the one before, and a quorum of that one has to have signed it. A replica knows the recovery epochs
-    of its own configuration: what was signed before a recovery does not count (EPOCH-1)."""
+    Each has to name the one before, and a quorum of that one has to have signed it. Nothing else may count, such as
+    the recovery epochs that the reader knows: a replica that follows signs no more, so all have to judge alike."""
     with suppress(MalformedMessage, ConfigurationError):
         for encoded in chain:
             transition = decode_members(encoded, Transition)
@@ -29,31 +31,66 @@ def follow(
                 continue
             if (membership.number, membership.previous) != (configuration.number + 1, configuration.identity()):
                 break
-            if not _is_certified(configuration, transition, epoch_of):
+            if not _is_certified(configuration, transition):
                 break
-            configuration, epoch_of = configuration.after(transition), lambda replica: 0
+            configuration = configuration.after(transition)
     return configuration
 
 
-def is_handed_over(configuration: ClusterConfiguration, informed: Collection[int]) -> bool:
-    """MEMBER-12: whether a replica that has left may end, as these members say that they have the transition. Among a
-    quorum are correct ones, and they hand it to all others."""
-    return len(informed) >= quorums_of(configuration.replica_count).quorum
-
-
-def _is_certified(configuration: ClusterConfiguration, transition: Transition, epoch_of: Callable[[int], int]) -> bool:
-    digest, domain, signers = transition.digest(), configuration.voting_domain(), set[int]()
+def _is_certified(configuration: ClusterConfiguration, transition: Transition) -> bool:
+    digest, signers = transition.digest(), set[int]()
     for frame in transition.certificate:
         envelope = decode_envelope(frame)
         message = decode(envelope.payload)
-        if not isinstance(message, NewConfiguration) or message.replica >= configuration.replica_count:
-            return False
-        if message.digest != digest or message.replica in signers or message.epoch < epoch_of(message.replica):
+        if not isinstance(message, NewConfiguration) or message.digest != digest or message.replica in signers:
             return False
         if envelope.attachments or len(frame) > len(envelope.payload) + 2 * len(envelope.authentication):
             return False  # the chain is kept and passed on, so nobody may inflate it
-        key = PublicKey(bytes.fromhex(configuration.replicas[message.replica].public_key))
-        if not key.verify(domain + envelope.payload, envelope.authentication):
+        if not is_signed_in(configuration, frame):
             return False
         signers.add(message.replica)
     return len(signers) >= quorums_of(configuration.replica_count).quorum
+
+
+def is_signed_in(configuration: ClusterConfiguration, frame: bytes) -> bool:
+    """Whether a member has signed this frame in this configuration (MEMBER-5). Raises MalformedMessage."""
+    envelope = decode_envelope(frame)
+    message = decode(envelope.payload)
+    if not isinstance(message, FromReplica) or message.replica >= configuration.replica_count:
+        return False
+    key = PublicKey(bytes.fromhex(configuration.replicas[message.replica].public_key))
+    return key.verify(configuration.voting_domain() + envelope.payload, envelope.authentication)
+
+
+def must_leave(public_key: bytes, before: ClusterConfiguration, after: ClusterConfiguration) -> bool:
+    """Whether a replica leaves when it goes from one configuration to a later one. A newcomer may have missed its
+    whole membership."""
+    was_member = public_key in before.member_keys() or after.has_admitted(public_key)
+    return was_member and public_key not in after.member_keys()
+
+
+class Departure:
+    """What a replica that has left learns from its handshakes with the members of *configuration*."""
+
+    def __init__(self, configuration: ClusterConfiguration, state_format: int) -> None:
+        self._configuration = configuration
+        self._needs_proofs = state_format >= features.PROOFS_TO_FORMER_MEMBERS
+        self._has_successor = False
+        self.informed: set[int] = set()
+        """The ids of the members that have the transition."""
+
+    def on_answer(self, replica_id: int, is_proved: bool) -> None:
+        """A member says that it is in the configuration. Version 0.3 does not prove its key to a former member, so
+        a proof is required only with a state format that 0.3 cannot run."""
+        if is_proved or not self._needs_proofs:
+            self.informed.add(replica_id)
+
+    def on_chain(self, chain: Iterable[bytes]) -> None:
+        """Somebody claims to be in a later configuration."""
+        self._has_successor |= follow(self._configuration, chain).number > self._configuration.number
+
+    @property
+    def is_complete(self) -> bool:
+        """MEMBER-12: whether a quorum has the transition, because it says so or has signed the next one. Its correct
+        members hand the transition to all others."""
+        return self._has_successor or len(self.informed) >= quorums_of(self._configuration.replica_count).quorum

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from quorate.auth.chain import follow
-from quorate.backup.tail import highest_signed, of_kind
+from quorate.backup.witnesses import Log, has_missed, has_stayed_away, latest_joined
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.folders.folder import ReplicaFolder, identify
-from quorate.messages.records import Record, RecoveryRecord, StableRecord
+from quorate.messages.records import Record
 from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.runtime.lifetime import has_started
 from quorate.storage.votes import FileJournal
@@ -24,12 +23,9 @@ class Absent(NamedTuple):
     has_its_votes: bool
 
     def is_witness(self, records: Sequence[Record]) -> bool:
-        """Whether it is certain that this replica has not voted in the latest configuration.
-
-        A replica stores a configuration before it votes in it (MEMBER-8), so a whole folder without it proves that.
-        But the folder may be an old copy: then the others' *records* hold its signatures from after the border."""
-        border = self.replica.configuration.first_checkpoint[0]
-        return self.has_its_votes and highest_signed(self.replica.replica_id, records) <= border
+        """Whether it is certain that this replica has not voted in the latest configuration."""
+        latest, key = self.replica.configuration, self.replica.key_pair.public_key
+        return self.has_its_votes and has_stayed_away(key, latest, records)
 
 
 def latest_members(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> tuple[list[ReplicaFolder], list[Absent]]:
@@ -37,8 +33,7 @@ def latest_members(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> tup
     members = _of_one_incarnation([replica for replica in replicas if replica.is_member])
     if not members:
         raise ConfigurationError("these replicas are newcomers, or have left: name the folders of members")
-    numbers = [replica.configuration.number for replica in members if _has_joined(replica)]
-    latest = max(numbers, default=min(replica.configuration.number for replica in members))
+    latest = latest_joined([whole_log(replica) for replica in members])
     chosen = [replica for replica in members if replica.configuration.number == latest]
     remarks += (f"{one.path}: it has not taken part in configuration {latest}" for one in replicas if one not in chosen)
     present = {replica.replica_id for replica in chosen}
@@ -64,25 +59,22 @@ def _of_one_incarnation(members: list[ReplicaFolder]) -> list[ReplicaFolder]:
 
 def _absent(replicas: Sequence[ReplicaFolder], latest: ClusterConfiguration) -> Iterator[Absent]:
     for replica in replicas:
-        own, entered = replica.configuration, replica._replace(configuration=latest)
-        is_earlier = own.domain() == latest.domain() and own.number < latest.number
-        if is_earlier and entered.is_member and follow(own, latest.chain).identity() == latest.identity():
-            records = whole_records(replica)
-            has_run = bool(records) and has_started(replica.path, own.incarnation)
-            yield Absent(entered, has_run and RecoveryRecord(False) not in records)
+        if has_missed(replica.key_pair.public_key, replica.configuration, latest):
+            log = whole_log(replica)
+            has_run = bool(log.records) and has_started(replica.path, latest.incarnation)
+            yield Absent(replica._replace(configuration=latest), has_run and not log.is_recovering)
 
 
-def whole_records(replica: ReplicaFolder) -> list[Record]:
-    """The records of a replica's log; no records if it is damaged."""
+def read_log(replica: ReplicaFolder) -> Log:
+    """A replica's log. Raises what `FileJournal.load` raises."""
     journal = FileJournal(storage_of(replica), owner_of(replica))
+    journal.load()
+    return Log(replica.configuration, journal.records())
+
+
+def whole_log(replica: ReplicaFolder) -> Log:
+    """The same, but without records if it is damaged."""
     try:
-        journal.load()
+        return read_log(replica)
     except (StorageDamaged, ConfigurationError, OSError):
-        return []
-    return journal.records()
-
-
-def _has_joined(replica: ReplicaFolder) -> bool:
-    if (transition := replica.configuration.transition) is None:
-        return True
-    return any(record.sequence_number >= transition.border for record in of_kind(StableRecord, whole_records(replica)))
+        return Log(replica.configuration, ())

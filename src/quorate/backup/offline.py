@@ -18,12 +18,13 @@ from quorate.backup.certificate import Epochs, Voucher, public_part
 from quorate.backup.copies import has_key, load_copy
 from quorate.backup.file import BackupWriter, describe
 from quorate.backup.gathering import digest_of, nodes_of
-from quorate.backup.latest_members import Absent, latest_members, whole_records
+from quorate.backup.latest_members import Absent, latest_members, read_log, whole_log
 from quorate.backup.live import Progress, Result, Tell
 from quorate.backup.replay import first_tables
 from quorate.backup.supplement import Ordered, Supplement, Tail
 from quorate.backup.tail import batches_above, highest_known, highest_signed, of_kind
 from quorate.backup.trust import authorities_in
+from quorate.backup.witnesses import Log
 from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.ports import Service
 from quorate.core.replay import Replay, ring_bytes
@@ -32,7 +33,7 @@ from quorate.core.vouchers import Target
 from quorate.errors import BackupRefused, ConfigurationError, StorageDamaged
 from quorate.folders.folder import KEY_FILE, REPLICA_FILE, ReplicaFolder, identify, load_replica
 from quorate.messages.digests import checkpoint_digest
-from quorate.messages.records import CheckpointRecord, Record, RecoveryRecord, StableRecord
+from quorate.messages.records import CheckpointRecord, StableRecord
 from quorate.runtime.disk.attempts import DEATHS_MAX, read_notes
 from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
 from quorate.runtime.disk.history import first_version_of
@@ -44,7 +45,7 @@ from quorate.services.emptying import emptied
 from quorate.services.loading import resume_service
 from quorate.services.store import tree_of
 from quorate.storage.state import StateLog
-from quorate.storage.votes import FileJournal
+from quorate.storage.votes import VOTES_FILE
 from quorate.store.lmdb_engine import LmdbEngine
 
 _Value = TypeVar("_Value")
@@ -54,7 +55,7 @@ class _Kept(NamedTuple):
     """The records of one replica."""
 
     replica: ReplicaFolder
-    records: list[Record]
+    log: Log
     notes: bytes
     """The checksums of its results (DISK-7)."""
     executed: int
@@ -63,20 +64,15 @@ class _Kept(NamedTuple):
     """Whether the others hold a signature of this replica that its folder knows nothing of."""
 
     @property
-    def stable(self) -> int:
-        """Its low watermark."""
-        return max((record.sequence_number for record in of_kind(StableRecord, self.records)), default=0)
-
-    @property
     def has_run(self) -> bool:
         """What `quorate restore` wrote has not. It says nothing of the votes of its copy on another machine."""
-        has_more = any(not isinstance(record, CheckpointRecord | StableRecord) for record in self.records)
+        has_more = any(not isinstance(record, CheckpointRecord | StableRecord) for record in self.log.records)
         return has_more or has_started(self.replica.path, self.replica.configuration.incarnation)
 
     @property
     def has_its_votes(self) -> bool:
         """A replica that recovers has not. It knows only what the others told it since."""
-        return self.has_run and RecoveryRecord(False) not in self.records and not self.is_outdated
+        return self.has_run and not self.log.is_recovering and not self.is_outdated
 
     def is_witness(self, checkpoint: int, last: int) -> bool:
         """Whether it has voted for nothing that is missing in a backup from *checkpoint* to *last*.
@@ -84,7 +80,7 @@ class _Kept(NamedTuple):
         A log whose end was zeroed looks whole, so what the replica executed is compared too. It executes a batch
         before its vote is on disk, and answers afterwards: one batch more is usual after a crash. But all batches
         before that one had committed (TENT-1)."""
-        return self.has_its_votes and self.stable <= checkpoint and self.executed <= last + 1
+        return self.has_its_votes and self.log.is_covered_by(checkpoint, last) and self.executed <= last + 1
 
 
 class _Base(NamedTuple):
@@ -115,10 +111,10 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
             if (folder / LOCK_FILE).exists() or any(replica.path == folder for replica in replicas):
                 stack.enter_context(hold_folder(folder))
         kept = _read_all(replicas, remarks)
-        kept.sort(key=lambda one: -highest_known(one.records))  # in a tie the first decides
+        kept.sort(key=lambda one: -highest_known(one.log.records))  # in a tie the first decides
         kept = kept and _with_usual_settings(kept, remarks)
-        for one in sorted(kept, key=lambda one: -one.stable):
-            if not one.has_its_votes and not one.stable:
+        for one in sorted(kept, key=lambda one: -one.log.stable):
+            if not one.has_its_votes and not one.log.stable:
                 continue
             try:
                 result = _write(one, _base_of(one, stack), kept, absent, file, tell)
@@ -131,11 +127,11 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
 
 def last_batch_of(replica: ReplicaFolder) -> int | None:
     """The last batch that a client may have been told of by a stopped replica. None: it has lost its votes."""
-    records = whole_records(replica)
-    if not records or not (kept := _kept_by(replica, records, [])).has_its_votes:
+    log = whole_log(replica)
+    if not log.records or not (kept := _kept_by(replica, log, [])).has_its_votes:
         return None
-    checkpoint = max(replica.configuration.first_checkpoint[0], kept.stable)
-    logged = checkpoint + sum(1 for _ in batches_above(checkpoint, records))
+    checkpoint = max(replica.configuration.first_checkpoint[0], kept.log.stable)
+    logged = checkpoint + sum(1 for _ in batches_above(checkpoint, log.records))
     return max(logged, kept.executed - 1)  # see `_Kept.is_witness`
 
 
@@ -174,12 +170,10 @@ def _read_all(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> list[_Ke
     kept: list[_Kept] = []
     is_damaged = False
     for replica in replicas:
-        journal = FileJournal(storage_of(replica), owner_of(replica))
         try:
-            journal.load()
-            kept.append(_kept_by(replica, journal.records(), remarks))
+            kept.append(_kept_by(replica, read_log(replica), remarks))
         except FileNotFoundError:
-            remarks.append(f"{journal.path} does not exist: this replica has kept nothing")
+            remarks.append(f"{storage_of(replica) / VOTES_FILE} does not exist: this replica has kept nothing")
             continue
         except (StorageDamaged, ConfigurationError, OSError) as error:
             is_damaged = True
@@ -194,7 +188,7 @@ def _read_all(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> list[_Ke
     return [_compared(one, kept, remarks) for one in kept]
 
 
-def _kept_by(replica: ReplicaFolder, records: list[Record], remarks: list[str]) -> _Kept:
+def _kept_by(replica: ReplicaFolder, log: Log, remarks: list[str]) -> _Kept:
     """Without notes the batches are executed unchecked, as at a restart."""
     path, configuration, notes = storage_of(replica) / RESULTS_FILE, replica.configuration, b""
     read_skipped(replica.path, configuration.incarnation)  # without its list the folder is of no use
@@ -203,13 +197,13 @@ def _kept_by(replica: ReplicaFolder, records: list[Record], remarks: list[str]) 
     if len(notes) not in (0, ring_bytes(configuration.settings.window)):
         remarks.append(f"{path} has a wrong size: the results that it has lost cannot be checked")
     executed = max(Replay(memoryview(notes)).until, read_notes(replica.path, configuration.incarnation).done)
-    return _Kept(replica, records, notes, executed)
+    return _Kept(replica, log, notes, executed)
 
 
 def _compared(own: _Kept, kept: Sequence[_Kept], remarks: list[str]) -> _Kept:
     """An old copy of a folder looks whole, and so does one that was started on a new disk without a recovery."""
-    signed = max(highest_signed(own.replica.replica_id, one.records) for one in kept)
-    if not own.has_its_votes or signed <= highest_known(own.records):
+    signed = max(highest_signed(own.replica.replica_id, one.log.records) for one in kept)
+    if not own.has_its_votes or signed <= highest_known(own.log.records):
         return own
     remarks.append(f"{own.replica.path}: it is an old copy, or has lost its votes: it had signed checkpoint {signed}")
     return own._replace(is_outdated=True)
@@ -228,9 +222,9 @@ def _with_usual_settings(kept: Sequence[_Kept], remarks: list[str]) -> list[_Kep
             refusals.append(error)
     if not unchanged:
         raise refusals[0]
-    checkpoint = max(one.stable for one in unchanged)
-    beyond = [one for one in unchanged if highest_known(one.records) > checkpoint]
-    current = beyond or [one for one in unchanged if one.stable == checkpoint]
+    checkpoint = max(one.log.stable for one in unchanged)
+    beyond = [one for one in unchanged if highest_known(one.log.records) > checkpoint]
+    current = beyond or [one for one in unchanged if one.log.stable == checkpoint]
     usual = replace(_usual_configuration(unchanged), settings=_usual_configuration(current).settings)
     for one in kept:
         if _what_results_depend_on(one.replica.configuration) != _what_results_depend_on(usual):
@@ -264,7 +258,7 @@ def _supplement(tail: Tail, owner: _Kept, kept: Sequence[_Kept], remarks: list[s
     voters = [one for one in kept if one.has_its_votes] or [owner]
     versions = {one.replica.path: _first_version(one) for one in voters}
     # A replica that began with a checkpoint may name any first version, and that checkpoint has the one in force.
-    first_version = _usual("first version of the classes", versions, [] if owner.stable else remarks)
+    first_version = _usual("first version of the classes", versions, [] if owner.log.stable else remarks)
     authorities = {one.replica.path: authorities_in(one.replica.path, configuration) for one in voters}
     sources = classes.sources_of(configuration.service)
     # Without a dealer each member signs its own copy of the authority.
@@ -306,19 +300,19 @@ def _first_version(kept: _Kept) -> str | None:
     """The version of the classes that executed the first batches. The file may have been edited since."""
     service = kept.replica.configuration.service
     present = classes.present_version(service)
-    return first_version_of(service, storage_of(kept.replica), owner_of(kept.replica), kept.records) or present
+    return first_version_of(service, storage_of(kept.replica), owner_of(kept.replica), kept.log.records) or present
 
 
 def _base_of(kept: _Kept, stack: ExitStack) -> _Base:
     """A replica's stable checkpoint. Before the first one it is the state with which the cluster began."""
-    replica, number = kept.replica, kept.stable
+    replica, number = kept.replica, kept.log.stable
     service = resume_service(replica.configuration.service, replica.configuration.settings)
     if not number:
         if replica.configuration.restored:
             raise _UnusableState("the state with which this incarnation began is not here")
         tables, service_digest = first_tables(replica.configuration), digest_of(service, 0)
         return _Base(service, Target(0, checkpoint_digest(service_digest, tables.digest())), service_digest, tables)
-    record = next((one for one in of_kind(CheckpointRecord, kept.records) if one.sequence_number == number), None)
+    record = next((one for one in of_kind(CheckpointRecord, kept.log.records) if one.sequence_number == number), None)
     if record is None:
         raise _UnusableState(f"its stable checkpoint {number} is not among its records")
     try:
@@ -336,13 +330,15 @@ def _signatures_under(base: _Base, kept: Sequence[_Kept], voucher: Voucher) -> d
     """By signer the CHECKPOINTs for just this checkpoint. A laggard's may be for later ones (CP-5): they say nothing
     of it."""
     epochs = Epochs(base.tables)
-    frames = [frame for one in kept for record in of_kind(StableRecord, one.records) for frame in record.certificate]
+    frames = [
+        frame for one in kept for record in of_kind(StableRecord, one.log.records) for frame in record.certificate
+    ]
     signers = ((voucher.signer(base.target, epochs, frame), frame) for frame in frames)
     return {signer: frame for signer, frame in signers if signer is not None}
 
 
 def _tail_of(checkpoint: int, kept: Sequence[_Kept], absent: Sequence[Absent]) -> Tail:
-    records = [record for one in kept for record in one.records]
+    records = [record for one in kept for record in one.log.records]
     skipped = {skip.batch for skip in _skips(kept) if skip.holds}
     batches = tuple(
         Ordered(batch.data, Batch(number, batch.digest) in skipped)
@@ -358,7 +354,7 @@ def _lost_ends(checkpoint: int, tail: Tail, kept: Sequence[_Kept]) -> Iterator[s
     """Remarks on replicas that executed more than the backup and their own log hold."""
     last = checkpoint + len(tail.batches)
     for one in kept:
-        if one.has_its_votes and one.executed > max(last, highest_known(one.records)):
+        if one.has_its_votes and one.executed > max(last, highest_known(one.log.records)):
             why = "that is usual after a crash" if one.is_witness(checkpoint, last) else "the log has lost its end"
             yield f"{one.replica.path}: this replica executed batch {one.executed}, which is not in its log: {why}"
 

@@ -15,7 +15,6 @@ from itertools import count
 from typing import TypeVar
 
 from quorate.core.log import OpenBatch, open_batch
-from quorate.core.quorum import quorums_of
 from quorate.errors import BackupRefused
 from quorate.messages.codec import decode, decode_envelope, encode_batch
 from quorate.messages.digests import NULL_BATCH, NULL_DIGEST
@@ -31,11 +30,6 @@ from quorate.messages.records import (
 )
 
 _Record = TypeVar("_Record")
-
-
-def witnesses_needed(replica_count: int) -> int:
-    """So many replicas include one of every quorum."""
-    return replica_count - quorums_of(replica_count).quorum + 1
 
 
 def of_kind(kind: type[_Record], records: Sequence[Record]) -> list[_Record]:

@@ -14,17 +14,16 @@ from quorate.backup import classes
 from quorate.backup.certificate import Epochs, Voucher, fingerprint, is_signed
 from quorate.backup.file import BackupReader
 from quorate.backup.supplement import Tail
-from quorate.backup.tail import witnesses_needed
+from quorate.backup.witnesses import may_have_gone_on, successors_at, witnesses_needed
 from quorate.config import ClusterConfiguration
 from quorate.core.access import AccessTable
 from quorate.core.log import open_batch
-from quorate.core.members import Members
 from quorate.core.quorum import quorums_of
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage
 from quorate.folders.folder import CLUSTER_FILE, client_folder_of, load_configuration, load_configuration_file
 from quorate.messages.access import AccessRow, decode_rows
-from quorate.messages.members import Member, Membership, decode_members
+from quorate.messages.members import Member
 from quorate.messages.tree import Path
 from quorate.objects.code.versions import IMPORTS_END, version_of
 from quorate.services.registry import describe
@@ -104,14 +103,16 @@ class Summary(NamedTuple):
     @property
     def may_be_missing(self) -> str | None:
         """What a backup from too few folders may lack, in words."""
+        if self.tail is None:
+            return None
         needed = witnesses_needed(self.configuration.replica_count)
-        if self._may_have_gone_on():
+        if may_have_gone_on(self.configuration, {*self.tail.witnesses, *self.tail.copies}, self.successors):
             return (
                 "acknowledged operations may be missing: it ends with a change, and the cluster may have gone on. To "
                 f"be sure takes the whole folders of {witnesses_needed(len(self.successors))} of "
                 + ", ".join(member.name for member in self.successors)
             )
-        if self.tail is None or len(self.tail.witnesses) >= needed:
+        if len(self.tail.witnesses) >= needed:
             return None
         if len(self.tail.witnesses) + len(self.tail.copies) >= needed:
             return "it is complete if its maker is to be believed, who read copies of folders that could not sign"
@@ -120,16 +121,6 @@ class Summary(NamedTuple):
             f"acknowledged operations may be missing: to be sure of all takes the whole folders of {needed} replicas, "
             f"and this backup has {len(self.tail.witnesses)}. It ends at sequence number {self.last:,}{known}"
         )
-
-    def _may_have_gone_on(self) -> bool:
-        """Whether a quorum of the next configuration may have voted without the replicas whose folders were read.
-
-        If that one has begun, a quorum had its border stable (MEMBER-6), so enough folders always show the border."""
-        if self.tail is None or not self.successors:
-            return False
-        ids = {*self.tail.witnesses, *self.tail.copies}
-        read = {member.public_key for at, member in enumerate(self.configuration.replicas) if at in ids}
-        return sum(member.public_key in read for member in self.successors) < witnesses_needed(len(self.successors))
 
 
 def configuration_at(path: FilePath) -> ClusterConfiguration:
@@ -244,12 +235,8 @@ def verify(
 
 
 def _successors_of(reader: BackupReader) -> tuple[Member, ...]:
-    members = Members(reader.configuration)
     try:
-        members.restore(reader.tables.members)
-        if (change := members.change) is None or not 0 < change.border <= reader.description.sequence_number:
-            return ()
-        return decode_members(change.membership, Membership).replicas
+        return successors_at(reader.description.sequence_number, reader.configuration, reader.tables.members)
     except (MalformedMessage, ConfigurationError) as error:
         raise reader.refused(f"its table of members cannot be read: {error}") from None
 

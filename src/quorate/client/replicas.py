@@ -119,7 +119,7 @@ class Replicas:
         """Connect to the replicas of a configuration. Nothing is heard any more of the links to earlier ones."""
         key_pair, limits, credentials = self._made_of
         self.close()
-        self._closing, self._configuration, self._latest = self._dialers, configuration, configuration
+        self._closing, self._configuration = self._dialers, configuration
         if self.switchboard is not None:
             self.switchboard.disown()
         self.switchboard = switchboard_if_compiled()
@@ -144,15 +144,12 @@ class Replicas:
         ]
 
     def _hear_of(self, chain: tuple[bytes, ...]) -> None:
-        self._latest = follow(self._latest, chain)
-        asyncio.get_running_loop().call_soon(self._move_if_left_behind)
+        asyncio.get_running_loop().call_soon(self._follow, chain)  # not inside the handshake, which a move closes
 
-    def _move_if_left_behind(self) -> None:
-        """MEMBER-7: follow a chain only when no quorum is left in the present configuration. Signatures that a thief
-        has gathered from one replica after the other must not lead a client away from a cluster that works."""
-        gone = sum(dialer.link is None and dialer.has_failed for dialer in self._dialers)
-        if self._latest is not self._configuration and len(self._dialers) - gone < self._enough:
-            self._on_moved(self._latest)
+    def _follow(self, chain: tuple[bytes, ...]) -> None:
+        """MEMBER-7: move at once, even if a quorum keeps its links open. More than f of a former group may lie."""
+        if (latest := follow(self._configuration, chain)) is not self._configuration:
+            self._on_moved(latest)
 
     @property
     def connected(self) -> list[int]:
@@ -242,8 +239,6 @@ class Replicas:
         """A replica is lost."""
         if link.peer.replica_id is not None:
             self._forget_keys(link.peer.replica_id)
-        if self._latest is not self._configuration:
-            asyncio.get_running_loop().call_soon(self._move_if_left_behind)
         self._changed(link)
 
     def _forget_keys(self, *replica_ids: int) -> None:

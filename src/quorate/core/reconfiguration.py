@@ -10,6 +10,8 @@ transition, and whoever has it goes on in the new configuration, at 513.
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from quorate.config import ClusterConfiguration
 from quorate.core import checkpoints
 from quorate.core.context import Core
@@ -40,13 +42,20 @@ def on_new_configuration(core: Core, opened: Opened) -> None:
     core.succession.signed[message.replica] = (message, opened.frame)
 
 
+def due_transition(core: Core) -> Transition | None:
+    """The transition, without signatures. None: no border is stable here."""
+    change, border = core.tables.members.change, core.log.low_watermark
+    if change is None or border != core.log.border:
+        return None
+    return Transition(change.membership, border, core.checkpoints.held[border].digest)
+
+
 def settle(core: Core) -> None:
     """MEMBER-6: sign the transition once the border's checkpoint is stable here, and so on disk. With a quorum of
     signatures, f + 1 correct replicas keep that checkpoint over any crash. Then this configuration ends."""
-    change, border, succession = core.tables.members.change, core.log.low_watermark, core.succession
-    if change is None or border != core.log.border:
+    transition, succession = due_transition(core), core.succession
+    if transition is None:
         return
-    transition = Transition(change.membership, border, core.checkpoints.held[border].digest)
     digest = transition.digest()
     if succession.due is None or core.now >= succession.due:
         succession.due = core.now + core.status_interval
@@ -59,7 +68,7 @@ def settle(core: Core) -> None:
     ]
     if len(frames) >= core.quorums.quorum:
         certificate = tuple(frames[: core.quorums.quorum])
-        end(core, core.configuration.after(Transition(change.membership, border, transition.checkpoint, certificate)))
+        end(core, core.configuration.after(replace(transition, certificate=certificate)))
 
 
 def end(core: Core, successor: ClusterConfiguration) -> None:

@@ -8,6 +8,7 @@ fetched from the others before anything is executed (DISK-4). Damaged votes cann
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 
 from quorate.core import checkpoints, epochs, newcomers, reconfiguration, recovery, session_keys, staging, view_change
 from quorate.core.context import Core
@@ -31,6 +32,7 @@ from quorate.messages.records import (
     RecoveryRecord,
     StableRecord,
     ViewRecord,
+    current_records,
 )
 
 
@@ -38,7 +40,7 @@ def restore(core: Core, records: Iterable[Record], lost_votes: bool = False) -> 
     """Apply the records to a fresh core. A replica that lost its votes recovers, and so does one whose last recovery
     did not end. If nobody can help, or it can make no keys, it stays silent."""
     kept: dict[type, list[Record]] = {}
-    for record in records:
+    for record in current_records(records, core.configuration.border, partial(is_authentic, core)):
         kept.setdefault(type(record), []).append(record)
     if lost_votes or RecoveryRecord(False) in kept.get(RecoveryRecord, ()):
         restore_without_votes(core, kept)
@@ -152,7 +154,7 @@ def restore_view(core: Core, kept: dict[type, list[Record]]) -> None:
     """Restore the view. A replica that was changing its view goes on with the VIEW-CHANGE that it sent. One that had
     entered a view knows what its NEW-VIEW chose."""
     views = (one for one in kept.get(ViewRecord, ()) if isinstance(one, ViewRecord))
-    records = {one.is_changing_view: one for one in views if is_of_this_configuration(core, one)}
+    records = {one.is_changing_view: one for one in views}
     entered, left = records.get(False), records.get(True)
     if entered is not None:
         core.views.view = entered.view
@@ -168,11 +170,10 @@ def restore_view(core: Core, kept: dict[type, list[Record]]) -> None:
         restore_view_change(core, left)
 
 
-def is_of_this_configuration(core: Core, record: ViewRecord) -> bool:
-    """MEMBER-8: the records of views have no sequence number, so those of an earlier configuration stay until they are
-    replaced. Their signatures do not hold here (MEMBER-5)."""
+def is_authentic(core: Core, frame: bytes) -> bool:
+    """Whether a frame is authentic in the core's configuration (MEMBER-5)."""
     try:
-        return not core.tables.members.number or bool(core.auth.open(record.frame))
+        return bool(core.auth.open(frame))
     except AuthenticationFailed:
         return False
 

@@ -20,6 +20,7 @@ import msgspec
 import tomli_w
 
 from quorate import system
+from quorate.auth.chain import must_leave
 from quorate.auth.files import is_free, new_folder, replace_file, write_new
 from quorate.auth.keyfile import new_salt, render_key
 from quorate.auth.keys import SEED_BYTES, KeyPair
@@ -115,9 +116,8 @@ def save_configuration(folder: Path, configuration: ClusterConfiguration) -> Non
 def enter(folder: ReplicaFolder, configuration: ClusterConfiguration) -> ReplicaFolder:
     """Write down that a replica goes on in a later configuration. From then on it never runs an earlier one."""
     entered = folder._replace(configuration=configuration)
-    was_member = folder.is_member or configuration.has_admitted(folder.key_pair.public_key)
     try:
-        if was_member and not entered.is_member:
+        if must_leave(folder.key_pair.public_key, folder.configuration, configuration):
             mark_left(folder.path, folder.member)
         _mend_configuration(folder)
         save_configuration(folder.path, configuration)

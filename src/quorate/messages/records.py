@@ -5,6 +5,8 @@ A record replaces an older one with the same `key`. `Forget` removes all records
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
+
 from msgspec import Struct
 
 from quorate.messages.protocol import Digest, Natural
@@ -143,3 +145,17 @@ Record = (
     | RecoveryRecord
     | Forget
 )
+
+
+def current_records(records: Iterable[Record], border: int, is_signed: Callable[[bytes], bool]) -> list[Record]:
+    """MEMBER-8: the records without the votes and views of earlier configurations, which stay in the log until they
+    are replaced. Views begin anew in each configuration, so an old one could pass for the highest.
+
+    The present configuration began after *border*; 0: it is the first. *is_signed* checks a frame in it (MEMBER-5)."""
+
+    def is_current(record: Record) -> bool:
+        if isinstance(record, PrePreparedRecord | PreparedRecord):
+            return record.sequence_number > border
+        return not isinstance(record, ViewRecord) or is_signed(record.frame)
+
+    return list(filter(is_current, records) if border else records)

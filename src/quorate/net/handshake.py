@@ -20,7 +20,7 @@ middle with certificates of its own makes both PROOFs wrong, whoever signed thes
 A signature covers the role and the fresh random bytes of both sides, and begins with words of its own. So a PROOF
 cannot be reflected, replayed, or taken for the signature of a message. A side signs only for members, so a stranger
 costs one look-up. Replicas are in the configuration, and clients are in the access table of the replica that they
-connect to.
+connect to. A former replica gets a PROOF too, and then a refusal: it has to know who has its transition (MEMBER-12).
 
 **Version 1** is for clusters whose configuration has format 1, as older versions of Quorate may be among their
 members. Its PROOF is "P" | MAC(own session key to the other; role | both HELLOs), 33 bytes, and names no half.
@@ -32,6 +32,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import IntEnum
+from functools import cached_property
 from hashlib import blake2b, sha256
 from hmac import compare_digest
 from typing import Final, NamedTuple
@@ -174,7 +175,7 @@ class Identity:
         configuration: ClusterConfiguration,
         name_of_client: Callable[[bytes], str | None] | None = None,
         half: bytes = NO_HALF,
-        on_chain: Callable[[tuple[bytes, ...]], None] = lambda chain: None,
+        on_chain: Callable[[tuple[bytes, ...]], object] = lambda chain: None,
     ) -> None:
         """`name_of_client` returns the name of a client, if this key may use the cluster at this moment. Without it,
         these are the clients in the configuration. `half` is a replica's own, for clients
@@ -217,6 +218,12 @@ class Identity:
             return peer
         name = self._name_of_client(public_key)
         return None if name is None else Peer(public_key, None, f"client {name}")
+
+    @cached_property
+    def former_peers(self) -> dict[bytes, Peer]:
+        """The replicas that have left, by their keys."""
+        keys = (bytes.fromhex(member.public_key) for member in self.configuration.former_replicas())
+        return {key: Peer(key, None, "former replica") for key in keys}
 
     def sign(self, proven: bytes) -> bytes:
         """The signature of our PROOF."""
@@ -339,7 +346,7 @@ class Handshake:
         """The member that the HELLO names. It has to be known, expected, and not this side itself."""
         if public_key == self._identity.public_key:
             raise HandshakeRefused(Refusal.OWN_KEY)
-        peer = self._identity.peer(public_key)
+        peer = self._identity.peer(public_key) or self._identity.former_peers.get(public_key)
         if peer is None:
             raise HandshakeRefused(Refusal.UNKNOWN_KEY)
         if self._expected is not None and public_key != self._expected:
@@ -358,8 +365,9 @@ class Handshake:
         proof, self._received = self._received[1:size], self._received[size:]
         if not self._is_proven(claimed, proof):
             raise HandshakeRefused(Refusal.PROOF, detail=_BETWEEN if self.channel else "")
-        if self._identity.peer(claimed.public_key) is None:  # it was revoked since its HELLO
-            raise HandshakeRefused(Refusal.UNKNOWN_KEY)
+        if self._identity.peer(claimed.public_key) is None:  # it has left, or was revoked since its HELLO
+            has_left = claimed.public_key in self._identity.former_peers
+            raise HandshakeRefused(Refusal.MOVED if has_left else Refusal.UNKNOWN_KEY)
         self.peer = claimed if self._identity.version == 1 else claimed._replace(half=proof[:HALF_BYTES])
 
     def _prove(self, peer: Peer) -> bytes:

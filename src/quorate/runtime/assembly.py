@@ -139,12 +139,9 @@ class Assembly:
     def hear_of(self, chain: tuple[bytes, ...]) -> None:
         """Somebody says that the configuration is over."""
         present = self.folder.configuration
-        latest = follow(present, chain, self._epoch_of)
+        latest = follow(present, chain)
         if latest.number > present.number:
             self.node.in_next_turn(partial(self.replica.move, latest))
-
-    def _epoch_of(self, replica_id: int) -> int:
-        return self.replica.core.tables.recoveries.epoch_of(replica_id)
 
     def _check_newcomers(self, clock: Clock) -> Reachability:
         """Let the rules ask whether this replica, if it is a newcomer, could work as a member."""

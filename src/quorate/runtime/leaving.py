@@ -9,27 +9,37 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import ExitStack, closing, suppress
+from functools import partial
 from typing import Final
 
-from quorate.auth.chain import is_handed_over
-from quorate.errors import ConfigurationError
+from quorate.auth.chain import Departure
+from quorate.core.tables import decode_snapshot
+from quorate.errors import ConfigurationError, QuorateError
 from quorate.folders.folder import ReplicaFolder
 from quorate.folders.member_folders import destroy_key
+from quorate.messages.reasons import Code
+from quorate.messages.records import CheckpointRecord
 from quorate.net.handshake import Identity
-from quorate.net.links import Link, Listener, listen
-from quorate.net.probe import probe
+from quorate.net.links import Dialer, Link, listen
 from quorate.net.tls import Credentials
+from quorate.runtime.disk.durability import owner_of, storage_of
+from quorate.storage.votes import FileJournal
 
-ASK_SECONDS: Final = 0.25
-ASK_SECONDS_MAX: Final = 5.0
+POLL_SECONDS: Final = 0.1
 
 log: Final = logging.getLogger("quorate")
 
 
-class _NoLinks:
-    """Satisfies `net.links.LinkHandler`."""
+class _Proofs:
+    """Notes who has completed a handshake, and keeps no link. Satisfies `net.links.LinkHandler`."""
+
+    def __init__(self, departure: Departure) -> None:
+        self._departure = departure
 
     def link_opened(self, link: Link) -> None:
+        if link.peer.replica_id is not None:
+            self._departure.on_answer(link.peer.replica_id, is_proved=True)
         link.close("this replica has left")
 
     def frames_received(self, link: Link, frames: list[bytes]) -> None:
@@ -41,36 +51,37 @@ class _NoLinks:
 
 async def leave(folder: ReplicaFolder, credentials: Credentials | None) -> None:
     """Hand out the chain for as long as that is needed, and destroy the key."""
-    configuration, own = folder.configuration, folder.key_pair.public_key
-    identity = Identity(folder.key_pair, configuration, lambda key: "former" if key == own else None)
-    leaver = folder.member
-    informed: set[int] = set()
-    is_over = asyncio.Event()
-
-    async def inform(replica_id: int) -> None:
-        member, pause = configuration.replicas[replica_id], ASK_SECONDS
-        while True:
-            hello = await probe(identity, member.host, member.port, credentials)
-            if hello is not None and hello.number >= configuration.number:
-                break
-            await asyncio.sleep(pause)
-            pause = min(2 * pause, ASK_SECONDS_MAX)
-        informed.add(replica_id)
-        if is_handed_over(configuration, informed) or hello.number > configuration.number:
-            is_over.set()
-
-    listener: Listener | None = None
-    try:
-        listener = await listen(*folder.listens_at, identity, _NoLinks(), credentials=credentials)
-    except ConfigurationError as error:  # its successor may have its address
-        log.info("not-listening", extra={"fields": {"why": str(error)}})
-    informing = [asyncio.create_task(inform(replica_id)) for replica_id in range(configuration.replica_count)]
-    try:
-        await is_over.wait()
-    finally:
-        for task in informing:
-            task.cancel()
-        if listener is not None:
-            listener.close()
+    configuration, leaver = folder.configuration, folder.member
+    departure = Departure(configuration, _state_format(folder))
+    names = {folder.key_pair.public_key: "former"}
+    identity = Identity(folder.key_pair, configuration, names.get, on_chain=departure.on_chain)
+    proofs = _Proofs(departure)
+    with ExitStack() as stack:
+        try:
+            stack.enter_context(closing(await listen(*folder.listens_at, identity, proofs, credentials=credentials)))
+        except ConfigurationError as error:  # its successor may have its address
+            log.info("not-listening", extra={"fields": {"why": str(error)}})
+        dial = partial(Dialer, identity, handler=proofs, credentials=credentials)
+        dialers = [
+            stack.enter_context(closing(dial(member.host, member.port, bytes.fromhex(member.public_key))))
+            for member in configuration.replicas
+        ]
+        while not departure.is_complete:
+            await asyncio.sleep(POLL_SECONDS)
+            for replica_id, dialer in enumerate(dialers):
+                if dialer.reason.code is Code.OWN_KEY_REFUSED:
+                    departure.on_answer(replica_id, is_proved=False)
+                if replica_id in departure.informed:
+                    dialer.close()
     destroy_key(folder.path, leaver)
     log.info("left", extra={"fields": {"configuration": configuration.number}})
+
+
+def _state_format(folder: ReplicaFolder) -> int:
+    """The latest state format that a folder knows of. `cluster.toml` has only the one that the cluster began with."""
+    formats, journal = [folder.configuration.state_format], FileJournal(storage_of(folder), owner_of(folder))
+    with suppress(OSError, QuorateError):
+        journal.load()
+        checkpoints = (record for record in journal.records() if isinstance(record, CheckpointRecord))
+        formats += (decode_snapshot(record.tables).state_format for record in checkpoints)
+    return max(formats)

@@ -31,9 +31,8 @@ class Scene(ChangingWorld):
         if self.reaches(sender, receiver, message) and (is_level or self.reaches(sender, receiver, None)):
             super()._deliver(sender, receiver, frame, sent_in, link)
 
-    def _hand_chain(self, sender, receiver):
-        if self.reaches(sender, receiver, None):
-            super()._hand_chain(sender, receiver)
+    def _connections(self, sender, receiver):
+        return super()._connections(sender, receiver) if self.reaches(sender, receiver, None) else []
 
     def _dies_at_border(self, node):
         return False

@@ -5,7 +5,8 @@ behind the clients'. Each frame does what a handshake does: the side that is fur
 frame arrives all the same, as a traitor could pass it on.
 
 Beside the plan's faults, the border draws its own: replicas die just before or after they write the new configuration
-down, the primary pauses, and a traitor shows its NEW-CONFIGURATION to one replica alone.
+down, and the primary pauses. Traitors withhold their NEW-CONFIGURATIONs, hand out true and false chains, and lie in
+their handshakes with replicas that have left. The attacker owns the network, so no partition stops these lies.
 """
 
 from __future__ import annotations
@@ -16,22 +17,26 @@ from random import Random
 from typing import Final
 
 from quorate.auth.authenticator import ClientAuthenticator
-from quorate.auth.chain import follow, is_handed_over
+from quorate.auth.chain import Departure, follow, must_leave
 from quorate.auth.keys import KeyPair
 from quorate.auth.newcomer import authenticator_of
-from quorate.client.changes import Wish, next_step
+from quorate.client.changes import Wish, all_steps, next_step
 from quorate.config import ClusterConfiguration, Member
 from quorate.core.effects import Move
 from quorate.core.quorum import quorums_of
+from quorate.core.reconfiguration import due_transition
 from quorate.core.replica import Replica
 from quorate.errors import MalformedMessage
 from quorate.lab.adversary.registry import make_traitor
 from quorate.lab.adversary.traitor import Tools
+from quorate.lab.adversary.transitions import Forger
 from quorate.lab.sim.access import ASK_AGAIN_EVERY, BETWEEN_CHANGES, FIRST_TIMESTAMP
+from quorate.lab.sim.changes import NEWCOMERS_MAX, losing_votes, within_bounds
 from quorate.lab.sim.changing_judge import ChangingJudge
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.cluster import key_pair
 from quorate.lab.sim.disk import Disk
+from quorate.lab.sim.handshakes import dial
 from quorate.lab.sim.liveness import Pending
 from quorate.lab.sim.network import Network
 from quorate.lab.sim.nodes import Behaviour, Link, Machine, ReplicaNode
@@ -45,8 +50,8 @@ from quorate.messages.members import encode_members
 from quorate.messages.protocol import NewConfiguration, Request
 from quorate.messages.records import Record
 from quorate.net.framing import FRAME_BYTES_LIMIT
+from quorate.net.handshake import Identity
 
-NEWCOMERS_MAX: Final = 32
 DEATH_SHARE: Final = 0.15
 """So often a correct replica dies on each side of the moment in which it writes a configuration down."""
 GREET_EVERY: Final = 100_000
@@ -75,9 +80,13 @@ class ChangingWorld(World):
         self.configurations |= dict.fromkeys(self._keys, self.latest)
         self._addresses = {key.public_key: address for address, key in self._keys.items()}
         self._nodes = {node.address: node for node in self.replicas}
-        self._leavers: dict[int, set[int]] = {}
-        """By address those that have left and still hand out the chain, each with the members that have it."""
+        self._leavers: dict[int, Departure] = {}
+        """By address those that have left and still hand out the chain."""
         self._changes_left = list(plan.changes)
+        self._ended_by: dict[int, MemberChange] = {}
+        """By configuration the change that ends it."""
+        self._forgers: dict[int, Forger] = {}
+        """By configuration."""
         self._heirs: dict[int, tuple[str, ...]] = {}
         """By address newcomers that lie from their first vote on."""
         for node in self.replicas:
@@ -95,6 +104,10 @@ class ChangingWorld(World):
 
     # Addresses and ids
 
+    def configuration_of(self, address: int) -> ClusterConfiguration:
+        """The `cluster.toml` of a node."""
+        return self.configurations[address]
+
     def id_at(self, address: int) -> int:
         """The id of a node in its own configuration."""
         return self.configurations[address].id_of(self._keys[address].public_key)
@@ -102,6 +115,9 @@ class ChangingWorld(World):
     def address_in(self, configuration: ClusterConfiguration, replica_id: int) -> int:
         """The node that has this id there."""
         return self._addresses[bytes.fromhex(configuration.replicas[replica_id].public_key)]
+
+    def _members_of(self, configuration: ClusterConfiguration) -> list[int]:
+        return [self.address_in(configuration, at) for at in range(configuration.replica_count)]
 
     def peers_of(self, replica: int) -> list[int]:
         """The ids of the other replicas."""
@@ -120,19 +136,14 @@ class ChangingWorld(World):
         if receiver >= configuration.replica_count or self._is_withheld(sender, receiver, frame):
             return
         address = ~receiver if receiver < 0 else self.address_in(configuration, receiver)
+        if address in self._liars and sender not in self._liars and _is_new_configuration(frame):
+            self._collect_signature(sender, frame)
         link = Link(self.id_at(sender)) if self._is_member(sender) else Link(None, self._keys[sender].public_key)
         for arrival in self._arrivals(sender, address, frame):
             self.schedule(arrival, partial(self._deliver, sender, address, frame, configuration, link))
 
     def _is_member(self, address: int) -> bool:
         return self.id_at(address) < self.configurations[address].replica_count
-
-    def _is_withheld(self, sender: int, receiver: int, frame: bytes) -> bool:
-        if sender not in self._liars or len(frame) > _SIGNED_BYTES_MAX or self.plan.seed % 2:
-            return False
-        configuration = self.configurations[sender]
-        is_confidant = receiver == (self.plan.seed // 2 + configuration.number) % configuration.replica_count
-        return not is_confidant and _is_new_configuration(frame)
 
     def _deliver(self, sender: int, receiver: int, frame: bytes, sent_in: ClusterConfiguration, link: Link) -> None:
         self.note_delivery(sender, receiver, frame)
@@ -154,22 +165,28 @@ class ChangingWorld(World):
         is_up = node is None or node.behaviour is not None or address in self._leavers
         return is_up and address not in self._liars
 
+    def _connections(self, sender: int, receiver: int) -> list[int]:
+        """When a handshake that begins now takes place. Empty: it fails."""
+        return self.network.arrivals(sender, receiver, self.now)
+
     def _hand_chain(self, sender: int, receiver: int) -> None:
-        for arrival in self.network.arrivals(sender, receiver, self.now):
+        for arrival in self._connections(sender, receiver):
             self.schedule(arrival, partial(self._hear_of, receiver, self.configurations[sender]))
 
     def _hear_of(self, address: int, later: ClusterConfiguration) -> None:
+        self._on_chain(address, later.chain)
+
+    def _on_chain(self, address: int, chain: tuple[bytes, ...]) -> bool:
+        """Show a chain to a node. Returns whether it follows."""
         own, node = self.configurations[address], self._nodes.get(address)
-        if later.number <= own.number or (node is not None and node.behaviour is None):
-            return
+        if (node is not None and node.behaviour is None) or (latest := follow(own, chain)) is own:
+            return False
         if node is None:
-            self._client_follows(address, follow(own, later.chain))
+            self._client_follows(address, latest)
         else:
-            rules = self.honest[address]
-            latest = follow(own, later.chain, rules.core.tables.recoveries.epoch_of)
-            if latest.number > own.number:
-                rules.move(latest)
-                node.wake()
+            self.honest[address].move(latest)
+            node.wake()
+        return True
 
     def _client_follows(self, address: int, configuration: ClusterConfiguration) -> None:
         if configuration.number > self.configurations[address].number:
@@ -181,13 +198,14 @@ class ChangingWorld(World):
         address, configuration = node.address, effect.configuration
         if self._dies_at_border(node):
             return
-        was_member = self._is_member(address) or configuration.has_admitted(self._keys[address].public_key)
+        leaves = must_leave(self._keys[address].public_key, self.configurations[address], configuration)
         self.configurations[address] = configuration
         self.latest = max(self.latest, configuration, key=lambda one: one.number)
         self.tell(address, f"enters configuration {configuration.number}")
         self.count("configuration entered")
+        self.judge.on_milestone("border")
         node.disk.results = None  # the window may have another size
-        if was_member and not self._is_member(address):
+        if leaves:
             self._leave(node)
         elif not self._dies_at_border(node):
             if address in self._heirs and self._is_member(address):
@@ -204,24 +222,77 @@ class ChangingWorld(World):
         return dies
 
     def _leave(self, node: ReplicaNode) -> None:
-        if node.is_correct:
-            self._leavers[node.address] = set()
         node.crash()
+        if node.is_correct:
+            configuration = self.configurations[node.address]
+            self._leavers[node.address] = Departure(configuration, configuration.state_format)
+            self._inform(node.address)
         node.is_correct, node.has_failed = False, True
-        self._inform(node.address)
 
-    def _inform(self, address: int) -> None:
-        """MEMBER-12. A traitor says that it has the transition."""
-        configuration, informed = self.configurations[address], self._leavers.get(address)
-        if informed is None or is_handed_over(configuration, informed):
-            self._leavers.pop(address, None)
+    def _inform(self, leaver: int) -> None:
+        """What the runtime does for a replica that has left."""
+        departure = self._leavers[leaver]
+        if departure.is_complete:
+            del self._leavers[leaver]
+            self.tell(leaver, "destroys its key")
             return
-        for replica_id in range(configuration.replica_count):
-            member = self.address_in(configuration, replica_id)
-            if member in self._liars or self.configurations[member].number >= configuration.number:
-                informed.add(replica_id)
-            self._hand_chain(address, member)
-        self.schedule(self.now + GREET_EVERY, partial(self._inform, address))
+        for replica_id, member in enumerate(self._members_of(self.configurations[leaver])):
+            if replica_id not in departure.informed:
+                for arrival in [self.now] if member in self._liars else self._connections(leaver, member):
+                    self.schedule(arrival, partial(self._dial, leaver, departure, replica_id))
+        self.schedule(self.now + GREET_EVERY, partial(self._inform, leaver))
+
+    def _dial(self, leaver: int, departure: Departure, replica_id: int) -> None:
+        configuration = self.configurations[leaver]
+        member = self.address_in(configuration, replica_id)
+        if member in self._liars:
+            claimed = self._forger_of(configuration).invent() if self._draws.random() < 0.7 else configuration
+            listener = Identity(self._keys[member], claimed)
+            self.count("greeting of a traitor")
+        elif self._listens(member):
+            listener = Identity(
+                self._keys[member], self.configurations[member], on_chain=partial(self._on_chain, member)
+            )
+        else:
+            return
+        dialer = Identity(self._keys[leaver], configuration, on_chain=departure.on_chain)
+        if dial(dialer, listener):
+            departure.on_answer(replica_id, is_proved=True)
+
+    # Traitors at the border
+
+    def _forger_of(self, configuration: ClusterConfiguration) -> Forger:
+        if configuration.number not in self._forgers:
+            keys = [self._keys[at] for at in self._members_of(configuration) if at in self._liars or at in self._heirs]
+            self._forgers[configuration.number] = Forger(configuration, keys, self._draws)
+        return self._forgers[configuration.number]
+
+    def _is_withheld(self, sender: int, receiver: int, frame: bytes) -> bool:
+        if sender not in self._liars or not _is_new_configuration(frame):
+            return False
+        configuration = self.configurations[sender]
+        signs_for = self._ended_by.get(configuration.number, MemberChange(0)).signs_for
+        chosen = (self.plan.seed + configuration.number) % configuration.replica_count
+        return signs_for == "nobody" or (signs_for == "one" and receiver != chosen)
+
+    def _collect_signature(self, sender: int, frame: bytes) -> None:
+        """A correct replica sends its NEW-CONFIGURATION to a traitor."""
+        configuration = self.configurations[sender]
+        forger = self._forger_of(configuration)
+        if sender in forger.received or (transition := due_transition(self.honest[sender].core)) is None:
+            return
+        forger.received[sender] = frame
+        target = self._draws.choice(list(self.configurations))
+        self.schedule(self.now, partial(self._show_forgery, target, forger.forge(transition)))
+        confidant = self._ended_by[configuration.number].confidant
+        if confidant in self.configurations and (successor := forger.assemble(transition)) is not None:
+            self.count("chain of a traitor")
+            self.schedule(self.now, partial(self._hear_of, confidant, successor))
+
+    def _show_forgery(self, address: int, forged: ClusterConfiguration) -> None:
+        self.count("forged chain")
+        if self._on_chain(address, forged.chain[-1:]):
+            self.judge.accuse("chain", f"node {address} follows a forged transition to configuration {forged.number}")
 
     # Processes
 
@@ -271,25 +342,42 @@ class ChangingWorld(World):
         if self._changes_left:
             self.schedule(max(self.now, self._changes_left[0].at), lambda: self._ask(self._wish(self._changes_left[0])))
 
+    def _faulty_keys(self) -> set[str]:
+        return {self._keys[at].public_key.hex() for at in (*self._liars, *self._heirs, *losing_votes(self.plan))}
+
+    def _working(self, wish: Wish) -> list[str]:
+        """Faulty replicas that leave count as down, so they leave in the first step, before f falls."""
+        down = self._faulty_keys().intersection(wish.leaving)
+        return [member.public_key for member in self.latest.replicas if member.public_key not in down]
+
     def _wish(self, change: MemberChange) -> Wish:
-        count = self.latest.replica_count
-        leaving = sorted({place % count for place in change.leaving})[: count + change.joining - self.plan.replicas]
-        joining = tuple(self._newcomer() for _ in range(change.joining))
-        traitors = [at for at in leaving if self.address_in(self.latest, at) in self._liars]
-        for heir, at in zip(joining, traitors if len(leaving) == 1 else (), strict=False):
-            self._heirs[self._addresses[bytes.fromhex(heir.public_key)]] = self._liars[self.address_in(self.latest, at)]
-        return Wish(tuple(self.latest.replicas[at].public_key for at in leaving), joining, (), change.settings)
+        """Start the newcomers of a change. As many of them will lie as each of its steps tolerates."""
+        latest, faulty = self.latest, self._faulty_keys()
+        keys = [member.public_key for member in latest.replicas]
+        count, leaving = within_bounds(change, len(keys), [at for at, key in enumerate(keys) if key in faulty])
+        joining = tuple(self._newcomer() for _ in range(count))
+        wish = Wish(tuple(keys[at] for at in leaving), joining, (), change.settings)
+        if joining and change.strategies:
+            groups = [step.replicas for step in all_steps(latest, latest.settings, wish, self._working(wish))]
+            room = min(
+                quorums_of(len(group)).faults - sum(one.public_key in faulty for one in group) for group in groups
+            )
+            for heir in joining[: max(0, room)]:
+                self._heirs[self._addresses[bytes.fromhex(heir.public_key)]] = change.strategies
+        return wish
 
     def _ask(self, wish: Wish, asked: tuple[int, bytes] = (-1, b"")) -> None:
         """Ask for the next step of a wish again and again, until some replica is in its configuration."""
         latest = self.latest
         if asked[0] < latest.number:
-            working = [member.public_key for member in latest.replicas]
-            self._draws.shuffle(working)
+            working = self._working(wish)
+            if not self._changes_left[0].begins_in_view_0:
+                self._draws.shuffle(working)
             if (step := next_step(latest, latest.settings, wish, working)) is None:
                 del self._changes_left[0]
                 self._next_change()
                 return
+            self._ended_by[latest.number] = self._changes_left[0]
             authenticator = ClientAuthenticator(self._cluster.client_keys[0], latest)
             timestamp = FIRST_TIMESTAMP + latest.number * BETWEEN_CHANGES
             request = Request(
@@ -312,10 +400,9 @@ class ChangingWorld(World):
 
     def _what_is_missing(self) -> Pending | None:
         """A client that knows too few of the present members gets a new `cluster.toml` from its operator."""
-        members = {self.address_in(self.latest, at) for at in range(self.latest.replica_count)}
+        members = set(self._members_of(self.latest))
         for client in self.clients:
-            own = self.configurations[client.address]
-            known = {self.address_in(own, at) for at in range(own.replica_count)}
+            known = set(self._members_of(self.configurations[client.address]))
             if len(known & members) <= quorums_of(self.latest.replica_count).faults:
                 self._client_follows(client.address, self.latest)
         for node in self.replicas:  # one that was replaced while it was away is switched off
@@ -328,13 +415,15 @@ class ChangingWorld(World):
         reasons = [f"{len(self._changes_left)} changes are not made"] if self._changes_left else []
         behind = [at for at in members - set(self._liars) if self.configurations[at].number < self.latest.number]
         reasons += [f"node {address} is not in configuration {self.latest.number}" for address in sorted(behind)]
+        staying = [at for at in self._leavers if self.configurations[at].number == self.latest.number]
+        reasons += [f"node {address} has left, and still has its key" for address in staying]
         described = [node.describe() for node in self.replicas] if missing is None else missing.reasons
         return Pending((*reasons, *described)) if reasons else missing
 
 
 def _is_new_configuration(frame: bytes) -> bool:
     try:
-        return isinstance(decode(decode_envelope(frame).payload), NewConfiguration)
+        return len(frame) <= _SIGNED_BYTES_MAX and isinstance(decode(decode_envelope(frame).payload), NewConfiguration)
     except MalformedMessage:
         return False
 

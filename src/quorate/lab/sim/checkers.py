@@ -103,6 +103,8 @@ class Judge:
         self._calls: list[Call] = []
         self._promised: list[Attempt] = []
         """What clients have got an answer to, although no replica is known to have committed it."""
+        self.acknowledged: list[Attempt] = []
+        self.on_milestone: Callable[[str], None] = lambda kind: None  # after each answer, view change and border
         self._hearers = self._all_hearers()
         self._may_lack_results = False
         """Whether a correct replica has restarted or fetched a state, and so has only the digests of large results."""
@@ -256,6 +258,12 @@ class Judge:
     def see_promised(self, attempt: Attempt) -> None:
         """A correct client has accepted a reply. Perhaps no replica has committed its request yet (TENT-4)."""
         self._promised.append(attempt)
+        self.acknowledged.append(attempt)
+        self.on_milestone("answer")
+
+    def number_of(self, attempt: Attempt) -> int:
+        """The sequence number at which an answered request was executed; 0: it was not ordered."""
+        return self._executed_requests.get((attempt.public_key, *attempt.request), 0)
 
     def promised(self) -> list[str]:
         """What clients have got an answer to, and no replica has committed yet."""
@@ -355,6 +363,7 @@ class Judge:
         view = details["view"]
         self._views[replica] = max(view, self._views.get(replica, 0))
         self.highest_view = max(self.highest_view, view)
+        self.on_milestone("view")
         if self._faults is None or view <= 1 + self._faults:
             return
         if sum(1 for other in self._views.values() if other >= view - 1 - self._faults) <= self._faults:

@@ -14,6 +14,7 @@ each start it has to hold just what the table holds.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from random import Random
 from struct import Struct as Layout
 from typing import Final, NamedTuple
@@ -163,6 +164,11 @@ class Disk:
                 return True
             at -= len(data)
         return self.store.rot(at)
+
+    def snapshot(self) -> Iterator[Record]:
+        """The records that a power cut would leave now. They are decoded when they are read, which may raise
+        BitRotFound."""
+        return (self._read(key, frame).record for key, frame in self._table.copy().items() if key[0] != _STATE)
 
     # A process that starts
 

@@ -307,13 +307,21 @@ class AccessChange(Struct, frozen=True):
 
 
 class MemberChange(Struct, frozen=True):
-    """Replicas join and leave, and settings change. There are never fewer replicas than at first."""
+    """Replicas join and leave, and settings change. `lab.sim.changes` keeps the group within its bounds."""
 
     at: int
     joining: int = 0
     leaving: tuple[int, ...] = ()
     """Their ids at that moment, modulo n."""
     settings: dict[str, bool | int | str] = {}
+    strategies: tuple[str, ...] = ()
+    """How as many newcomers lie as the new f allows. Empty: all are correct."""
+    signs_for: Literal["all", "one", "nobody"] = "all"
+    """Who gets the NEW-CONFIGURATIONs of traitors."""
+    confidant: int | None = None
+    """The address of the node to which traitors show the transition as soon as they can assemble it."""
+    begins_in_view_0: bool = False
+    """Whether the first primary is the first replica that stays, and not a random one."""
 
 
 class Plan(Struct, frozen=True):

@@ -251,7 +251,7 @@ def draw_plan(
         plan = _Draw(random, known, replicas, strategies).plan(seed, chosen)
         plan = enlarged(plan, service or known.service, Random(f"{world} large"))
         if known.changes:
-            plan = with_changes(plan, Random(f"{world} changes"))
+            plan = with_changes(plan, Random(f"{world} changes"), strategies)
     if defaults is None:
         defaults = apart.random() < default_settings.SHARE and not known.needs_own_settings and reads is not False
     if defaults:

@@ -17,6 +17,7 @@ from typing import Final, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from quorate.auth.authenticator import ClientAuthenticator
+from quorate.config import ClusterConfiguration
 from quorate.core.effects import Trace
 from quorate.core.ports import Opened, Service
 from quorate.core.quorum import quorums_of
@@ -25,6 +26,7 @@ from quorate.lab.adversary.liar import Liar
 from quorate.lab.adversary.registry import make_liar, make_traitor
 from quorate.lab.adversary.traitor import Conspiracy, Tools
 from quorate.lab.sim.access import AccessChanges
+from quorate.lab.sim.backups import Backups
 from quorate.lab.sim.checkers import Judge, Verdict
 from quorate.lab.sim.cluster import cluster_of
 from quorate.lab.sim.disk import Disk
@@ -169,6 +171,10 @@ class World:
         self._serial += 1
         heappush(self._heap, (time, self._serial, action, 0, 0, b""))
 
+    def configuration_of(self, address: int) -> ClusterConfiguration:
+        """The `cluster.toml` of a node."""
+        return self._cluster.configuration
+
     def peers_of(self, replica: int) -> list[int]:
         """The other replicas."""
         return self._peers[replica]
@@ -219,11 +225,15 @@ class World:
 
     def run(self) -> Outcome:
         """Run the world to its end."""
+        backups = Backups(self.judge, self.replicas, self.configuration_of, Random(f"{self.plan.seed} backups"))
+        self.judge.on_milestone = lambda kind: backups.offer(kind, self.now)
         self.begin()
         self.advance()
         if not self.judge.verdicts:
             self.judge.check_histories()
             check_states(self.replicas, self.judge)
+        if not self.judge.verdicts:
+            self.happened["backup"] = backups.check()
         return self._outcome()
 
     def close(self) -> None:

@@ -1,0 +1,80 @@
+"""Which folders of stopped replicas count for a backup, and whether they are enough. Pure.
+
+A *witness* is a replica that has voted for nothing which the backup lacks. If every quorum includes a witness, the
+backup has all that was acknowledged. The simulator's judge makes its backups with these rules too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from functools import partial
+
+from quorate.auth.chain import follow, is_signed_in
+from quorate.backup.tail import highest_signed, of_kind
+from quorate.config import ClusterConfiguration
+from quorate.core.members import Members
+from quorate.core.quorum import quorums_of
+from quorate.messages.members import Member, Membership, decode_members
+from quorate.messages.records import Record, RecoveryRecord, StableRecord, current_records
+
+
+class Log:
+    """The records of a folder that count under its `cluster.toml`."""
+
+    def __init__(self, configuration: ClusterConfiguration, records: Iterable[Record]) -> None:
+        self.configuration = configuration
+        self.records = current_records(records, configuration.border, partial(is_signed_in, configuration))
+        self.stable = max((record.sequence_number for record in of_kind(StableRecord, self.records)), default=0)
+        self.is_recovering = RecoveryRecord(False) in self.records
+
+    def is_covered_by(self, checkpoint: int, last: int) -> bool:
+        """Whether a backup from *checkpoint* to *last* has all that is missing in these records: the votes up to the
+        stable checkpoint, and those of earlier configurations."""
+        return self.stable <= checkpoint and self.configuration.border <= last
+
+
+def latest_joined(logs: Sequence[Log]) -> int:
+    """The number of the latest configuration of which a folder has the state; or else of the earliest one."""
+    joined = [log.configuration.number for log in logs if log.stable >= log.configuration.border]
+    return max(joined, default=min(log.configuration.number for log in logs))
+
+
+def has_missed(public_key: bytes, own: ClusterConfiguration, latest: ClusterConfiguration) -> bool:
+    """Whether a replica is a member of *latest*, while its folder has a configuration that leads there."""
+    is_earlier = own.domain() == latest.domain() and own.number < latest.number
+    return (
+        is_earlier and public_key in latest.member_keys() and follow(own, latest.chain).identity() == latest.identity()
+    )
+
+
+def has_stayed_away(public_key: bytes, latest: ClusterConfiguration, records: Sequence[Record]) -> bool:
+    """Whether a replica whose folder has missed *latest* cannot have voted in it.
+
+    A replica stores a configuration before it votes in it (MEMBER-8), so a whole folder without it proves that.
+    But the folder may be an old copy: then the others' *records* hold its signatures from after the border."""
+    return highest_signed(latest.id_of(public_key), records) <= latest.border
+
+
+def successors_at(checkpoint: int, configuration: ClusterConfiguration, table: bytes) -> tuple[Member, ...]:
+    """The replicas of the next configuration, if the checkpoint with this membership table is the last of its own.
+    Raises MalformedMessage and ConfigurationError."""
+    members = Members(configuration)
+    members.restore(table)
+    if (change := members.change) is None or not 0 < change.border <= checkpoint:
+        return ()
+    return decode_members(change.membership, Membership).replicas
+
+
+def witnesses_needed(replica_count: int) -> int:
+    """So many replicas include one of every quorum."""
+    return replica_count - quorums_of(replica_count).quorum + 1
+
+
+def may_have_gone_on(
+    configuration: ClusterConfiguration, witnesses: Collection[int], successors: Sequence[Member]
+) -> bool:
+    """Whether a quorum of the next configuration may have voted without the witnesses.
+
+    If that one has begun, a quorum had its border stable (MEMBER-6), so enough folders always show the border."""
+    read = {member.public_key for at, member in enumerate(configuration.replicas) if at in witnesses}
+    return bool(successors) and sum(one.public_key in read for one in successors) < witnesses_needed(len(successors))

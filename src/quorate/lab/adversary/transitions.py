@@ -1,0 +1,59 @@
+"""Traitors that assemble transitions, true and false ones, from their own signatures and those that they receive."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from random import Random
+from typing import Final
+
+from msgspec.structs import asdict, replace
+
+from quorate.auth.keys import KeyPair
+from quorate.auth.newcomer import authenticator_of
+from quorate.config import ClusterConfiguration
+from quorate.core.quorum import quorums_of
+from quorate.messages.members import Membership, Transition, encode_members
+from quorate.messages.protocol import NewConfiguration
+
+EPOCHS: Final = (0, 0, 1 << 62)
+"""The recovery epochs that traitors claim: one that may be over, and one that never comes."""
+
+
+class Forger:
+    """The traitors of one configuration, which have these *keys*."""
+
+    def __init__(self, configuration: ClusterConfiguration, keys: Sequence[KeyPair], random: Random) -> None:
+        self._configuration = configuration
+        self._quorum = quorums_of(configuration.replica_count).quorum
+        self._signers = [authenticator_of(key, configuration) for key in keys]
+        self._random = random
+        self.received: dict[int, bytes] = {}
+        """The NEW-CONFIGURATIONs of correct replicas, by sender."""
+
+    def assemble(self, transition: Transition) -> ClusterConfiguration | None:
+        """The true successor, with as few signatures of correct replicas as possible. None: they are too few yet."""
+        frames = (*self._sign(transition), *self.received.values())[: self._quorum]
+        return self._after(transition, frames) if len(frames) == self._quorum else None
+
+    def forge(self, transition: Transition) -> ClusterConfiguration:
+        """A successor whose certificate is too short, repeats a signer, or is in part for another checkpoint."""
+        other = replace(transition, checkpoint=self._random.randbytes(32))
+        forgeries = (
+            (transition, (*self._sign(transition), *self.received.values())[: self._quorum - 1]),
+            (other, (self._sign(other) * self._quorum)[: self._quorum]),
+            (other, (*self._sign(other), *self.received.values())),
+        )
+        return self._after(*self._random.choice(forgeries))
+
+    def invent(self) -> ClusterConfiguration:
+        """A successor that nobody has ordered."""
+        present = self._configuration
+        membership = Membership(present.number + 1, present.identity(), present.replicas, asdict(present.settings), 0)
+        return self.forge(Transition(encode_members(membership), present.border + 1, bytes(32)))
+
+    def _sign(self, transition: Transition) -> tuple[bytes, ...]:
+        digest, epoch = transition.digest(), self._random.choice(EPOCHS)
+        return tuple(signer.seal(NewConfiguration(digest, signer.replica_id, epoch)) for signer in self._signers)
+
+    def _after(self, transition: Transition, certificate: tuple[bytes, ...]) -> ClusterConfiguration:
+        return self._configuration.after(replace(transition, certificate=certificate))

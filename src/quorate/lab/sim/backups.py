@@ -1,0 +1,113 @@
+"""The judge's backups from the folders, as if all machines lost power at a random moment.
+
+The disks are only copied at that moment, so the run is not disturbed. The backups are made and checked at its end,
+when the agreed history is known.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from random import Random
+from typing import NamedTuple
+
+from quorate.backup.tail import batches_above, of_kind
+from quorate.backup.witnesses import (
+    Log,
+    has_missed,
+    has_stayed_away,
+    latest_joined,
+    may_have_gone_on,
+    successors_at,
+    witnesses_needed,
+)
+from quorate.config import ClusterConfiguration
+from quorate.core.tables import decode_snapshot
+from quorate.errors import BackupRefused
+from quorate.lab.sim.checkers import Judge
+from quorate.lab.sim.disk import BitRotFound
+from quorate.lab.sim.nodes import ReplicaNode
+from quorate.messages.records import CheckpointRecord, Record
+
+
+class _Snapshot(NamedTuple):
+    time: int
+    answers: int
+    """How many requests were acknowledged by then."""
+    folders: dict[bytes, tuple[ClusterConfiguration, Iterator[Record]]]
+    """By public key."""
+
+
+class Backups:
+    """Keeps one random moment of each kind (`Judge.on_milestone`) in each configuration."""
+
+    def __init__(
+        self,
+        judge: Judge,
+        nodes: Sequence[ReplicaNode],
+        configuration_of: Callable[[int], ClusterConfiguration],
+        random: Random,
+    ) -> None:
+        self._judge = judge
+        self._nodes = nodes
+        self._configuration_of = configuration_of
+        self._random = random
+        self._offered: Counter[tuple[str, int]] = Counter()
+        self._snapshots: dict[tuple[str, int], _Snapshot] = {}
+
+    def offer(self, kind: str, now: int) -> None:
+        """Reservoir sampling: the n-th moment replaces the chosen one with a probability of 1 / n."""
+        key = kind, max(self._configuration_of(node.address).number for node in self._nodes)
+        self._offered[key] += 1
+        if self._random.randrange(self._offered[key]) == 0:
+            folders = {
+                node.authenticator.public_key: (self._configuration_of(node.address), node.disk.snapshot())
+                for node in self._nodes
+                if node.is_correct and not node.has_lost_votes
+            }
+            self._snapshots[key] = _Snapshot(now, len(self._judge.acknowledged), folders)
+
+    def check(self) -> int:
+        """Back up each moment from all folders, and from fewer and fewer. Returns how many backups were complete."""
+        complete = 0
+        for snapshot in self._snapshots.values():
+            logs: dict[bytes, Log] = {}
+            for key, (configuration, records) in snapshot.folders.items():
+                if key in configuration.member_keys():
+                    with suppress(BitRotFound):
+                        logs[key] = Log(configuration, records)
+            while logs and self._check(snapshot, logs):
+                complete += 1
+                del logs[self._random.choice(list(logs))]
+        return complete
+
+    def _check(self, snapshot: _Snapshot, logs: dict[bytes, Log]) -> bool:
+        judge, name = self._judge, f"a backup from {len(logs)} folders at {snapshot.time / 1e6:.6f} s"
+        try:
+            checkpoint, digests, is_complete = _back_up(logs)
+        except BackupRefused as error:
+            judge.accuse("backup", f"{name} is refused: {error}")
+            return False
+        needed = max(map(judge.number_of, judge.acknowledged[: snapshot.answers]), default=0)
+        agreed = [judge.history[number] for number in range(checkpoint + 1, needed + 1)]
+        if is_complete and digests[: len(agreed)] != agreed:
+            judge.accuse("backup", f"{name} counts as complete, and lacks what was acknowledged up to {needed}")
+        return is_complete
+
+
+def _back_up(logs: dict[bytes, Log]) -> tuple[int, list[bytes], bool]:
+    """`backup.offline` without files: the checkpoint, the digests of the later batches, and whether it is complete."""
+    number = latest_joined(list(logs.values()))
+    chosen = {key: log for key, log in logs.items() if log.configuration.number == number}
+    base = max(chosen.values(), key=lambda log: log.stable)
+    latest, records = base.configuration, [record for log in chosen.values() for record in log.records]
+    digests = [batch.digest for batch in batches_above(base.stable, records)]
+    present = [key for key, log in chosen.items() if log.is_covered_by(base.stable, base.stable + len(digests))]
+    missed = [key for key, log in logs.items() if has_missed(key, log.configuration, latest)]
+    absent = [key for key in missed if has_stayed_away(key, latest, records)]
+    witnesses = [latest.id_of(key) for key in (*present, *absent) if not logs[key].is_recovering]
+    tables = {record.sequence_number: record.tables for record in of_kind(CheckpointRecord, base.records)}
+    successors = successors_at(base.stable, latest, decode_snapshot(tables[base.stable]).members) if base.stable else ()
+    is_enough = len(witnesses) >= witnesses_needed(latest.replica_count)
+    return base.stable, digests, is_enough and not may_have_gone_on(latest, witnesses, successors)

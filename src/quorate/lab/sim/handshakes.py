@@ -1,0 +1,24 @@
+"""The real handshake between two simulated nodes, all in one moment."""
+
+from __future__ import annotations
+
+from quorate.net.handshake import NONCE_BYTES, Handshake, HandshakeRefused, Identity, Role
+
+
+def dial(dialer: Identity, listener: Identity) -> bool:
+    """Whether the listener proves to the dialer that it is a member of the same configuration."""
+    ours = Handshake(dialer, Role.DIALER, bytes(NONCE_BYTES), listener.public_key)
+    theirs = Handshake(listener, Role.LISTENER, bytes(NONCE_BYTES))
+    try:
+        ours.feed(theirs.hello + _answer(theirs, ours.hello))
+    except HandshakeRefused as error:
+        if error.answer:  # it may carry the chain
+            _answer(theirs, error.answer)
+    return ours.peer is not None
+
+
+def _answer(handshake: Handshake, data: bytes) -> bytes:
+    try:
+        return handshake.feed(data)
+    except HandshakeRefused as error:
+        return error.answer

@@ -1,0 +1,74 @@
+"""MEMBER-12 over sockets: which answers let a replica that has left destroy its key."""
+
+import asyncio
+from contextlib import ExitStack, closing
+
+import pytest
+from msgspec.structs import replace
+
+from quorate.config import Settings
+from quorate.core.tables import TablesSnapshot, encode_snapshot
+from quorate.folders.folder import create_cluster, load_replica
+from quorate.folders.member_folders import enter
+from quorate.local.addresses import free_ports
+from quorate.messages.records import CheckpointRecord
+from quorate.net.links import Identity, listen
+from quorate.runtime.disk.durability import make_place, owner_of, storage_of
+from quorate.runtime.leaving import leave
+from quorate.storage.votes import FileJournal
+from support.chains import successor_of
+from support.net.members import Recorder
+
+
+class Removal:
+    """The last of five replicas has left."""
+
+    def __init__(self, path):
+        cluster = create_cluster(path, [("127.0.0.1", port) for port in free_ports(5)], "counter", Settings())
+        *members, leaver = map(load_replica, cluster.replicas())
+        self.keys = [member.key_pair for member in members]
+        self.configuration = successor_of(cluster.configuration, self.keys, leaving=[4])
+        self.folder = enter(leaver, self.configuration)
+
+    def check(self, identities, destroys_key):
+        """The identities answer at the addresses of the first members."""
+
+        async def run():
+            with ExitStack() as stack:
+                for member, identity in zip(self.configuration.replicas, identities, strict=False):
+                    stack.enter_context(closing(await listen(member.host, member.port, identity, recorder)))
+                await asyncio.wait([asyncio.create_task(leave(self.folder, None))], timeout=60 if destroys_key else 0.5)
+
+        recorder = Recorder()
+        asyncio.run(run())
+        assert (self.folder.path / "private.key").exists() is not destroys_key
+        assert recorder.links == []
+
+
+@pytest.fixture
+def removal(tmp_path):
+    return Removal(tmp_path / "cluster")
+
+
+@pytest.mark.parametrize(("members", "is_enough"), [((0, 1, 2), True), ((0, 1), False), ((0, 0, 0), False)])
+def test_a_quorum_has_to_answer(removal, members, is_enough):
+    removal.check([Identity(removal.keys[at], removal.configuration) for at in members], is_enough)
+
+
+@pytest.mark.parametrize("signers", [1, 3])
+def test_a_later_configuration_counts_only_with_its_transition(removal, signers):
+    later = successor_of(removal.configuration, removal.keys[:signers])
+    removal.check([Identity(removal.keys[0], later)], destroys_key=signers == 3)
+
+
+@pytest.mark.parametrize(("first", "stored", "counts"), [(3, 3, True), (3, 4, False), (4, 4, False)])
+def test_answers_without_a_proof_count_only_while_version_0_3_can_be_a_member(removal, first, stored, counts):
+    folder = removal.folder = removal.folder._replace(configuration=replace(removal.configuration, state_format=first))
+    tables = encode_snapshot(TablesSnapshot(0, bytes(32), {}, b"", state_format=stored))
+    make_place(storage_of(folder))
+    with closing(FileJournal(storage_of(folder), owner_of(folder))) as journal:
+        journal.append([CheckpointRecord(256, bytes(32), bytes(32), tables)])
+    identities = [Identity(key, removal.configuration) for key in removal.keys]
+    for identity in identities:
+        identity.former_peers.clear()
+    removal.check(identities, counts)
