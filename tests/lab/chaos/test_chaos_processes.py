@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import re
@@ -12,8 +13,11 @@ from pathlib import Path
 
 import pytest
 
+from quorate.cli.laboratory.chaos import Terms, _run_in
+from quorate.folders.folder import load_configuration
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.members import make_members
+from quorate.lab.chaos.plan import Change, ChangeKind, Fault, Step
 from quorate.lab.chaos.processes import LocalMachines
 from quorate.lab.sites import SHAPES
 from support.samples import long_except
@@ -105,6 +109,23 @@ def test_a_short_run_across_sites(links: str) -> None:
     assert json.loads(run.stdout)["operations"] > 0
 
 
+@pytest.mark.processes
+@pytest.mark.slow
+def test_members_and_settings_change_while_all_replicas_are_killed(tmp_path: Path) -> None:
+    class Scripted(Terms):
+        def plan(self):
+            return [
+                Change(1, 0, ChangeKind.REPLACE, (1,), (4,)),
+                Step(2, 2, Fault.KILL_ALL, (0, 2, 3, 4), 0.1, 0),
+                Change(3, 0, ChangeKind.SETTINGS, settings={"checkpoint_interval": 16}),
+            ]
+
+    verdict = asyncio.run(_run_in(tmp_path, Scripted(PATIENCE, 1, 4, "objects", 0, False, "no links are cut here")))
+
+    assert (verdict.problems, verdict.faults) == ((), {"kill-all": 4, "replace": 1, "settings": 1})
+    assert load_configuration(tmp_path / "cluster" / "replica-4").settings.checkpoint_interval == 16
+
+
 def test_a_plan_is_printed_and_the_same_again() -> None:
     first, second = (
         subprocess.run(chaos("--plan", "--seed", "7", "--replicas", "7"), capture_output=True, text=True, check=True)
@@ -114,6 +135,7 @@ def test_a_plan_is_printed_and_the_same_again() -> None:
     assert first.stdout == second.stdout
     assert first.stdout.startswith("seed 7, 7 replicas")
     assert "kill-all for" in first.stdout
+    assert all(f"{kind}: " in first.stdout for kind in ChangeKind)
 
 
 @pytest.mark.parametrize("arguments", [("--replicas", "3"), ("--seconds", "0"), ("--seed", "-1"), ("--in-python", "5")])

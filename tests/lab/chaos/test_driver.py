@@ -11,10 +11,11 @@ from typing import Any, cast
 import pytest
 
 from quorate.core.quorum import quorums_of
+from quorate.errors import RequestFailed
 from quorate.lab.attack.paths import Path as LinkPath
 from quorate.lab.chaos import driver as driver_module
 from quorate.lab.chaos.driver import KILLED_IN_RECOVERY, Driver
-from quorate.lab.chaos.plan import Fault, Step
+from quorate.lab.chaos.plan import Change, ChangeKind, Fault, Step
 from quorate.lab.chaos.watch import Watch
 
 
@@ -274,3 +275,20 @@ def test_a_run_ends_when_its_time_is_over(tmp_path: Path) -> None:
         assert machines.did == []
 
     asyncio.run(run())
+
+
+class Refusing(Machines):
+    """Makes a change only after a replica was killed."""
+
+    async def reconfigure(self, change: Change) -> None:
+        if "kill 1" not in self.did:
+            raise RequestFailed("not now")
+
+
+def test_a_change_is_repeated_among_faults_until_it_is_made_or_its_time_is_over(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(driver_module, "_RETRY_SECONDS", 0.001)
+    change = Change(1, 0.0, ChangeKind.SETTINGS, settings={"checkpoint_interval": 16})
+    assert carry_out(Refusing(tmp_path), change, step_of(2, Fault.KILL, 1)).done == {"settings": 1, "kill": 1}
+    monkeypatch.setattr(driver_module, "RECOVER_SECONDS", 0.01)
+    [problem] = carry_out(Refusing(tmp_path), change).stuck
+    assert problem.startswith("step 1 (settings: checkpoint_interval=16) has not ended")

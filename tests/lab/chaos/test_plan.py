@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from quorate.core.quorum import quorums_of
 from quorate.lab.attack.paths import SHAPES
-from quorate.lab.chaos.plan import PARTITIONS, WORDS, Fault, Step, draw_plan
+from quorate.lab.chaos.plan import PARTITIONS, SPARE_MACHINES, WORDS, Change, ChangeKind, Fault, Step, draw_plan
 from quorate.lab.chaos.victims import Ledger
 
 DESTRUCTIVE = frozenset({Fault.DAMAGE_STATE, Fault.DAMAGE_VOTES, Fault.WIPE, Fault.RECOVER})
@@ -60,7 +60,7 @@ def test_no_fault_is_long_absent(seed: int) -> None:
 
 
 def test_every_fault_has_its_words_and_every_partition_its_shape() -> None:
-    assert set(WORDS) == set(Fault)
+    assert set(WORDS) == {*Fault, *ChangeKind}
     assert set(SHAPES) >= PARTITIONS
     assert Fault.KILL_ALL not in DESTRUCTIVE
 
@@ -123,3 +123,33 @@ def test_who_has_not_recovered_counts(fault: Fault) -> None:
 
 def step_of(number: int, fault: Fault, *replicas: int) -> Step:
     return Step(number, 0.5, fault, replicas, 1.0, 7)
+
+
+@pytest.mark.parametrize("replicas", [4, 7])
+def test_faults_hit_the_members_that_the_changes_leave(replicas: int) -> None:
+    plan = draw_plan(3, quorums_of(replicas), 600, list(ChangeKind))
+    members, sizes = set(range(replicas)), set()
+    for step in plan:
+        if isinstance(step, Change):
+            assert set(step.leaving) <= members
+            assert set(step.joining) <= set(range(replicas + SPARE_MACHINES)) - members
+            members ^= {*step.leaving, *step.joining}
+            sizes.add(len(members))
+        else:
+            assert set(step.replicas) <= members
+    assert sizes == {replicas, replicas + 1, replicas + 3}
+    assert {step.fault for step in plan} == {*Fault, *ChangeKind}
+
+
+def test_during_a_change_the_lower_f_holds_and_newcomers_keep_their_disks() -> None:
+    ledger = Ledger(quorums_of(4))
+    grow, shrink = Change(1, 0, ChangeKind.RESIZE, joining=(4, 5, 6)), Change(2, 0, ChangeKind.RESIZE, (0, 1, 6))
+    one, two, newcomer = (Step(3, 0, Fault.WIPE, replicas, 1, 0) for replicas in ((2,), (2, 3), (4,)))
+    ledger.begin(grow)
+    assert [ledger.may_begin(step) for step in (one, two, newcomer, shrink)] == [True, False, False, False]
+    ledger.finish(grow)
+    ledger.begin(two)
+    assert not ledger.may_begin(shrink)
+    ledger.release(two, 3)
+    ledger.begin(shrink)
+    assert not ledger.may_begin(newcomer)

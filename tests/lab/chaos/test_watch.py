@@ -9,9 +9,9 @@ from typing import Any, cast
 import pytest
 
 from quorate.client.aio import AsyncClient
-from quorate.core.quorum import quorums_of
 from quorate.errors import RequestTimeout
 from quorate.lab.chaos.watch import Watch
+from support.core.group import configuration_of
 
 SOON = 0.3
 
@@ -35,6 +35,7 @@ class Eye:
 
     def __init__(self, reports: Mapping[int, dict[str, object]]) -> None:
         self.reports = reports
+        self.configuration = configuration_of(4)
 
     async def inspect(self, replica: int, timeout: float) -> dict[str, object]:
         if replica not in self.reports:
@@ -46,7 +47,7 @@ def watch_of(**changed: dict[str, object] | None) -> Watch:
     """Four replicas that are well, but for those that are named; None: it is down."""
     reports = {number: report(**(changed.get(f"replica_{number}", {}) or {})) for number in range(4)}
     up = {number: one for number, one in reports.items() if changed.get(f"replica_{number}", {}) is not None}
-    return Watch(cast(AsyncClient, Eye(up)), quorums_of(4))
+    return Watch(cast(AsyncClient, Eye(up)))
 
 
 def recovers(watch: Watch, replica: int) -> bool:

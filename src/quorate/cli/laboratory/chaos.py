@@ -29,8 +29,8 @@ from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
 from quorate.lab.chaos.course import Course, Work
 from quorate.lab.chaos.members import CLIENTS, GATEWAYS, SETTINGS, make_members
-from quorate.lab.chaos.plan import WORDS, Step, draw_plan
-from quorate.lab.chaos.processes import LocalMachines
+from quorate.lab.chaos.plan import SPARE_MACHINES, WORDS, Change, ChangeKind, Step, draw_plan
+from quorate.lab.chaos.processes import NAMESPACE_PORT, LocalMachines
 from quorate.lab.chaos.verdict import Verdict
 from quorate.lab.chaos.watch import Watch
 from quorate.lab.chaos.workload import callers_of_registers
@@ -46,7 +46,6 @@ from quorate.services.registry import DEFAULT_SERVICE, describe
 BAD: Final = 1
 _SEEDS: Final = 1_000_000_000
 _START_SECONDS: Final = 120.0
-_NAMESPACE_PORT: Final = 7000
 
 
 class Terms(NamedTuple):
@@ -62,15 +61,18 @@ class Terms(NamedTuple):
     why_no_partitions: str | None
     links: str | None = None
     """The shape of the links that a relay makes; None: there is no relay."""
+    has_changes: bool = True
 
     @property
     def quorums(self) -> Quorums:
         """The sizes of the group's quorums."""
         return quorums_of(self.replicas)
 
-    def plan(self) -> list[Step]:
-        """The faults."""
-        return draw_plan(self.seed, self.quorums, self.seconds)
+    def plan(self) -> list[Step | Change]:
+        """The faults and changes. A relay has links only for the first members."""
+        kinds = [] if self.links else [ChangeKind.REPLACE, ChangeKind.RESIZE]
+        kinds += [] if self.has_default_settings else [ChangeKind.SETTINGS]
+        return draw_plan(self.seed, self.quorums, self.seconds, kinds if self.has_changes else ())
 
 
 @click.command()
@@ -104,6 +106,7 @@ class Terms(NamedTuple):
     type=click.Choice(list(SHAPES)),
     help="Put the replicas at different sites, with round trips of 20 to 300 ms. A relay delays and cuts their links.",
 )
+@click.option("--no-changes", is_flag=True, help="Keep the members and the settings as they are.")
 @click.option("--plan", "plans", is_flag=True, help="Print the seed's fault plan, and exit.")
 @click.option("--output", type=click.Path(path_type=Path), help="A new folder for the logs, the history and the data.")
 @click.option("--json", "as_json", is_flag=True, help="Print the verdict as one JSON document, for programs.")
@@ -116,6 +119,7 @@ def chaos(
     in_python: int,
     default_settings: bool,
     links: str | None,
+    no_changes: bool,
     plans: bool,
     output: Path | None,
     as_json: bool,
@@ -128,6 +132,9 @@ def chaos(
     gateways and with the library, also in Lua scripts; others use blocking commands and pub/sub. Then: nothing
     acknowledged is lost, nothing was executed or delivered twice, what callers saw is linearizable, and all replicas
     come to one state without help.
+
+    Among the faults, replicas are replaced, added and removed (not with --links), and settings change (not with
+    --default-settings).
 
     With the replicated classes of a module, callers make up calls from the types of the methods, and every answer has
     to be that of the class itself.
@@ -148,7 +155,7 @@ def chaos(
     if in_python > replicas:
         raise ConfigurationError(f"--in-python {in_python}: there are only {replicas} replicas")
     seed = SystemRandom().randrange(_SEEDS) if seed is None else seed
-    terms = Terms(seconds, seed, replicas, service, in_python, default_settings, None, links)
+    terms = Terms(seconds, seed, replicas, service, in_python, default_settings, None, links, not no_changes)
     if plans:
         _print_plan(terms)
         return
@@ -169,6 +176,7 @@ def _enter_namespaces(terms: Terms, output: Path | None, as_json: bool) -> None:
     arguments = ["--seconds", str(terms.seconds), "--seed", str(terms.seed), "--replicas", str(terms.replicas)]
     arguments += ["--service", terms.service, "--in-python", str(terms.in_python), "--inside-namespaces"]
     arguments += ["--default-settings"] if terms.has_default_settings else []
+    arguments += [] if terms.has_changes else ["--no-changes"]
     arguments += ["--output", str(output)] if output is not None else []
     arguments += ["--json"] if as_json else []
     command = [*namespaces.entering(), *own_command(), "chaos", *arguments]
@@ -199,6 +207,7 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
     again += f" --service {terms.service}"
     again += f" --in-python {terms.in_python}" if terms.in_python else ""
     again += " --default-settings" if terms.has_default_settings else ""
+    again += "" if terms.has_changes else " --no-changes"
     again += f" --links {terms.links}" if terms.links else ""
     progress.tell(0, f"seed {terms.seed}; the same plan again: {again}")
     if terms.why_no_partitions is not None:
@@ -234,8 +243,8 @@ async def _cluster(
 ) -> AsyncIterator[tuple[LocalMachines, list[AsyncClient]]]:
     """A running cluster with clients, which ends with the block."""
     if terms.why_no_partitions is None and terms.links is None:
-        namespaces.set_up(terms.replicas)
-        addresses = [(namespaces.address_of(replica), _NAMESPACE_PORT) for replica in range(terms.replicas)]
+        namespaces.set_up(terms.replicas + SPARE_MACHINES)
+        addresses = [(namespaces.address_of(replica), NAMESPACE_PORT) for replica in range(terms.replicas)]
     else:
         addresses = [(LOOPBACK, port) for port in free_ports(terms.replicas)]
     settings = Settings(durability=DEFAULT_DURABILITY) if terms.has_default_settings else SETTINGS
@@ -253,7 +262,7 @@ async def _cluster(
         stack.push_async_callback(machines.close)
         await machines.start_all()
         clients = [await stack.enter_async_context(connect(cluster.path / name, wait_seconds=0)) for name in CLIENTS]
-        if not await Watch(clients[0], terms.quorums).all_executed_equally(_START_SECONDS):
+        if not await Watch(clients[0]).all_executed_equally(_START_SECONDS):
             raise QuorateError(f"the cluster did not come up in {_START_SECONDS:.0f} seconds")
         yield machines, clients
 

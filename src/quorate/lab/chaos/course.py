@@ -15,7 +15,7 @@ from quorate.lab.chaos.driver import Driver
 from quorate.lab.chaos.history import Deed
 from quorate.lab.chaos.judge import failures_of, longest_gaps
 from quorate.lab.chaos.machines import Machines
-from quorate.lab.chaos.plan import Step
+from quorate.lab.chaos.plan import Change, Step
 from quorate.lab.chaos.verdict import Verdict
 from quorate.lab.chaos.watch import Report, Watch, number
 from quorate.lab.chaos.workload import PATIENCE_SECONDS
@@ -126,7 +126,7 @@ class Course:
     ) -> None:
         self._machines = machines
         self._quorums = quorums_of(client.configuration.replica_count)
-        self._watch = Watch(client, self._quorums)
+        self._watch = Watch(client)
         self._driver = Driver(machines, self._watch, self._quorums, tell)
         self._workload = workload
         self._tell = tell
@@ -139,7 +139,7 @@ class Course:
         """Everything that callers did."""
         return self._workload.deeds
 
-    async def run(self, plan: Sequence[Step], seconds: float) -> None:
+    async def run(self, plan: Sequence[Step | Change], seconds: float) -> None:
         """Hit the cluster with faults for so many seconds, and see whether all is well again afterwards."""
         workload = self._workload
         async with AsyncExitStack() as closing:
@@ -190,7 +190,7 @@ class Course:
                 await workload.touch()
 
     def _report_differences(self, what: str) -> None:
-        lines = [f"  replica {one}: {self._watch.describe(one)}" for one in range(self._quorums.replica_count)]
+        lines = [f"  replica {one}: {self._watch.describe(one)}" for one in self._watch.members]
         self._problems.append("\n".join([f"{what} {SERVED_SECONDS:.0f} s after the last fault:", *lines]))
 
     # ----------------------------------------------------------------------------------------- the verdict

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from random import Random
 from typing import Final
 
 from quorate.core.quorum import Quorums
+from quorate.errors import QuorateError
 from quorate.lab.attack.callers import now
 from quorate.lab.attack.paths import lost_paths
 from quorate.lab.chaos.damage import STATE_FILES, do_damage, draw_damage, used_bytes
 from quorate.lab.chaos.machines import Machines
-from quorate.lab.chaos.plan import PARTITIONS, Fault, Step
+from quorate.lab.chaos.plan import PARTITIONS, Change, Fault, Step
 from quorate.lab.chaos.victims import Ledger
 from quorate.lab.chaos.watch import Watch
 from quorate.storage.votes import VOTES_FILE
@@ -27,6 +28,7 @@ _AGAIN_SECONDS: Final = 0.6
 """The longest time between kills that follow one another."""
 _IN_RECOVERY_SECONDS: Final = 2.5
 """The same for kills of a replica that recovers: about as long as it takes to start and to fetch its state."""
+_RETRY_SECONDS: Final = 1.0
 KILLED_IN_RECOVERY: Final = "killed in recovery"
 
 
@@ -42,19 +44,19 @@ class Driver:
         self.slowest: dict[str, float] = {}
         """The longest time from a fault's end until a replica had recovered from it, in seconds."""
         self.stuck: list[str] = []
-        """Replicas that did not recover by themselves."""
+        """Replicas that did not recover by themselves, and changes that did not end."""
         self._machines = machines
         self._watch = watch
-        self._quorums = quorums
+        self._machine_count = quorums.replica_count
         self._tell = tell
         self._ledger = Ledger(quorums)
-        self._down = [asyncio.Lock() for _ in range(quorums.replica_count)]
+        self._down: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
         """For each replica a lock. Whoever keeps the replica down holds it."""
         self._cuts: dict[Step, Fault] = {}
         self._routing = asyncio.Lock()
         self._changed = asyncio.Event()
 
-    async def carry_out(self, plan: Sequence[Step], seconds: float) -> None:
+    async def carry_out(self, plan: Sequence[Step | Change], seconds: float) -> None:
         """Begin steps for so many seconds, and then wait until all are over. Ends early if a replica does not
         recover."""
         end = now() + int(seconds * 1_000_000)
@@ -73,7 +75,38 @@ class Driver:
                     return
                 self._ledger.begin(step)
                 self._tell(step.number, str(step))
-                steps.create_task(self._take(step))
+                if isinstance(step, Change):
+                    for machine in step.joining:  # before the next step can kill them
+                        self._machine_count = max(self._machine_count, machine + 1)
+                        await self._machines.start_newcomer(machine)
+                    steps.create_task(self._reconfigure(step))
+                else:
+                    steps.create_task(self._take(step))
+
+    async def _reconfigure(self, change: Change) -> None:
+        """Make a change. Faults may interrupt it or have it refused, and then it is repeated, as an operator would."""
+        begin = now()
+        try:
+            async with asyncio.timeout(RECOVER_SECONDS):
+                while not await self._attempt(change):
+                    await asyncio.sleep(_RETRY_SECONDS)
+                for machine in change.joining:
+                    await self._watch.has_recovered(machine, RECOVER_SECONDS)
+        except TimeoutError:
+            self.stuck.append(f"step {change.number} ({change}) has not ended within {RECOVER_SECONDS:.0f} s")
+        else:
+            self.done[change.fault] += 1
+            self._tell(change.number, f"the change is made after {(now() - begin) / 1_000_000:.1f} s")
+            self._ledger.finish(change)
+        self._changed.set()
+
+    async def _attempt(self, change: Change) -> bool:
+        try:
+            await self._machines.reconfigure(change)
+        except QuorateError as error:
+            self._tell(change.number, f"will be repeated: {error}")
+            return False
+        return True
 
     async def _take(self, step: Step) -> None:
         """Carry out one step: hit the replicas, and wait until they have recovered."""
@@ -146,7 +179,7 @@ class Driver:
     async def _route(self, change: Callable[[], object]) -> None:
         async with self._routing:
             change()
-            count = self._quorums.replica_count
+            count = self._machine_count
             paths = {path for step, fault in self._cuts.items() for path in lost_paths(fault, step.replicas, count)}
             await self._machines.lose(sorted(paths))
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Protocol
 
 from quorate.lab.attack.paths import Path as LinkPath
+from quorate.lab.chaos.plan import Change
 
 
 class Machines(Protocol):
@@ -21,6 +22,12 @@ class Machines(Protocol):
 
     async def start(self, replica: int) -> None:
         """Start a replica that is down."""
+
+    async def start_newcomer(self, replica: int) -> None:
+        """Start a replica with a new key and a new folder on a spare machine."""
+
+    async def reconfigure(self, change: Change) -> None:
+        """Make a change, and wait until the replicas that leave have exited. Raises QuorateError."""
 
     async def kill(self, replica: int) -> None:
         """SIGKILL, and wait for its end."""

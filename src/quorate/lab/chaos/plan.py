@@ -3,18 +3,24 @@ repeated. Without side effects.
 
 Faults are dealt like cards from a shuffled pack, so that none is missing for long. The driver decides when a step
 begins, since a replica needs its time to recover, and some replicas must not be hit now (`victims`).
+
+Ids shift when members change. So a plan names a replica by its machine: `replica-N` runs on machine N.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from enum import StrEnum
+from itertools import count, cycle
 from random import Random
-from typing import Final
+from typing import Final, TypeVar
 
 from msgspec import Struct
 
-from quorate.core.quorum import Quorums
+from quorate.core.quorum import Quorums, quorums_of
+from quorate.messages.protocol import REPLICAS_MAX
+
+_Card = TypeVar("_Card")
 
 
 class Fault(StrEnum):
@@ -35,6 +41,14 @@ class Fault(StrEnum):
     KILL_GATEWAY = "kill-gateway"
 
 
+class ChangeKind(StrEnum):
+    """What a reconfiguration does."""
+
+    REPLACE = "replace"
+    RESIZE = "resize"
+    SETTINGS = "settings"
+
+
 WORDS: Final = {
     Fault.KILL: "SIGKILL, and started again",
     Fault.KILL_AGAIN: "SIGKILL, and again while it starts",
@@ -49,6 +63,9 @@ WORDS: Final = {
     Fault.RECOVER: "killed, and `quorate recover` before it starts again",
     Fault.KILL_ALL: "SIGKILL for all at once",
     Fault.KILL_GATEWAY: "SIGKILL for a gateway, and started again",
+    ChangeKind.REPLACE: "a new replica takes the place of another",
+    ChangeKind.RESIZE: "the group grows, or shrinks to its first size",
+    ChangeKind.SETTINGS: "a setting changes at all replicas",
 }
 PARTITIONS: Final = frozenset({Fault.CUT, Fault.DEAF, Fault.UNHEARD})
 """The faults that need network namespaces. Their names are the shapes of `lab.attack.paths`."""
@@ -71,6 +88,19 @@ _PACK: Final = {
 _PAUSE_SECONDS: Final = (0.2, 2.0)
 _LENGTHS: Final = {Fault.PAUSE: (0.5, 5.0), Fault.CUT: (0.5, 6.0), Fault.DEAF: (0.5, 6.0), Fault.UNHEARD: (0.5, 6.0)}
 _OTHER_LENGTH: Final = (0.1, 2.5)
+_FAULTS_PER_CHANGE: Final = 4
+_GROWTHS: Final = (1, 3, 3)
+SPARE_MACHINES: Final = max(_GROWTHS) + 1
+"""Enough to replace a replica of the largest group."""
+_SETTINGS: Final[dict[str, tuple[bool | int | str, ...]]] = {
+    "checkpoint_interval": (16, 64, 32),
+    "batch_requests_max": (4, 256),
+    "operation_work_ms": (2000, 1000),
+    "tentative_execution": (False, True),
+    "read_only_path": (False, True),
+    "request_authentication": ("mac", "signature"),
+}
+"""The values that each setting takes in turn."""
 
 
 class Step(Struct, frozen=True):
@@ -93,12 +123,42 @@ class Step(Struct, frozen=True):
         return f"{self.fault}{hit} for {self.seconds:.1f} s"
 
 
-def draw_plan(seed: int, quorums: Quorums, seconds: float) -> list[Step]:
+class Change(Struct, frozen=True):
+    """A reconfiguration. The faults that follow it in the plan begin while it is in progress."""
+
+    number: int
+    pause: float
+    fault: ChangeKind
+    leaving: tuple[int, ...] = ()
+    joining: tuple[int, ...] = ()
+    settings: dict[str, bool | int | str] = {}
+
+    @property
+    def growth(self) -> int:
+        """How many replicas the group gains; negative if it shrinks."""
+        return len(self.joining) - len(self.leaving)
+
+    def __str__(self) -> str:
+        parts = [*(f"{one} leaves" for one in self.leaving), *(f"{one} joins" for one in self.joining)]
+        return f"{self.fault}: " + ", ".join([*parts, *(f"{name}={value}" for name, value in self.settings.items())])
+
+
+def name_of(machine: int) -> str:
+    """The name of the replica on a machine, and of its folder."""
+    return f"replica-{machine}"
+
+
+def machine_of(name: str) -> int:
+    """The machine of the replica with this name."""
+    return int(name.removeprefix("replica-"))
+
+
+def draw_plan(seed: int, quorums: Quorums, seconds: float, kinds: Sequence[ChangeKind] = ()) -> list[Step | Change]:
     """As many steps as could begin in so many seconds if no replica ever had to recover. A longer plan of the same seed
-    begins with the same steps."""
-    steps: list[Step] = []
+    begins with the same steps. Changes of these *kinds* come between the faults."""
+    steps: list[Step | Change] = []
     passed = 0.0
-    for step in _steps(Random(f"chaos {seed} {quorums.replica_count}"), quorums):
+    for step in _steps(Random(f"chaos {seed} {quorums.replica_count}"), quorums.replica_count, kinds):
         passed += step.pause
         if passed > seconds:
             return steps
@@ -106,31 +166,61 @@ def draw_plan(seed: int, quorums: Quorums, seconds: float) -> list[Step]:
     raise AssertionError("the pack never ends")
 
 
-def _steps(random: Random, quorums: Quorums) -> Iterator[Step]:
-    number = 0
+def _steps(random: Random, replica_count: int, kinds: Sequence[ChangeKind]) -> Iterator[Step | Change]:
+    faults = _deal(random, [fault for fault, times in _PACK.items() for _ in range(times)])
+    changes, group = _deal(random, kinds), _Group(random, replica_count)
+    for number in count(1):
+        if kinds and number % (_FAULTS_PER_CHANGE + 1) == 0:
+            yield group.change(number, next(changes))
+        else:
+            yield _draw_step(random, number, next(faults), group.members)
+
+
+def _deal(random: Random, cards: Sequence[_Card]) -> Iterator[_Card]:
     while True:
-        pack = [fault for fault, count in _PACK.items() for _ in range(count)]
+        pack = list(cards)
         random.shuffle(pack)
-        for fault in pack:
-            number += 1
-            yield _draw_step(random, number, fault, quorums)
+        yield from pack
 
 
-def _draw_step(random: Random, number: int, fault: Fault, quorums: Quorums) -> Step:
+class _Group:
+    """The members after the changes that were drawn so far."""
+
+    def __init__(self, random: Random, replica_count: int) -> None:
+        self.members = list(range(replica_count))
+        self._random = random
+        self._first_count = replica_count
+        self._spare = list(range(replica_count, replica_count + SPARE_MACHINES))
+        self._values = {name: cycle(values) for name, values in _SETTINGS.items()}
+
+    def change(self, number: int, kind: ChangeKind) -> Change:
+        random, surplus = self._random, len(self.members) - self._first_count
+        pause = round(random.uniform(*_PAUSE_SECONDS), 1)
+        if kind is ChangeKind.SETTINGS:
+            name = random.choice(list(_SETTINGS))
+            return Change(number, pause, kind, settings={name: next(self._values[name])})
+        growth = 0 if surplus else min(random.choice(_GROWTHS), REPLICAS_MAX - self._first_count)
+        leavers, newcomers = (1, 1) if kind is ChangeKind.REPLACE else (surplus, growth)
+        leaving, joining = sorted(random.sample(self.members, leavers)), self._spare[:newcomers]
+        self.members = sorted({*self.members, *joining} - set(leaving))
+        self._spare = self._spare[newcomers:] + leaving
+        return Change(number, pause, kind, tuple(leaving), tuple(joining))
+
+
+def _draw_step(random: Random, number: int, fault: Fault, members: Sequence[int]) -> Step:
     return Step(
         number=number,
         pause=round(random.uniform(*_PAUSE_SECONDS), 1),
         fault=fault,
-        replicas=_draw_replicas(random, fault, quorums),
+        replicas=_draw_replicas(random, fault, members),
         seconds=round(random.uniform(*_LENGTHS.get(fault, _OTHER_LENGTH)), 1),
         chance=random.getrandbits(32),
     )
 
 
-def _draw_replicas(random: Random, fault: Fault, quorums: Quorums) -> tuple[int, ...]:
+def _draw_replicas(random: Random, fault: Fault, members: Sequence[int]) -> tuple[int, ...]:
     if fault is Fault.KILL_GATEWAY:
         return ()
     if fault is Fault.KILL_ALL:
-        return tuple(range(quorums.replica_count))
-    count = random.randint(1, quorums.faults)
-    return tuple(sorted(random.sample(range(quorums.replica_count), count)))
+        return tuple(members)
+    return tuple(sorted(random.sample(members, random.randint(1, quorums_of(len(members)).faults))))

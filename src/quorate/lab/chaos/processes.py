@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 import signal
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -12,15 +13,30 @@ from pathlib import Path
 from typing import Final
 
 from quorate.address import Address
-from quorate.folders.folder import ClusterFolder, load_replica
+from quorate.admin.members import change_members, change_settings
+from quorate.admin.watching import Options
+from quorate.config import Member
+from quorate.folders.folder import (
+    KEY_FILE,
+    LEFT,
+    MEMBER_FILE,
+    ClusterFolder,
+    load_configuration,
+    load_member,
+    load_replica,
+)
+from quorate.folders.member_folders import NO_KEY, create_member
 from quorate.lab.attack import namespaces
 from quorate.lab.attack.paths import Path as LinkPath
 from quorate.lab.chaos.members import GATEWAYS
+from quorate.lab.chaos.plan import Change, name_of
 from quorate.lab.relay import Relay
+from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.runtime.disk.durability import storage_of
 from quorate.services.registry import gateway_name
 
+NAMESPACE_PORT: Final = 7000
 _GATEWAY_SECONDS: Final = 30.0
 _PATIENCE_SECONDS: Final = 600.0
 """How long a gateway waits for replicas. It may be started while all of them are down."""
@@ -76,16 +92,40 @@ class LocalMachines:
             await self._end(child, signal.SIGKILL)
         await self._children.stop()
 
+    def _folder(self, replica: int) -> Path:
+        return self._cluster.path / name_of(replica)
+
     def storage(self, replica: int) -> Path:
         """The folder in which a replica keeps its data."""
-        return storage_of(load_replica(self._cluster.replica(replica)))
+        return storage_of(load_replica(self._folder(replica)))
 
     async def start(self, replica: int) -> None:
         """Start a replica that is down."""
-        arguments = ["replica", str(self._cluster.replica(replica)), "--log-level", "info"]
+        arguments = ["replica", str(self._folder(replica)), "--log-level", "info"]
         inside = namespaces.inside(replica) if self._cutter is not None else ()
         without = _IN_PYTHON if replica < self._in_python else ()
-        self._replicas[replica] = await self._start(f"replica-{replica}", arguments, (*inside, *without))
+        self._replicas[replica] = await self._start(name_of(replica), arguments, (*inside, *without))
+
+    async def start_newcomer(self, replica: int) -> None:
+        """Start a replica with a new key and a new folder on a spare machine."""
+        host, port = (namespaces.address_of(replica), NAMESPACE_PORT) if self._cutter else (LOOPBACK, free_ports(1)[0])
+        folder = self._folder(replica)
+        shutil.rmtree(folder, ignore_errors=True)  # that of a replica that has left
+        create_member(folder, Member(host, port, NO_KEY, folder.name), load_configuration(self._cluster.client()))
+        await self.start(replica)
+
+    async def reconfigure(self, change: Change) -> None:
+        """Make a change, and wait until the replicas that leave have exited. Raises QuorateError."""
+        options, leavers = Options(self._cluster.client()), {one: self._replicas[one] for one in change.leaving}
+        self._made_to_end.update(leavers.values())
+        if change.settings:
+            await change_settings(options, change.settings)
+        else:
+            joining = [load_member(self._folder(one) / MEMBER_FILE) for one in change.joining]
+            await change_members(options, list(map(name_of, leavers)), joining)
+        for replica, child in leavers.items():
+            if await child.process.wait() != LEFT or (self._folder(replica) / KEY_FILE).exists():
+                self._ended.append(f"{child.name} has not left cleanly ({child.how_it_ended()}), pid {child.pid}")
 
     async def _start_gateway(self, gateway: int) -> None:
         host, port = self._gateway_addresses[gateway]
@@ -128,8 +168,8 @@ class LocalMachines:
 
     async def let_recover(self, replica: int, is_clean: bool) -> None:
         """Run `quorate recover` for a replica that is down."""
-        arguments = ["recover", str(self._cluster.replica(replica)), *(["--clean"] if is_clean else [])]
-        child = await self._start(f"replica-{replica}", arguments, ())
+        arguments = ["recover", str(self._folder(replica)), *(["--clean"] if is_clean else [])]
+        child = await self._start(name_of(replica), arguments, ())
         self._made_to_end.add(child)
         if await child.process.wait() != 0:
             self._ended.append(f"`quorate recover` of replica {replica}: {child.how_it_ended()}")

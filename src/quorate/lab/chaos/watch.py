@@ -7,8 +7,9 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from quorate.client.aio import AsyncClient
-from quorate.core.quorum import Quorums
+from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed
+from quorate.lab.chaos.plan import machine_of
 
 TAKES_PART: Final = frozenset({"normal", "view-change"})
 """The statuses of a replica that takes part. One that waits alone for a later view executes what the others decide, and
@@ -40,25 +41,33 @@ def _has_come_to(report: Report, goal: int) -> bool:
 
 
 class Watch:
-    """Asks the replicas."""
+    """Asks the present members, and knows them by their machines."""
 
-    def __init__(self, eye: AsyncClient, quorums: Quorums) -> None:
+    def __init__(self, eye: AsyncClient) -> None:
         self._eye = eye
-        self._quorums = quorums
         self._latest: dict[int, Report] = {}
+
+    @property
+    def members(self) -> list[int]:
+        """Their machines, in the order of their ids."""
+        configuration = self._eye.configuration
+        return [machine_of(configuration.name_of(at)) for at in range(configuration.replica_count)]
 
     async def look(self) -> dict[int, Report]:
         """What all replicas that answer say now."""
-        everyone = range(self._quorums.replica_count)
-        reports = await asyncio.gather(*map(self._ask, everyone))
-        return {replica: report for replica, report in zip(everyone, reports, strict=True) if report is not None}
+        members = self.members
+        answers = await asyncio.gather(*map(self._ask, range(len(members))))
+        if members != self.members:  # the ids have shifted meanwhile
+            return {}
+        reports = {replica: report for replica, report in zip(members, answers, strict=True) if report is not None}
+        self._latest |= reports
+        return reports
 
-    async def _ask(self, replica: int) -> Report | None:
+    async def _ask(self, replica_id: int) -> Report | None:
         try:
-            self._latest[replica] = await self._eye.inspect(replica, _ANSWER_SECONDS)
+            return await self._eye.inspect(replica_id, _ANSWER_SECONDS)
         except RequestFailed:
             return None
-        return self._latest[replica]
 
     async def has_recovered(self, replica: int, seconds: float) -> bool:
         """Wait until a replica takes part and has executed everything that correct replicas had executed when this
@@ -67,10 +76,10 @@ class Watch:
         try:
             async with asyncio.timeout(seconds):
                 while True:
-                    reports = await self.look()
-                    if goal is None and len(reports) >= self._quorums.weak:
+                    reports, weak = await self.look(), quorums_of(len(self.members)).weak
+                    if goal is None and len(reports) >= weak:
                         executed = sorted((number(one, "last_executed") for one in reports.values()), reverse=True)
-                        goal = executed[self._quorums.weak - 1]
+                        goal = executed[weak - 1]
                     if goal is not None and replica in reports and _has_come_to(reports[replica], goal):
                         return True
                     await asyncio.sleep(_POLL_SECONDS)
@@ -97,7 +106,7 @@ class Watch:
             async with asyncio.timeout(seconds):
                 while True:
                     reports = (await self.look()).values()
-                    if len(reports) == self._quorums.replica_count and all(map(is_well, reports)) and holds(reports):
+                    if len(reports) == len(self.members) and all(map(is_well, reports)) and holds(reports):
                         return True
                     await asyncio.sleep(_POLL_SECONDS)
         except TimeoutError:
@@ -112,4 +121,4 @@ class Watch:
 
     def reports(self) -> dict[int, Report]:
         """What each replica said last."""
-        return dict(self._latest)
+        return {replica: self._latest[replica] for replica in self.members if replica in self._latest}
