@@ -44,26 +44,35 @@ def end_of_range(present, name, end):
 
 
 class Far(Scene):
+    delay = 150_000
+
     def _arrivals(self, sender, receiver, frame):
-        return [arrival + 150_000 for arrival in super()._arrivals(sender, receiver, frame)]
+        return [arrival + self.delay for arrival in super()._arrivals(sender, receiver, frame)]
 
     def _heal(self):
         """It would end the run."""
 
-    def see_answers_with(self, settings, seconds):
-        self.until(lambda: self.latest.settings == settings, seconds)
+    def see_answers_with(self, settings):
+        end = self.now + 120_000_000
+        while self.latest.settings != settings:
+            assert self.now < end
+            # Over long links it takes half an hour to fill the largest window, so only its end is walked on them.
+            core = self.core(0)
+            self.delay = 0 if (core.log.border or 0) > core.last_executed + 50 else Far.delay
+            self.said.clear()
+            self.wait(0.1)
         goal = self.clients[0].completed + 5
         self.until(lambda: self.clients[0].completed >= goal, 60)
 
 
 @cache  # many ends are equal
 def walk(wanted):
-    rules, seconds = "compiled" if native.is_used else "python", 60 + 3 * wanted.checkpoint_interval
+    rules = "compiled" if native.is_used else "python"
     change = MemberChange(0, settings=asdict(wanted))
     scene = Far(change, requests=10**6, rules=rules, events_max=10**7, **asdict(USUAL))
-    scene.see_answers_with(wanted, seconds)
+    scene.see_answers_with(wanted)
     scene.change(MemberChange(0, settings=asdict(USUAL)))
-    scene.see_answers_with(USUAL, seconds)
+    scene.see_answers_with(USUAL)
 
 
 CASES = [f"{name}: {end}" for name in LIVE for end in ENDS]
