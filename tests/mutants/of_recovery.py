@@ -121,7 +121,7 @@ OF_RECOVERY = [
     mutant(
         "a replica may recover as often as it likes",
         TABLE + "execute",
-        "time < last.time + self._pause",
+        "last.time <= time < last.time + self._pause",
         "False",
         "takeovers",
         "recover-often",

@@ -164,8 +164,9 @@ class RunningCluster:
         eventually(lambda: not is_alive(pid), f"the end of replica {replica_id}")
 
     def redis(self, **options: Any) -> redis.Redis:
-        """A new client of the gateway."""
+        """A new client of the gateway. redis-py's own timeout is too short for large values on a busy machine."""
         assert self.redis_port is not None
+        options.setdefault("socket_timeout", scaled(60))
         return redis.Redis(host=LOOPBACK, port=self.redis_port, **options)
 
     def status(self) -> dict[str, Any]:
