@@ -1,5 +1,5 @@
 # Alerts for Quorate; docs/operations/monitoring.md says what to do about each.
-# `critical` means that clients get no answers. Nothing that a client can cause raises an alert.
+# `critical` means that clients get no answers, or cannot write. A client can raise an alert only by filling the disks.
 groups:
   - name: quorate
     rules:
@@ -87,12 +87,25 @@ groups:
 
       - alert: QuorateDiskFillsUp
         expr: |
-          quorate_disk_free_bytes < 0.05 * quorate_disk_size_bytes
+          (quorate_disk_room_bytes or quorate_disk_free_bytes) < 0.05 * quorate_disk_size_bytes
             or predict_linear(quorate_disk_free_bytes[6h], 24 * 3600) < 0
               and quorate_disk_free_bytes < 0.4 * quorate_disk_size_bytes
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "The disk of replica {{ $labels.replica }} is nearly full, or will be within a day"}
+
+      - alert: QuorateDiskAlarm
+        # More than f replicas have to say so.
+        expr: count by (cluster_id) (quorate_disk_alarm == 1) * 3 > max by (cluster_id) (quorate_replicas) - 1
+        for: 30s
+        labels: {severity: critical}
+        annotations: {summary: "The disks are nearly full, and writes that add data are refused"}
+
+      - alert: QuorateVolumesExceedDisk
+        expr: quorate_disk_promised_bytes > clamp_min(quorate_disk_room_bytes, 0)
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "The disk of replica {{ $labels.replica }} cannot hold the volumes when they are full"}
 
       - alert: QuorateDiskSlow
         expr: quorate_disk_sync_seconds > 0.1

@@ -142,6 +142,30 @@ tests:
             exp_annotations: {summary: "The disk of replica 3 is nearly full, or will be within a day"}
       - {eval_time: 11m, alertname: QuorateLinkDown}
 
+  - name: the volumes exceed a disk, one replica claims the disk alarm, and later a second one
+    interval: 1m
+    input_series:
+      - {series: 'quorate_quorum{cluster_id="a",replica="0"}', values: 3x30}
+      - {series: 'quorate_replicas{cluster_id="a",replica="0"}', values: 4x30}
+      - {series: 'quorate_disk_alarm{cluster_id="a",replica="0"}', values: 1x30}
+      - {series: 'quorate_disk_alarm{cluster_id="a",replica="1"}', values: 0x10 1x19}
+      - {series: 'quorate_disk_room_bytes{cluster_id="a",replica="0"}', values: -5x30}
+      - {series: 'quorate_disk_promised_bytes{cluster_id="a",replica="0"}', values: 0x30}
+      - {series: 'quorate_disk_room_bytes{cluster_id="a",replica="1"}', values: 100x30}
+      - {series: 'quorate_disk_promised_bytes{cluster_id="a",replica="1"}', values: 200x30}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: QuorateDiskAlarm}
+      - eval_time: 13m
+        alertname: QuorateDiskAlarm
+        exp_alerts:
+          - exp_labels: {severity: "critical", cluster_id: "a"}
+            exp_annotations: {summary: "The disks are nearly full, and writes that add data are refused"}
+      - eval_time: 13m
+        alertname: QuorateVolumesExceedDisk
+        exp_alerts:
+          - exp_labels: {severity: "warning", replica: "1", cluster_id: "a"}
+            exp_annotations: {summary: "The disk of replica 1 cannot hold the volumes when they are full"}
+
   - name: a disk fills up, and another hangs
     interval: 1m
     input_series:

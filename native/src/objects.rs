@@ -18,8 +18,9 @@ use crate::state::shape::Address;
 use crate::state::table::Table;
 use crate::state::values::{plain_in_python, write_plain};
 
-/// The place of a field of `core.ports.Context`.
+/// The places of fields of `core.ports.Context`.
 const PREFIXES: usize = 4;
+const IS_DISK_FULL: usize = 8;
 /// An operation before its only call: an array of two, and the call that says that it has types.
 const ONE_CALL: [u8; 8] = [0x92, 0x94, 0xa0, 0xa0, 0xa2, 0x2a, 0x33, 0x90];
 /// An answer before the result of its only call: `ReturnedWithTypes` in msgpack.
@@ -203,7 +204,10 @@ impl DirectCalls {
         let Some(call) = Call::read(operation.cast::<PyBytes>()?.as_bytes()) else { return Ok(None) };
         let plans = Arc::clone(&self.plans.lock().unwrap_or_else(PoisonError::into_inner));
         let Some(plan) = plans.get(call.class).and_then(|methods| methods.get(call.method)) else { return Ok(None) };
-        if plan.is_given_up.load(Ordering::Relaxed) || !field(context, PREFIXES)?.cast::<PyTuple>()?.is_empty() {
+        if plan.is_given_up.load(Ordering::Relaxed)
+            || field(context, IS_DISK_FULL)?.is_truthy()?
+            || !field(context, PREFIXES)?.cast::<PyTuple>()?.is_empty()
+        {
             return Ok(None);
         }
         let key = [plan.prefix.as_str(), call.name].concat();

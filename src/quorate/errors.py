@@ -93,8 +93,8 @@ class RequestRefused(RequestFailed):
     """The client or the replicas refused the request.
 
     Executed: Possibly, at most once, if the replicas closed the session or revoked the client while the request was on
-    its way. Yes, if the message says that they no longer have its result. Not if it is a `RequestNotSent` or a
-    `PermissionDenied`, or the client was closed before the call.
+    its way. Yes, if the message says that they no longer have its result. Not if it is a `RequestNotSent`, a
+    `PermissionDenied` or a `DiskFull`, or the client was closed before the call.
 
     Safe to retry: Only if the operation is idempotent, or was not executed."""
 
@@ -127,6 +127,15 @@ class PermissionDenied(RequestRefused):
     Executed: No.
 
     Safe to retry: Yes, but it fails again until the client has the permission."""
+
+
+class DiskFull(RequestRefused):
+    """The replicas' disks are nearly full, and the operation may grow the state of a service of bytes. Replicated
+    classes and files raise `OSError` with `ENOSPC` instead.
+
+    Executed: No.
+
+    Safe to retry: Yes, but it fails again until data is deleted or the disks are enlarged."""
 
 
 class AwaitsApproval(RequestFailed):

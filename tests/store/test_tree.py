@@ -169,7 +169,7 @@ def test_a_full_disk_delays_a_checkpoint_and_changes_no_result(tmp_path, monkeyp
         with pytest.raises(OSError) as raised:
             store.tree.write_checkpoint(1)
         assert (raised.value.errno, store.read_block(7)) == (errno.ENOSPC, model[7])
-        engine._database.set_mapsize(1 << 30)
+        monkeypatch.setattr(lmdb_engine, "_MAP_BYTES_MAX", 1 << 30)
         assert store.tree.write_checkpoint(1) == digest_of(model)
 
 

@@ -24,6 +24,7 @@ const LONGEST_ANSWER: usize = 64;
 const TIME: usize = 1;
 const PREFIXES: usize = 4;
 const STATE_FORMAT: usize = 5;
+const IS_DISK_FULL: usize = 8;
 /// The key under which `changes.Changes` notes until when changes are tracked.
 const TRACKED_UNTIL: &[u8] = b"tracked until";
 
@@ -120,6 +121,7 @@ impl HotCommands {
         let before = self.begun.lock().unwrap_or_else(PoisonError::into_inner).take();
         let begun = match before {
             Some(begun) => Some(begun),
+            None if field(context, IS_DISK_FULL)?.is_truthy()? => None,
             None if !field(context, PREFIXES)?.cast::<PyTuple>()?.is_empty() => None,
             None => {
                 let milliseconds = field(context, TIME)?.extract::<u64>()? / 1000;

@@ -74,7 +74,7 @@ impl Replica {
     ) -> PyResult<Option<Bound<'py, PyBytes>>> {
         let (py, known) = (operation.py(), &self.python.known);
         let (seed, prefixes) = (PyBytes::new(py, b""), grant.prefixes.bind(py));
-        let fields = (client, 0, seed, 0, prefixes, self.state.state_format, false, py.None());
+        let fields = (client, 0, seed, 0, prefixes, self.state.state_format, false, py.None(), false);
         let context = self.python.tuple(py, &known.context, fields)?;
         let found = known.look.bind(py).call1((&self.python.objects.core, operation, context))?;
         self.collect_effects(py)?;

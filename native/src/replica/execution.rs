@@ -146,9 +146,9 @@ impl Replica {
     }
 
     /// Whether all requests of a batch are new ones of open sessions, of clients that may change what they like. Python
-    /// executes the others, and what is replayed (DISK-7).
+    /// executes the others, what is replayed (DISK-7), and everything during the disk alarm (SPACE-3).
     fn is_ordinary(&mut self, py: Python<'_>, number: u64, batch: &Batch) -> PyResult<bool> {
-        if number <= self.state.replay.until || batch.time > TIME_MAX as u64 {
+        if number <= self.state.replay.until || batch.time > TIME_MAX as u64 || self.state.disk_alarm {
             return Ok(false);
         }
         let mut sessions = HashSet::with_capacity(batch.requests.len());
@@ -298,7 +298,17 @@ impl Replica {
             Some(_) => get!(get!(self.python.objects.tables.bind(py), approvals), permitted_version),
             None => py.None().into_bound(py),
         };
-        let fields = (client, state.time.now, seed, number, prefixes, state.state_format, is_administrator, permitted);
+        let fields = (
+            client,
+            state.time.now,
+            seed,
+            number,
+            prefixes,
+            state.state_format,
+            is_administrator,
+            permitted,
+            state.disk_alarm,
+        );
         self.python.tuple(py, &self.python.known.context, fields)
     }
 

@@ -156,7 +156,7 @@ impl Replica {
             let requests = self.state.waiting.take(count, size);
             self.state.waiting_is_changed = true;
             self.propose_batch(py, number, requests)?;
-            if self.state.interval.size >= self.python.settings.checkpoint_bytes {
+            if self.state.interval.size >= self.state.checkpoint_bytes {
                 self.ask(py, |known| &known.fill_interval)?; // CP-6
             }
         }

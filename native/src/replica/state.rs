@@ -241,6 +241,8 @@ pub struct State {
     pub seed: Digest,
     pub state_format: u64,
     pub takes_digests: bool,
+    pub disk_alarm: bool,
+    pub checkpoint_bytes: u64,
     pub interval: Interval,
     pub answered: Ordered<Session, Answered>,
     /// By session its last large results, with their digest.

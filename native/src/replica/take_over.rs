@@ -114,6 +114,8 @@ impl Replica {
             seed: read!(tables, seed),
             state_format: read!(tables, state_format),
             takes_digests: read!(core, takes_digests),
+            disk_alarm: read!(get!(tables, disks), alarm),
+            checkpoint_bytes: read!(core, checkpoint_bytes),
             promised: read!(reads, promised),
             attempts: Attempts::read(&self.python, py)?,
             replay: Replay::read(&core)?,

@@ -79,6 +79,7 @@ def _tables_for(new: ClusterConfiguration, tables: TablesSnapshot, number: int) 
         rows={key: row for key, row in tables.rows.items() if key not in rows or not rows[key].revoked_at},
         access=access,
         recoveries=b"",
+        disks=b"",
         state_format=STATE_FORMAT,
         members=members.for_new_incarnation(tables.members),
         approvals=approvals.for_new_incarnation(tables.approvals, new.approvals, number, tables.time, names),

@@ -337,7 +337,7 @@ def _let_in(tables: TablesSnapshot, client: bytes, number: int) -> tuple[TablesS
     """The tables in which the client of the restored folder is an administrator, and its new name; no name when it may
     use the cluster anyway. In the new incarnation nobody has recovered yet. A new administrator needs no approval:
     it has the keys of all replicas."""
-    tables = replace(tables, recoveries=b"", members=members.for_new_incarnation(tables.members))
+    tables = replace(tables, recoveries=b"", disks=b"", members=members.for_new_incarnation(tables.members))
     rows = {row.grant.public_key: row for row in decode_rows(tables.access)}
     present = rows.get(client)
     if present is not None and present.revoked_at:

@@ -30,6 +30,7 @@ from quorate.runtime.bootstrap import run_replica
 from quorate.runtime.crashes import (
     first_failure,
     go_on_in_python,
+    is_bus_error,
     is_panic,
     take_crash,
     watch_for_crashes,
@@ -109,7 +110,11 @@ def _run(folder: Path, metrics: Address | None) -> None:
     log_if_native_is_missing()
     if native.is_used:
         crash = take_crash(loaded.path)
-        if crash is not None:
+        if crash is not None and is_bus_error(crash):
+            remedy = "check the disk; if it happens again, run `quorate recover FOLDER --clean`"
+            fields = {"replica": loaded.replica_id, "crash": crash, "remedy": remedy}
+            logging.getLogger("quorate").error("mapped-file-failed", extra={"fields": fields})
+        elif crash is not None:
             _leave_compiled_parts(loaded.replica_id, crash)
         watch_for_crashes(loaded.path)
     fittings = _Watched()
@@ -165,7 +170,7 @@ class _Watched(Fittings):
 
     def disk(self) -> Disk:
         """What is known of its disk. Any thread may ask."""
-        return Disk() if self._assembly is None else self._assembly.disk_probe.disk
+        return Disk() if self._assembly is None else self._assembly.disk()
 
     def hand_over(self) -> None:
         """Leave the votes and the state to the next process, if they are known and on no disk. If that fails, the next

@@ -26,7 +26,7 @@ from quorate.client.waiting import (
     time_out,
 )
 from quorate.config import ClusterConfiguration
-from quorate.errors import OperationFailed, PermissionDenied, RequestFailed, RequestRefused
+from quorate.errors import DiskFull, OperationFailed, PermissionDenied, RequestFailed, RequestRefused
 from quorate.messages.protocol import Reply
 from quorate.net.alarm import Alarm, microseconds_now
 
@@ -38,6 +38,7 @@ _OPERATION_FAILED: Final = (
     "the service failed at this operation, or its result was above reply_bytes_max: see the replicas' logs"
 )
 _ONLY_READS: Final = "this client may only read, and the operation may change something: it was not executed"
+_DISK_FULL: Final = "not executed, as the replicas' disks are nearly full: delete data, or enlarge the disks"
 _STALLED_MICROSECONDS: Final = 100_000
 """If no request was begun or answered for so long, something is wrong."""
 _HOLD_MICROSECONDS: Final = 10_000
@@ -372,6 +373,8 @@ class Coalescer:
                 continue  # its time was up, or its caller gave up
             if result is None and completed.is_restricted:
                 waiting.future.set_exception(PermissionDenied(_ONLY_READS))
+            elif completed.is_disk_full:
+                waiting.future.set_exception(DiskFull(_DISK_FULL))
             elif result is None:
                 waiting.future.set_exception(OperationFailed(_OPERATION_FAILED))
             else:

@@ -74,6 +74,7 @@ class Completed(NamedTuple):
 
     results: Results
     is_restricted: bool = False
+    is_disk_full: bool = False
 
 
 class Failed(NamedTuple):
@@ -513,7 +514,8 @@ class Session:
             return
         self._last_used = now
         self._operations = None
-        self._effects.append(Completed(ballot.results, ballot.outcome == Outcome.READ_ONLY))
+        outcome = ballot.outcome
+        self._effects.append(Completed(ballot.results, outcome == Outcome.READ_ONLY, outcome == Outcome.DISK_FULL))
 
     def _on_administered(self, ballot: Ballot, now: int) -> None:
         self._operations = None
@@ -577,6 +579,7 @@ _RULES: Final[dict[tuple[Step, int], Callable[[Session, Ballot, int], None]]] = 
     (Step.OPENING, Outcome.DENIED): Session._on_denied,
     (Step.REQUEST, Outcome.EXECUTED): Session._on_executed,
     (Step.REQUEST, Outcome.READ_ONLY): Session._on_executed,
+    (Step.REQUEST, Outcome.DISK_FULL): Session._on_executed,
     (Step.REQUEST, Outcome.SESSION_CLOSED): Session._on_closed,
     (Step.REQUEST, Outcome.STALE): Session._on_stale_request,
     (Step.REQUEST, Outcome.DENIED): Session._on_denied,

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from quorate.core.context import Core
+from quorate.core.disk_table import OUT_OF_TURN
 from quorate.core.log import OpenBatch, Slim
 from quorate.core.members import SAID_BEFORE
 from quorate.core.new_view import refuted
@@ -60,7 +61,7 @@ BATCHES_AHEAD: Final = 16
 """As many of the largest batches may be held that cannot be executed yet."""
 SMALL_PART: Final = 16
 """Batches smaller than this part of the largest are not counted: a window full of them is no more."""
-_PAST: Final = {LEFT, DONE, KNOWN, OLDER, OUTDATED, RECOVERED, SAID_BEFORE}
+_PAST: Final = {LEFT, DONE, KNOWN, OLDER, OUTDATED, RECOVERED, SAID_BEFORE, OUT_OF_TURN}
 ORDINARY: Final = LAGS | _PAST | {FAR_AHEAD, UNWANTED, NOT_HELD, OWN, TOO_MUCH, UNSIGNED, NEW_FORM}
 """Refusals that an honest network brings about. All others are incidents: somebody is wrong, or lies."""
 
@@ -141,11 +142,13 @@ def may_wait(core: Core, message: Request, frame: bytes) -> Reason:
     - it is signed, where its client is not believed without: its MACs may hold here alone (REQ-3);
     - by the access table as it is executed here its client is known and not revoked, and is an administrator where it
       changes the table (ACCESS-3). Execution judges again, for good; but as nobody is demoted, a client that is no
-      administrator never was one, and is told so at once. A replica may ask to recover, and for nothing else (REC-1).
-      A newcomer may say that it is ready (MEMBER-2).
+      administrator never was one, and is told so at once. A replica may ask to recover (REC-1), or report on its
+      disk (SPACE-1). A newcomer may say that it is ready (MEMBER-2).
     """
     if message.client in core.doubted and not core.auth.is_signed_request(frame):
         return UNSIGNED
+    if core.tables.disk_report(message) is not None:
+        return None if core.tables.disks.is_next(message) else OUT_OF_TURN
     if core.tables.recoveries.replica_of(message.client) is not None:
         return core.tables.recoveries.doubt_request(message)
     if core.tables.members.readiness(message.client) is not None:

@@ -136,6 +136,10 @@ class Core:
         self.next_sequence_number = 1
         """The number that the primary gives to its next batch."""
         self.interval = Interval()
+        self.checkpoint_bytes = self.settings.checkpoint_bytes
+        """The setting, or less if the disk is too small for it (SPACE-4)."""
+        self.checkpoint_seen_at = 0
+        """While space is short: when a checkpoint was last in progress."""
         self.touched: set[int] = set()
         """The slots that something was learned about since the last `settle`."""
         self.parked: set[int] = set()

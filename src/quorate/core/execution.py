@@ -17,6 +17,7 @@ from typing import Final
 from quorate import features
 from quorate.core import checkpoints, epochs, guard, reconfiguration
 from quorate.core.context import Core
+from quorate.core.disk_table import DiskReport
 from quorate.core.effects import CloseLinks
 from quorate.core.guard import raise_own_trouble
 from quorate.core.log import OpenBatch, Phase
@@ -25,8 +26,9 @@ from quorate.core.ports import Context
 from quorate.core.replies import send_reply
 from quorate.core.state import Execution, Mode, Tentative
 from quorate.core.suspicion import slow_primary, watch
-from quorate.core.tables import Results, Verdict
+from quorate.core.tables import ReplicatedTables, Results, Verdict
 from quorate.errors import InvariantViolation, require
+from quorate.messages.access import Grant
 from quorate.messages.protocol import Outcome, Request
 from quorate.nesting import equal_nesting
 
@@ -194,7 +196,8 @@ def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[Exe
         core.reads.changed_at = sequence_number
     if is_due:
         tables = core.tables
-        guard.tick(core, Context(b"", tables.time, tables.seed, sequence_number, (), tables.state_format))
+        context = Context(b"", tables.time, tables.seed, sequence_number, (), tables.state_format)
+        guard.tick(core, context._replace(is_disk_full=tables.disks.alarm))
     return [execute_request(core, request, sequence_number, index) for index, request in enumerate(batch.requests)]
 
 
@@ -238,6 +241,8 @@ def shut_out(core: Core, client: bytes) -> None:
 
 def execute_request(core: Core, request: Request, sequence_number: int, index: int) -> Execution:
     """Judge the request that is number *index* in its batch, and run it if it is new (EXEC-2)."""
+    if (report := core.tables.disk_report(request)) is not None:
+        return record_disk_report(core, request, report, sequence_number)
     if core.tables.recoveries.replica_of(request.client) is not None:
         return recover(core, request, sequence_number)
     if core.tables.members.readiness(request.client) is not None:
@@ -247,7 +252,7 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
         time = core.tables.time
         verdict, revoked = core.tables.change_access(request, sequence_number, core.settings.reply_bytes_max)
         if core.tables.time < time:
-            guard.time_set_back(core, time - core.tables.time)
+            guard.call_optional(core, "time_set_back", time - core.tables.time)  # TIME-4
         return Execution(request, verdict, tuple(revoked))
     if request.session == 0:
         return Execution(request, core.tables.open_session(request, sequence_number, index))
@@ -261,9 +266,18 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
     return Execution(request, verdict)
 
 
+def record_disk_report(core: Core, request: Request, report: DiskReport, sequence_number: int) -> Execution:
+    """SPACE-1, SPACE-5. A report gets no reply. Nor is it progress, since a faulty primary can make any number."""
+    disks = core.tables.disks
+    before = disks.capacity
+    disks.execute(request, report, sequence_number)
+    if disks.capacity is not None and disks.capacity != before:
+        guard.call_optional(core, "fit_to_disks", disks.capacity)
+    return Execution(request, Verdict(False, Outcome.DENIED, ()))
+
+
 def recover(core: Core, request: Request, sequence_number: int) -> Execution:
-    """Execute a request of a replica, which may only ask to recover. There is no reply: the replica executes this
-    itself."""
+    """Execute a replica's request to recover. There is no reply: the replica executes this itself."""
     row = core.tables.recoveries.execute(request, sequence_number, core.tables.time)
     if row is None:
         return Execution(request, Verdict(False, Outcome.DENIED, ()))
@@ -278,22 +292,16 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
 
     ACCESS-4: if the client may only read, operations that may change something are not executed. Their results are
     None, and the outcome says why.
+
+    SPACE-3: the same holds during the disk alarm for operations that may grow the state. The reply ends before a
+    failed operation could be mistaken for a refused one.
     """
     tables = core.tables
     if core.guard.is_skipping:  # GUARD-4: the service is not asked at all
         return Outcome.EXECUTED, (None,) * len(request.operations)
     grant = tables.access.grant(request.client)
     assert grant is not None
-    context = Context(
-        request.client,
-        tables.time,
-        tables.seed,
-        sequence_number,
-        grant.prefixes,
-        tables.state_format,
-        grant.is_administrator,
-        tables.approvals.permitted_version,
-    )
+    context = context_of(tables, grant, sequence_number)
     outcome = Outcome.EXECUTED
     results: list[bytes | None] = []
     limit, size = core.settings.reply_bytes_max, 0
@@ -304,6 +312,13 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
             outcome = Outcome.READ_ONLY
             results.append(None)
             continue
+        is_refused = context.is_disk_full and not runs_on_full_disk(core, operation)
+        if results and is_refused != (outcome == Outcome.DISK_FULL):
+            break
+        if is_refused:
+            outcome = Outcome.DISK_FULL
+            results.append(None)
+            continue
         result = execute_operation(core, operation, context)
         room = limit if tables.state_format >= features.LIMIT_PER_RESULT else limit - size
         if result is not None and len(result) > room:
@@ -311,6 +326,26 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
         size += 0 if result is None else len(result)
         results.append(result)
     return outcome, tuple(results)
+
+
+def context_of(tables: ReplicatedTables, grant: Grant, sequence_number: int) -> Context:
+    """The context of a client's operations."""
+    return Context(
+        grant.public_key,
+        tables.time,
+        tables.seed,
+        sequence_number,
+        grant.prefixes,
+        tables.state_format,
+        grant.is_administrator,
+        tables.approvals.permitted_version,
+        tables.disks.alarm,
+    )
+
+
+def runs_on_full_disk(core: Core, operation: bytes) -> bool:
+    """SPACE-3: whether an operation is executed during the disk alarm."""
+    return bool(guard.call_optional(core, "runs_on_full_disk", operation)) or only_reads(core, operation)
 
 
 def execute_operation(core: Core, operation: bytes, context: Context) -> bytes | None:

@@ -198,17 +198,6 @@ def tick(core: Core, context: Context) -> None:
         core.guard.tick_rests_until = core.now + FIRST_PAUSE
 
 
-def time_set_back(core: Core, microseconds: int) -> None:
-    """TIME-4: let the service move its deadlines, if it has the optional method `time_set_back`."""
-    run = None if core.guard.is_skipping else getattr(core.service, "time_set_back", None)
-    try:
-        if run is not None:
-            run(microseconds)
-    except Exception as error:  # noqa: BLE001 - GUARD-1
-        raise_own_trouble(error)
-        core.refuse("SERVICE", f"raised {type(error).__name__}", "time_set_back")
-
-
 def next_deadline(core: Core) -> int | None:
     """GUARD-1: the agreed time at which the service wants its next tick; None: it wants none, or does not say."""
     try:
@@ -216,6 +205,17 @@ def next_deadline(core: Core) -> int | None:
         return None if deadline is None else min(max(int(deadline), 0), DEADLINE_MAX)
     except Exception as error:  # noqa: BLE001 - as in `requests.execute_operation`
         core.refuse("SERVICE", f"raised {type(error).__name__}", "next_deadline")
+        return None
+
+
+def call_optional(core: Core, method: str, argument: object) -> object:
+    """GUARD-1: call an optional method of the service. None: it is missing or has raised, or the batch is skipped."""
+    run = None if core.guard.is_skipping else getattr(core.service, method, None)
+    try:
+        return None if run is None else run(argument)
+    except Exception as error:  # noqa: BLE001 - GUARD-1
+        raise_own_trouble(error)
+        core.refuse("SERVICE", f"raised {type(error).__name__}", method)
         return None
 
 

@@ -80,7 +80,7 @@ def propose(core: Core) -> None:
     while core.is_primary and core.waiting.has_ready and has_room(core):
         settings = core.settings
         propose_batch(core, core.waiting.take(settings.batch_requests_max, settings.batch_bytes_max))
-        if core.interval.size >= settings.checkpoint_bytes:
+        if core.interval.size >= core.checkpoint_bytes:
             fill_interval(core)
 
 
@@ -240,6 +240,8 @@ def wait_for_execution(core: Core, batch: OpenBatch) -> None:
 
 def is_executed(core: Core, request: Request) -> bool:
     """Whether this request, or a later one of its session, was executed."""
+    if core.tables.disk_report(request) is not None:
+        return request.timestamp <= core.tables.disks.row(request.client).number
     if core.tables.recoveries.replica_of(request.client) is not None:
         return not core.tables.recoveries.is_new(request)
     if (newcomer := core.tables.members.readiness(request.client)) is not None:

@@ -36,6 +36,9 @@ class Context(NamedTuple):
     permitted_version: str | None = None
     """Where several administrators have to agree: the version of the replicated classes that they have permitted, or an
     empty text. None: one administrator decides."""
+    is_disk_full: bool = False
+    """Whether the replicas have agreed that their disks are nearly full. The state should not grow then. It is always
+    False in a query."""
 
 
 class Service(Protocol):

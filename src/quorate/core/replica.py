@@ -10,6 +10,7 @@ from quorate.core import (
     admission,
     awaits,
     checkpoints,
+    disk_space,
     epochs,
     execution,
     guard,
@@ -32,6 +33,7 @@ from quorate.core.context import Core
 from quorate.core.effects import Effect
 from quorate.core.ports import Authenticator, Entropy, Opened, Service
 from quorate.core.report import ReplicaReport, report_of
+from quorate.core.reserve import Space
 from quorate.core.state import Mode, check_invariants
 from quorate.core.suspicion import slow_primary, timers, unequal_primary
 from quorate.messages import protocol
@@ -183,6 +185,16 @@ class Replica:
         core = self._core
         core.now, core.wall = now, wall
         hand_over.step_down(core)
+
+    def must_note_space(self, space: Space) -> bool:
+        """Whether a measurement of the disk is worth a turn. Asking does not interrupt the native core."""
+        return disk_space.needs_action(self._core, space, self.last_executed)
+
+    def note_space(self, space: Space, now: int, wall: int) -> None:
+        """Take in a measurement of the disk (SPACE-1). Call `settle` afterwards."""
+        core = self.core
+        core.now, core.wall = now, wall
+        disk_space.on_space(core, space)
 
     def worked(self, took: int) -> None:
         """The last turn took so many microseconds, which `now` leaves out (TIMER-9)."""

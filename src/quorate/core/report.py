@@ -49,6 +49,8 @@ class ReplicaReport(Struct, frozen=True):
     configuration: int = 0
     """How many changes of members or settings have led to its configuration."""
     change: ChangeReport | None = None
+    disk_alarm: bool = False
+    """Whether the cluster refuses growth (SPACE-2)."""
 
 
 def report_of(core: Core) -> ReplicaReport:
@@ -79,6 +81,7 @@ def report_of(core: Core) -> ReplicaReport:
         service_trouble=guard.complaint(core),
         configuration=core.tables.members.number,
         change=report_of_change(core),
+        disk_alarm=core.tables.disks.alarm,
     )
 
 

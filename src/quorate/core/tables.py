@@ -1,7 +1,8 @@
 """The replicated tables of the core: what every correct replica has alike, besides the service's state.
 
 They are the client table (exactly-once execution, OSDI'99 4.1), the access table, the members, the approvals, the
-recoveries, the agreed time and the seed. Every checkpoint's digest covers them (ACCESS-5, EPOCH-4, MEMBER-1).
+recoveries, the disk reports, the agreed time and the seed. Every checkpoint's digest covers them (ACCESS-5, EPOCH-4,
+MEMBER-1).
 Views, replica ids and MACs are not in them, as these differ between correct replicas (facts 1.3).
 """
 
@@ -18,6 +19,7 @@ from quorate.core.access import AccessTable, access_digest
 from quorate.core.administration import administer
 from quorate.core.agreed_time import AgreedTime
 from quorate.core.approvals import Approvals
+from quorate.core.disk_table import DiskReport, DiskTable, report_in
 from quorate.core.members import Members
 from quorate.core.recoveries import Recoveries
 from quorate.errors import MalformedMessage, UnknownStateFormat
@@ -69,6 +71,7 @@ class TablesSnapshot(Struct, frozen=True, array_like=True):
     """See `AgreedTime`."""
     members: bytes = b""
     approvals: bytes = b""
+    disks: bytes = b""
 
     def digest(self, row_digests: dict[bytes, bytes] | None = None) -> bytes:
         """The digest of the tables, which a CHECKPOINT's digest covers. What the first format lacks counts only if it
@@ -85,6 +88,8 @@ class TablesSnapshot(Struct, frozen=True, array_like=True):
             hashed = sha256(b"quorate membership table" + hashed.digest() + sha256(self.members).digest())
         if self.approvals:
             hashed = sha256(b"quorate approvals" + hashed.digest() + sha256(self.approvals).digest())
+        if self.disks:
+            hashed = sha256(b"quorate disks" + hashed.digest() + sha256(self.disks).digest())
         for client in sorted(row_digests):
             hashed.update(row_digests[client])
         return hashed.digest()
@@ -116,6 +121,7 @@ class ReplicatedTables:
         self.approvals: Final = Approvals(approvals_needed)
         self.access: Final = access
         self.recoveries: Final = recoveries or Recoveries()
+        self.disks: Final = DiskTable(() if members is None else members.keys)
         self.state_format = state_format
         """The format of the replicated state (FORMAT-1): how operations are executed, and what a checkpoint holds."""
         self._sessions_max = sessions_max
@@ -152,6 +158,11 @@ class ReplicatedTables:
         """A batch begins, with its time (TIME-1, TIME-3) and its seed."""
         self.agreed_time = self.agreed_time.after(proposed_time, self.state_format)
         self.seed = sha256(self.seed + sequence_number.to_bytes(8, "big") + digest).digest()
+
+    def disk_report(self, request: Request) -> DiskReport | None:
+        """The report in a request, if that is a member's and the state format has disk reports."""
+        is_member = self.recoveries.replica_of(request.client) is not None
+        return report_in(request) if is_member and self.state_format >= features.DISK_ALARM else None
 
     def may_use(self, client: bytes) -> bool:
         """Whether this client may use the cluster."""
@@ -288,7 +299,7 @@ class ReplicatedTables:
     def _with_rows(self, rows: dict[bytes, bytes]) -> TablesSnapshot:
         members = b"" if self._members is None else self._members.encode()
         access, recoveries, time = self.access.encode(), self.recoveries.encode(), self.agreed_time
-        newer = self.state_format, time.proposed, members, self.approvals.encode()
+        newer = self.state_format, time.proposed, members, self.approvals.encode(), self.disks.encode()
         return TablesSnapshot(time.now, self.seed, rows, access, recoveries, *newer)
 
     def restore(self, snapshot: TablesSnapshot) -> None:
@@ -310,6 +321,7 @@ class ReplicatedTables:
             raise MalformedMessage(f"not a row of the client table: {error}") from None
         self.access.restore(snapshot.access)
         self.approvals.restore(snapshot.approvals)
+        self.disks.restore(snapshot.disks)
         is_present = self._members is None or self._members.restore(snapshot.members)
         self.recoveries.restore(snapshot.recoveries if is_present else b"")
         self.agreed_time = AgreedTime(snapshot.time, snapshot.proposed_time)
@@ -321,9 +333,9 @@ class ReplicatedTables:
 
 
 def encode_snapshot(snapshot: TablesSnapshot) -> bytes:
-    """The bytes of a snapshot, for the journal. Without the two newest tables they are those of older versions."""
-    is_new = snapshot.members or snapshot.approvals
-    return msgspec.msgpack.encode(snapshot if is_new else msgspec.structs.astuple(snapshot)[:-2])
+    """The bytes of a snapshot, for the journal. Without the newer tables they are those of older versions."""
+    end = None if snapshot.disks else -1 if snapshot.members or snapshot.approvals else -3
+    return msgspec.msgpack.encode(msgspec.structs.astuple(snapshot)[:end])
 
 
 def decode_snapshot(data: bytes) -> TablesSnapshot:

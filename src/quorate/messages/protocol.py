@@ -314,6 +314,8 @@ class Outcome:
     READ_ONLY: Final = 5
     """Executed, except for operations without a result. These may have changed something, and the client may only
     read."""
+    DISK_FULL: Final = 6
+    """Not executed: the operations may grow the state, and the disks are nearly full."""
 
 
 class BackupAnswer:

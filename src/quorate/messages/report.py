@@ -77,6 +77,10 @@ class Disk(Struct, frozen=True):
     """The median of the last minute."""
     waiting_seconds: _Seconds = 0.0
     """For how long the present probe has been waiting for the disk."""
+    room_bytes: Annotated[int, Meta(gt=-(2**63), le=2**63 - 1)] | None = None
+    """What the state may still take. It is negative once the reserve is in use."""
+    promised_bytes: Natural | None = None
+    """What it would still take if all volumes were filled."""
 
 
 class Report(Struct, frozen=True, kw_only=True):
@@ -107,6 +111,7 @@ class Report(Struct, frozen=True, kw_only=True):
     service_trouble: str | None = None
     configuration: Natural = 0
     change: ChangeReport | None = None
+    disk_alarm: bool = False
     # From the process.
     replica_count: Natural = 0
     address: str = ""

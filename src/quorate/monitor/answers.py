@@ -16,7 +16,7 @@ _IN_STATUS: Final = (
     *("storage_trouble", "service_trouble", "votes_lost", "epoch", "recovery_point", "version", "python"),
     *("class_version", "core", "compiled_parts", "turns", "native_turns", "state_format", "newest_state_format"),
     *("checkpoints", "clock_ahead_us", "agreed_time_ahead_us", "stalled_seconds", "recent_view_changes"),
-    *("certificate_days", "certificate_refused", "peers", "disk", "lag", "lag_seconds", "role"),
+    *("certificate_days", "certificate_refused", "peers", "disk", "disk_alarm", "lag", "lag_seconds", "role"),
 )
 """The part of an answer that `quorate status --json` shows."""
 

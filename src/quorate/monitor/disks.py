@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from quorate.core.quorum import quorums_of
+from quorate.messages.report import Disk
 from quorate.monitor.answers import Replica
+from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.health.readiness import hangs
 
 SLOW_SECONDS: Final = 0.25
@@ -46,8 +49,36 @@ def nearly_full_disks(replicas: Sequence[Replica]) -> Iterator[str]:
     """A note for each disk that is nearly full."""
     for replica in replicas:
         disk = None if replica.storage_trouble or is_full(replica) else replica.disk
-        if disk and is_nearly_full(disk.free_bytes or 0, disk.size_bytes or 0):
-            yield f"the disk of replica {replica.id} has only {(disk.free_bytes or 0) >> 20:,} MB free: make room"
+        if disk and disk.room_bytes is not None and disk.room_bytes < 0:
+            lacking = -(disk.room_bytes >> 20)
+            yield f"the disk of replica {replica.id} lacks {lacking:,} MB of its reserve: make room"
+        elif disk and is_nearly_full(free := _usable_bytes(disk), disk.size_bytes or 0):
+            yield f"the disk of replica {replica.id} has only {free >> 20:,} MB free: make room"
+
+
+def _usable_bytes(disk: Disk) -> int:
+    """Older releases do not report their room."""
+    return (disk.free_bytes or 0) if disk.room_bytes is None else disk.room_bytes
+
+
+def disk_alarm(replicas: Sequence[Replica]) -> Iterator[str]:
+    """A problem if f + 1 replicas say that the cluster refuses growth."""
+    if sum(replica.disk_alarm for replica in replicas) >= quorums_of(len(replicas)).weak:
+        yield "the disks are nearly full, so writes that add data are refused: delete data, or enlarge the disks"
+
+
+def oversized_volumes(replicas: Sequence[Replica]) -> Iterator[str]:
+    """A note if the volumes have more free space than some disks can hold."""
+    disks = {replica.id: replica.disk for replica in replicas if replica.disk}
+    excess = {
+        at: disk.promised_bytes - max(0, disk.room_bytes or 0) for at, disk in disks.items() if disk.promised_bytes
+    }
+    if small := [replica_id for replica_id, size in excess.items() if size > 0]:
+        yield (
+            f"full volumes would need up to {max(1, max(excess.values()) >> 20):,} MB more disk space at "
+            f"{name_replicas(small)}, counting twice their size: enlarge the disks, or shrink a volume with "
+            "`quorate invoke DIR volume NAME BYTES FILES`"
+        )
 
 
 def slow_disks(replicas: Sequence[Replica]) -> Iterator[str]:

@@ -19,7 +19,7 @@ from quorate.messages.report import (
 from quorate.monitor.answers import UNREACHABLE, Answer, NoAnswer, Replica
 from quorate.monitor.certificates import bad_certificates, fault_of, refused_client
 from quorate.monitor.diagnosis import Terms, diagnose, differing_classes, format_in_use, stalled_seconds
-from quorate.monitor.disks import full_disks, hanging_disks, is_full, nearly_full_disks
+from quorate.monitor.disks import disk_alarm, full_disks, hanging_disks, is_full, nearly_full_disks, oversized_volumes
 from quorate.monitor.links import Pair, can_form_quorums, dead_links, describe_links, fully_linked, seen_by_others
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.health.hearing import LAG_SECONDS
@@ -75,10 +75,11 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     found.problems.extend(text for _, text in differing)
     dead = dead_links(replicas, _status_intervals(replicas, settings.status_interval_ms))
     found.problems.extend(describe_links(dead))
-    for describe in (describe_lag, hanging_disks, full_disks, bad_certificates, refused_client):
+    for describe in (describe_lag, hanging_disks, full_disks, disk_alarm, bad_certificates, refused_client):
         found.problems.extend(describe(replicas))
     found.notes.extend(seen_by_others(replicas, quorums.weak, settings.status_interval_ms))
     found.notes.extend(nearly_full_disks(replicas))
+    found.notes.extend(oversized_volumes(replicas))
     silent = sum(1 for replica in replicas if replica.status in (LOST_VOTES, RECOVERING) or replica.votes_lost)
     return Health(
         n=quorums.replica_count,

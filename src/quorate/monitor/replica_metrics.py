@@ -27,6 +27,7 @@ _GAUGES: Final = {
     "stalled_seconds": ("stalled_seconds", "For how long nothing was executed although something waits."),
     "needs_state": ("needs_state", "1 while it has to fetch a checkpoint from the others."),
     "state_format": ("state_format", "The format of the replicated state."),
+    "disk_alarm": ("disk_alarm", "1 while the cluster refuses growth, as f + 1 disks are nearly full."),
     "client_links": ("client_links", "Open connections of clients."),
 }
 _COUNTERS: Final = {
@@ -99,6 +100,8 @@ class ReplicaMetrics:
 def _add_disk(families: Families, disk: Disk) -> None:
     families.gauge("disk_free_bytes", "Free space on the disk of its storage.", disk.free_bytes)
     families.gauge("disk_size_bytes", "The size of that disk.", disk.size_bytes)
+    families.gauge("disk_room_bytes", "What the state may still take before it reaches the reserve.", disk.room_bytes)
+    families.gauge("disk_promised_bytes", "What it would still take if all volumes were filled.", disk.promised_bytes)
     seconds = None if disk.sync_seconds is None else max(disk.sync_seconds, disk.waiting_seconds)
     text = "How long a test write takes to reach the disk: the median of a minute, or the one that hangs."
     families.gauge("disk_sync_seconds", text, seconds)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from quorate.monitor.disks import disk_alarm
 from quorate.monitor.health import Health, describe_report
 from quorate.runtime.health.readiness import why_not_voting
 
@@ -14,9 +15,10 @@ def doubt(report: Health) -> str | None:
         if (why := why_not_voting(replica)) is not None:
             why = replica.reason or replica.storage_trouble or replica.service_trouble or why
             return f"replica {replica.id} does not take part: {why}"
-    if report.problems:
-        return report.problems[0]
-    if not report.healthy:
+    harmless = list(disk_alarm(report.replicas))  # enlarging the disks may take a restart
+    if problems := [problem for problem in report.problems if problem not in harmless]:
+        return problems[0]
+    if len(report.voting) < report.n:
         return "the replicas are in different views"
     return None if report.faults_left > 0 else describe_report(report)
 

@@ -8,6 +8,8 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
 from quorate.compiled_replica import CompiledReplica, replica_for
@@ -16,7 +18,7 @@ from quorate.core.replay import stored_by
 from quorate.core.replica import Replica
 from quorate.folders.folder import ReplicaFolder
 from quorate.messages.members import Member, Membership, decode_members
-from quorate.messages.report import Heard
+from quorate.messages.report import Disk, Heard
 from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
 from quorate.net.links import LinkHandler
 from quorate.net.switchboard import switchboard_if_compiled
@@ -26,6 +28,7 @@ from quorate.runtime.disk.attempts import Executing
 from quorate.runtime.disk.compiled_writer import CompiledKeeper
 from quorate.runtime.disk.durability import Found, find, go_on_with, storage_of
 from quorate.runtime.disk.results_file import ResultsFile
+from quorate.runtime.disk.space_watch import SpaceWatch
 from quorate.runtime.driver import Outlet
 from quorate.runtime.health.disk_probe import DiskProbe
 from quorate.runtime.health.inspection import Inspector, Parts
@@ -109,6 +112,7 @@ class Assembly:
         self.credentials: Credentials | None = None
         """Its TLS certificate, as soon as it listens."""
         self.disk_probe: Final = DiskProbe(storage_of(folder))
+        self.space_watch: Final = SpaceWatch(folder, found, self.replica)
         self.lookout: Final = self._lookout(clock)
         parts = Parts(folder, self.replica, self.authenticator, roster, refusals, driver, clock, found, self.lookout)
         self._monitors: Final = Monitors(folder.path, clock.now, self.telemetry.say)
@@ -129,6 +133,11 @@ class Assembly:
     def has_lost_votes(self) -> bool:
         """Whether the replica has yet to recover."""
         return self.replica.core.succession.has_lost_votes
+
+    def disk(self) -> Disk:
+        """What is known of its disk. Any thread may ask."""
+        disk, space = self.disk_probe.disk, self.space_watch.space
+        return disk if space is None else replace(disk, room_bytes=space.room, promised_bytes=space.promised)
 
     def retire(self) -> None:
         """Its configuration has ended. Cut the references from the core back to here: they are cycles through the
@@ -166,7 +175,7 @@ class Assembly:
             lambda: self.driver.trouble,
             self._certificate_expires,
             replica.check_invariants,
-            lambda: self.disk_probe.disk,
+            self.disk,
             lambda: None if self.credentials is None else self.credentials.refused,
         )
         return Lookout(sources, quorums_of(configuration.replica_count), clock, self.telemetry, configuration.service)

@@ -199,6 +199,7 @@ def _chores(
     yield assembly.lookout.watch()
     yield _log_missing_peers(assembly)
     yield _look_up_members(assembly.folder.configuration)
+    yield assembly.space_watch.run(assembly.node)
     yield probe_unconnected(identity, assembly.folder.replica_id, assembly.roster, assembly.credentials)
     yield assembly.reachability.probe_newcomers(identity, assembly.credentials, assembly.could_vote)
     if assembly.results is not None:

@@ -55,6 +55,12 @@ def take_crash(folder: Path) -> str | None:
     return f"{lines[0].removeprefix('Fatal Python error: ')}, {place}"
 
 
+def is_bus_error(crash: str) -> bool:
+    """Whether the signal was SIGBUS, which `faulthandler` records only by name. It comes from a mapped file that is
+    damaged or unreadable, such as `store.mdb`, and would come without the extension too."""
+    return crash.startswith("Bus error")
+
+
 def is_panic(error: BaseException) -> bool:
     """Whether compiled code has found a defect of its own."""
     return type(error).__name__ == _PANIC

@@ -107,6 +107,7 @@ class WatchedService:
         self._present: Call | None = None
         self.execute = self.execution.execute
         self.only_reads_in = getattr(service, "only_reads_in", None)
+        self.fit_to_disks = getattr(service, "fit_to_disks", None)
         self.compiled = getattr(service, "compiled", None)
         self.stored_tree = stored_tree_of(service)
 
@@ -122,6 +123,11 @@ class WatchedService:
     def only_reads(self, operation: bytes) -> bool:
         """Whether the operation changes nothing."""
         return self._watch(Call("only_reads", operation), self._service.only_reads, operation)
+
+    def runs_on_full_disk(self, operation: bytes) -> bool:
+        """Whether the operation is executed while the disks are nearly full."""
+        ask = getattr(self._service, "runs_on_full_disk", None)
+        return ask is not None and bool(self._watch(Call("runs_on_full_disk", operation), ask, operation))
 
     def tick(self, context: Context) -> None:
         """What falls due."""

@@ -97,8 +97,8 @@ class Node:
         self._call_soon: Callable[[Callable[[], None]], object] | None = None
         """Calls the next turn; None: the node is not running."""
         self._is_turn_due = False
-        self._has_to_step_down = False
         self._next_turn: Callable[[], None] | None = None
+        self._timed_actions: dict[str, Callable[[int, int], None]] = {}
         self._began: int | None = None
         """When the next turn has begun already."""
         self.disk_hangs: Callable[[], bool] = lambda: False
@@ -117,12 +117,16 @@ class Node:
 
     def step_down(self) -> None:
         """In the next turn, tell the replica that it is about to stop."""
-        self._has_to_step_down = True
-        self._schedule()
+        self.with_next_time("step down", self._core.step_down)
 
     def in_next_turn(self, action: Callable[[], None]) -> None:
         """Tell the replica something from outside, just before it draws its conclusions. It replaces what waits."""
         self._next_turn = action
+        self._schedule()
+
+    def with_next_time(self, name: str, action: Callable[[int, int], None]) -> None:
+        """Call *action* with both clocks in the next turn. It replaces a waiting action of this name."""
+        self._timed_actions[name] = action
         self._schedule()
 
     def stop(self) -> None:
@@ -254,9 +258,9 @@ class Node:
             self._driver.begin_quick_turns(self._clock, self._deadline, self._alarm.deadline)
 
     def _tell_of_outside(self, now: int, wall: int) -> None:
-        if self._has_to_step_down:
-            self._has_to_step_down = False
-            self._core.step_down(now, wall)
+        while self._timed_actions:
+            _, timed_action = self._timed_actions.popitem()
+            timed_action(now, wall)
         action, self._next_turn = self._next_turn, None
         if action is not None:
             action()

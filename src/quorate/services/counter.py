@@ -44,6 +44,10 @@ class CounterService(TableService):
         """Answer `get` at once. Everything else has to be ordered."""
         return self.execute(operation, context) if operation.split() == [b"get"] else None
 
+    def runs_on_full_disk(self, operation: bytes) -> bool:
+        """Always: the state does not grow."""
+        return True
+
     def only_reads(self, operation: bytes) -> bool:
         """Only `add` changes something."""
         return operation.split()[:1] != [b"add"]

@@ -42,6 +42,7 @@ from quorate.objects.exceptions import write_exception
 from quorate.objects.execution import Execution, method_of
 from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
+from quorate.objects.growth import refuse_growth
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
 from quorate.objects.served import Served
 from quorate.objects.surroundings import Surroundings, surround
@@ -142,8 +143,11 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 else:
                     value = execution.call(call, has_types=has_types)
                 values.append(msgspec.Raw(value))
+            if context.is_disk_full and served is not None:
+                refuse_growth(served, calls[has_types:], self.table, rows)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
-            return self._raised(error, len(values), has_types, is_older=execution is None)
+            index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
+            return self._raised(error, index, has_types, is_older=execution is None)
         finally:
             surround(before)
         answer = encode_plain(ReturnedWithTypes(values) if has_types else Returned(values))
@@ -316,6 +320,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def query(self, operation: bytes, context: Context) -> bytes | None:
         """Answer an operation that only reads at once. None: it has to be ordered."""
         return self._asked(operation, context) if self.only_reads_in(operation, context.state_format) else None
+
+    def runs_on_full_disk(self, operation: bytes) -> bool:
+        """Always: an operation that turns out to grow the state is rolled back."""
+        return True
 
     def only_reads(self, operation: bytes) -> bool:
         """Whether all methods that are called are marked with `@quorate.reads`."""

@@ -47,6 +47,11 @@ class StoreService:
         something."""
         return False
 
+    def runs_on_full_disk(self, operation: bytes) -> bool:
+        """Whether a write is executed while the disks are nearly full. Return True for those that delete, or that check
+        `context.is_disk_full` themselves. The others fail with `DiskFull`."""
+        return False
+
     def query(self, operation: bytes, context: Context) -> bytes | None:
         """Answer an operation that only reads at once, by executing it on the present state. If it looks at the time
         or the seed, it is ordered instead."""

@@ -11,8 +11,8 @@
         def only_reads(self, operation):
             return operation == b"get"
 
-Two methods have to be written: `execute` and `only_reads`. Three may be: `query`, `tick` and `next_deadline`. The other
-methods of `quorate.Service` (checkpoints, state transfer) are here, and the same for everybody.
+Two methods have to be written: `execute` and `only_reads`. Others may be: `runs_on_full_disk`, `query`, `tick` and
+`next_deadline`. The rest of `quorate.Service` (checkpoints, state transfer) is here, and the same for everybody.
 """
 
 from __future__ import annotations
@@ -82,6 +82,11 @@ class TableService:
     def only_reads(self, operation: bytes) -> bool:
         """Whether *operation* changes nothing, whatever the state is. By default every operation may change
         something."""
+        return False
+
+    def runs_on_full_disk(self, operation: bytes) -> bool:
+        """Whether a write is executed while the disks are nearly full. Return True for those that delete, or that check
+        `context.is_disk_full` themselves. The others fail with `DiskFull`."""
         return False
 
     def query(self, operation: bytes, context: Context) -> bytes | None:

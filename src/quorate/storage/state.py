@@ -28,6 +28,8 @@ COPY_BYTES: Final = 1 << 20
 """So much of the oldest segment is written once more with a checkpoint, or as much as the checkpoint itself has."""
 REPAIR_BYTES: Final = 8 << 20
 """If a segment is damaged, so much is written once more with a checkpoint."""
+PEAK_FACTOR: Final = 3
+"""Compaction begins when the files have twice the state's size, and may have to copy all of the state once."""
 _GROUP_BYTES: Final = 256 << 10
 _NOWHERE: Final = (0, 0)
 _NEW_FILE: Final = "state.new"
@@ -98,6 +100,11 @@ class StateLog:
         """The damaged segments. Whatever counts in them, and in older ones, has to be written once more."""
         self._freed: dict[int, int] = {}
         """By segment without leaves that count, the version from which on it is not needed."""
+
+    @property
+    def spare_bytes(self) -> int:
+        """Minus the space that the files may still take although the state does not grow. Any thread may ask."""
+        return min(0, sum(self._used.copy().values()) - PEAK_FACTOR * self._live_bytes)
 
     def load(self, sequence_number: int) -> Loaded:
         """The state at a version that was stable. Raises what `read_log_file` raises, except FileNotFoundError."""

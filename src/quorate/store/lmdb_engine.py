@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import errno
 import os
+from collections import deque
 from itertools import islice
 from pathlib import Path
 from shutil import disk_usage
+from threading import Lock
 from typing import Final
 
 import lmdb
@@ -17,8 +19,10 @@ from quorate.store.engine import Changes, Unreadable
 STORE_FILE: Final = "store.mdb"
 DAMAGED_FILE: Final = "store.damaged"
 """What is left of a database that could not be read. It may be somebody's last copy, so it is kept."""
-_MAP_BYTES_MIN: Final = 1 << 30
+_MAP_STEP_MIN: Final = 64 << 20
 _MAP_BYTES_MAX: Final = 1 << 44
+_HELD_TRANSACTIONS: Final = 3
+"""LMDB does not reuse the pages of its latest transactions."""
 
 
 class LmdbEngine:
@@ -31,6 +35,13 @@ class LmdbEngine:
         self._is_read_only = is_read_only
         self._database: lmdb.Environment | None = None
         self._why_closed = "it is closed"
+        self._map_lock = Lock()
+        """Keeps the reading thread out while the writing one replaces the map."""
+        self._recently_used: deque[int] = deque(maxlen=_HELD_TRANSACTIONS)
+        self._file_bytes = 0
+        self._overhead = 1.0
+        self.reusable_bytes = 0
+        """An estimate of how much can be written before the file grows."""
         try:
             self._open()
         except Unreadable as error:
@@ -40,7 +51,7 @@ class LmdbEngine:
     def get(self, key: bytes) -> bytes | None:
         """The value; None: there is none."""
         try:
-            with self._opened().begin() as transaction:
+            with self._map_lock, self._begin_reading() as transaction:
                 return transaction.get(key)
         except (lmdb.Error, MemoryError) as error:
             raise self._translated(error) from error
@@ -48,7 +59,7 @@ class LmdbEngine:
     def keys_after(self, key: bytes, count: int) -> list[bytes]:
         """Up to so many of the next keys, in order."""
         try:
-            with self._opened().begin() as transaction:
+            with self._map_lock, self._begin_reading() as transaction:
                 cursor = transaction.cursor()
                 is_found = cursor.set_range(key + b"\0")
                 return list(islice(cursor.iternext(keys=True, values=False), count)) if is_found else []
@@ -58,12 +69,10 @@ class LmdbEngine:
     def write(self, changes: Changes) -> None:
         """Make the changes in one transaction, and sync it."""
         try:
-            with self._opened().begin(write=True) as transaction:
-                for key, value in sorted(changes.items()):
-                    if value:
-                        transaction.put(key, value)
-                    else:
-                        transaction.delete(key)
+            while not self._try_to_write(changes):
+                with self._map_lock:
+                    self._grow_map()
+            self._count_pages()
         except (lmdb.Error, MemoryError) as error:
             raise self._translated(error) from error
 
@@ -79,25 +88,72 @@ class LmdbEngine:
         if database is not None:
             database.close()
 
+    def _begin_reading(self) -> lmdb.Transaction[bytes]:
+        while True:
+            try:
+                return self._opened().begin()
+            except lmdb.MapResizedError:  # by the replica, if this is another process
+                self._grow_map()
+
+    def _try_to_write(self, changes: Changes) -> bool:
+        try:
+            with self._opened().begin(write=True) as transaction:
+                for key, value in sorted(changes.items()):
+                    if value:
+                        transaction.put(key, value)
+                    else:
+                        transaction.delete(key)
+        except lmdb.MapFullError:
+            return False
+        return True
+
+    def _grow_map(self) -> None:
+        """Reopen the file, because a `set_mapsize` that fails leaves the database without any map."""
+        size = self._opened().info()["map_size"]
+        if size >= _MAP_BYTES_MAX:
+            raise OSError(errno.ENOSPC, "the store has reached its largest size", os.fspath(self.path))
+        self.close()
+        try:
+            self._map(_larger_map(size))
+        except (lmdb.Error, MemoryError):
+            self._map(size)
+            raise
+
+    def _count_pages(self) -> None:
+        """A large value needs adjacent pages, so not all free pages are of use. Those that were free when the file last
+        had to grow count as overhead of the data."""
+        database = self._opened()
+        stat = database.stat()
+        used = (stat["branch_pages"] + stat["leaf_pages"] + stat["overflow_pages"]) * stat["psize"]
+        size = (database.info()["last_pgno"] + 1) * stat["psize"]
+        self._recently_used.append(used)
+        if size > self._file_bytes and len(self._recently_used) == _HELD_TRANSACTIONS:
+            self._overhead = size / max(1, *self._recently_used)
+        self._file_bytes = size
+        self.reusable_bytes = max(0, size - int(used * self._overhead))
+
+    def _map(self, size: int) -> None:
+        self._database = lmdb.open(
+            os.fspath(self.path),
+            map_size=size,
+            subdir=False,
+            readonly=self._is_read_only,
+            lock=not self._is_read_only,
+            readahead=False,  # it would push what is needed out of memory, once the file is larger than that
+            mode=0o600,
+        )
+
     def _open(self) -> None:
         try:
-            self._database = lmdb.open(
-                os.fspath(self.path),
-                map_size=_map_bytes(self.path.parent),
-                subdir=False,
-                readonly=self._is_read_only,
-                lock=not self._is_read_only,
-                readahead=False,  # it would push what is needed out of memory, once the file is larger than that
-                mode=0o600,
-            )
-            used = (self._database.info()["last_pgno"] + 1) * self._database.stat()["psize"]
+            self._map(_larger_map(self.path.stat().st_size if self.path.exists() else 0))
+            self._count_pages()
         except lmdb.Error as error:
             raise self._translated(error) from error
-        if used > _MAP_BYTES_MAX:
+        if self._file_bytes > _MAP_BYTES_MAX:
             raise Unreadable(f"{self.path}: its header is rotten")
-        if self.path.stat().st_size < used:
+        if self.path.stat().st_size < self._file_bytes:
             # Reading behind the end of a mapped file kills the process. Zeros are found to be damage, if they are read.
-            os.truncate(self.path, used)
+            os.truncate(self.path, self._file_bytes)
         sync_folder(self.path.parent)
 
     def _opened(self) -> lmdb.Environment:
@@ -109,8 +165,6 @@ class LmdbEngine:
         """LMDB passes on the system's errors with their numbers. Its own have negative ones."""
         if isinstance(error, MemoryError):
             code = errno.ENOMEM
-        elif isinstance(error, lmdb.MapFullError):
-            code = errno.ENOSPC
         elif isinstance(error, lmdb.PanicError):  # the disk has refused the header; the file is as it was
             return OSError(errno.EIO, "a write has failed; restart the replica", os.fspath(self.path))
         else:
@@ -131,7 +185,6 @@ def put_aside(folder: Path) -> None:
     path.with_name(f"{STORE_FILE}-lock").unlink(missing_ok=True)
 
 
-def _map_bytes(folder: Path) -> int:
-    """LMDB reserves addresses for the largest size that the file may get. Twice its disk leaves that room to grow."""
-    disk = os.statvfs(folder)
-    return min(max(2 * disk.f_blocks * disk.f_frsize, _MAP_BYTES_MIN), _MAP_BYTES_MAX)
+def _larger_map(size: int) -> int:
+    """The map reserves address space, which may be limited, so it stays close to the size of the file."""
+    return min(size + max(size // 4, _MAP_STEP_MIN), _MAP_BYTES_MAX)

@@ -219,13 +219,23 @@ class Tree:
 
     def scrub(self, sequence_number: int) -> None:
         """Check the next nodes of a held checkpoint, and remove some garbage."""
-        if self._frozen is not None or self._gathering is not None or not self.nodes.is_written(0):
+        if self._is_busy():
             return
         with suppress(StoreDamaged):  # it is noted
             self._scrubbed = self._check_from(self._scrubbed, self._roots.held.get(sequence_number, EMPTY))
+        self.collect_garbage()
+
+    def collect_garbage(self) -> None:
+        """Remove some nodes that no checkpoint needs."""
+        if self._is_busy() or self.damage is not None:
+            return
+        with suppress(StoreDamaged):  # it is noted
             for _ in self._collect(COLLECTED_A_ROUND, self._root):
                 pass
             self.nodes.flush()
+
+    def _is_busy(self) -> bool:
+        return self._frozen is not None or self._gathering is not None or not self.nodes.is_written(0)
 
     def _check_from(self, start: Path, root: bytes) -> Path:
         spent = 0

@@ -27,6 +27,7 @@ class FakeReport:
     is_waiting: bool = False
     view_changes: int = 0
     agreed_time: int = 0
+    disk_alarm: bool = False
     checkpoints: dict[int, dict[int, str]] = field(default_factory=dict)
 
 

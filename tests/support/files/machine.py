@@ -18,8 +18,8 @@ class Machine:
     def __init__(self):
         self.service, self.time, self.checkpoints = FileService(), 1_700_000_000 * SECOND, 0
 
-    def context(self, client=b"a", prefixes=(), is_administrator=True):
-        return Context(client * 32, self.time, bytes(32), 1, prefixes, is_administrator=is_administrator)
+    def context(self, client=b"a", prefixes=(), is_administrator=True, **more):
+        return Context(client * 32, self.time, bytes(32), 1, prefixes, is_administrator=is_administrator, **more)
 
     def run(self, operation, caller=SUPERUSER, after=(), lease=0, token=b"", **context):
         call = Call(operation, caller, tuple(after), lease, token)

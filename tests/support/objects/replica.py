@@ -35,6 +35,7 @@ class Replica:
         self.time = 1_800_000_000_000_000
         self.number = 0
         self.prefixes: tuple[bytes, ...] = ()
+        self.is_disk_full = False
         self.asked: list[str] = []
 
     def ask(self, operation: bytes, only_reads: bool) -> bytes:
@@ -51,7 +52,7 @@ class Replica:
         self.number += 1
         self.time += 1
         self.asked.append("ordered")
-        context = Context(b"c" * 32, self.time, b"s" * 32, self.number, self.prefixes)
+        context = Context(b"c" * 32, self.time, b"s" * 32, self.number, self.prefixes, is_disk_full=self.is_disk_full)
         return self.service.execute(operation, context)
 
     async def ask_later(self, operation: bytes, only_reads: bool) -> bytes:

@@ -1,4 +1,4 @@
-"""What volumes and their users have, and may have. It follows from the state alone, never from a replica's disk."""
+"""What volumes and their users have, and may have. It follows from the replicated state alone."""
 
 from __future__ import annotations
 
@@ -41,8 +41,9 @@ def _charge(tx: Transaction, table: Table[Account], key: tuple[int, ...], size: 
         return
     account = table.get(tx, *key)
     account = replace(account, bytes_used=account.bytes_used + size, files_used=account.files_used + files)
-    has_too_many_bytes = account.bytes_max is not None and account.bytes_used > account.bytes_max
-    has_too_many_files = account.files_max is not None and account.files_used > account.files_max
+    is_full = tx.is_disk_full and table is OF_VOLUMES
+    has_too_many_bytes = is_full or (account.bytes_max is not None and account.bytes_used > account.bytes_max)
+    has_too_many_files = is_full or (account.files_max is not None and account.files_used > account.files_max)
     if has_too_many_bytes or has_too_many_files:
         # A limit may have been lowered. Then calls that use no more than before still work.
         before_the_call = table.get(Transaction(tx.store), *key)

@@ -87,6 +87,20 @@ class FileService(StoreService):
         call = decode_call(operation)
         return call is None or call.only_reads
 
+    def runs_on_full_disk(self, operation: bytes) -> bool:
+        """Always: all volumes count as full then."""
+        return True
+
+    def promised_disk_bytes(self) -> int:
+        """The disk space that filling all volumes would take."""
+        return volumes.promised_disk_bytes(Transaction(self.store))
+
+    def fit_to_disks(self, capacity: int) -> None:
+        """SPACE-5: the disks of this new cluster have room for *capacity* bytes."""
+        tx = Transaction(self.store)
+        volumes.fit_first_volume(tx, capacity)
+        tx.commit()
+
     def next_deadline(self) -> int | None:
         """When the next chore is due."""
         return min(schedule.deadlines(Transaction(self.store)).values(), default=None)
@@ -108,7 +122,7 @@ class FileService(StoreService):
         tx.commit()
 
     def _answer(self, call: Call, context: Context) -> bytes:
-        run = Execution(Transaction(self.store), context, call)
+        run = Execution(Transaction(self.store, is_disk_full=context.is_disk_full), context, call)
         try:
             if call.lease:
                 leases.need_lease(run)

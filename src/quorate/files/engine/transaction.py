@@ -16,8 +16,9 @@ _encode = msgspec.msgpack.Encoder().encode
 class Transaction:
     """What one call has read and changed. The store sees nothing of it before `commit`."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, *, is_disk_full: bool = False) -> None:
         self.store: Final = store
+        self.is_disk_full: Final = is_disk_full
         self.rows: Final[dict[bytes, Any]] = {}
         """Decoded rows; None: there is no such row."""
         self.changed: Final[dict[bytes, Any]] = {}

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from quorate import features
 from quorate.files.engine import inodes
 from quorate.files.engine.accounts import OF_USERS, OF_VOLUMES
 from quorate.files.engine.execution import VOLUME_NAMES, Execution
@@ -18,7 +19,14 @@ from quorate.files.protocol.errors import Errno, need
 from quorate.files.protocol.results import Attributes, Names, Space
 
 FIRST_VOLUME: Final = operations.SetVolume(operations.DEFAULT_VOLUME, bytes_max=16 << 30, files_max=1 << 22)
-"""What a new cluster begins with."""
+"""What a new cluster begins with, if its disks are large enough."""
+DISK_FACTOR: Final = 2
+"""Bytes on disk for a byte in a volume. Large files take less, and small ones more."""
+_FITTED_PERCENT: Final = 75
+"""The first volume's share of small disks. The log of votes has yet to grow."""
+_PROMISED_MAX: Final = 1 << 62
+_IS_FIRST_SIZED: Final = Table("first volume sized", bool, False)
+"""Whether an administrator has chosen the first volume's size."""
 _NAME: Final = re.compile(rb"[A-Za-z0-9][A-Za-z0-9_.:-]*")
 _ROOTS: Final = Table("roots", dict[bytes, int], {})
 
@@ -44,6 +52,8 @@ def set_volume(run: Execution, operation: operations.SetVolume) -> Space:
     need(len(operation.volume) <= limits.VOLUME_NAME_BYTES_MAX, Errno.ENAMETOOLONG)
     need(_NAME.fullmatch(operation.volume), Errno.EINVAL)
     run.found = provide(run.tx, operation, run.now)
+    if operation.volume == FIRST_VOLUME.volume and run.context.state_format >= features.DISK_ALARM:
+        _IS_FIRST_SIZED.put(run.tx, True)
     return _space(run.tx, run.found, None)
 
 
@@ -68,6 +78,21 @@ def provide(tx: Transaction, wanted: operations.SetVolume, now: int) -> int:
         inodes.save(tx, Inode(root, root, S_IFDIR | 0o1777, 0, 0, 2, atime=now, mtime=now, ctime=now, parent=root))
     OF_VOLUMES.put(tx, replace(OF_VOLUMES.get(tx, root), bytes_max=wanted.bytes_max, files_max=wanted.files_max), root)
     return root
+
+
+def fit_first_volume(tx: Transaction, capacity: int) -> None:
+    """Shrink the first volume so that its free space fits into *capacity* bytes of disk."""
+    root = _ROOTS.get(tx)[FIRST_VOLUME.volume]
+    account = OF_VOLUMES.get(tx, root)
+    size = account.bytes_used + capacity * _FITTED_PERCENT // 100 // DISK_FACTOR
+    if not _IS_FIRST_SIZED.get(tx) and size < (account.bytes_max or 0):
+        OF_VOLUMES.put(tx, replace(account, bytes_max=size), root)
+
+
+def promised_disk_bytes(tx: Transaction) -> int:
+    """The disk space that filling all volumes would take."""
+    spaces = (_space(tx, root, None) for root in _ROOTS.get(tx).values())
+    return min(DISK_FACTOR * sum(max(0, space.bytes_max - space.bytes_used) for space in spaces), _PROMISED_MAX)
 
 
 def _space(tx: Transaction, volume: int, uid: int | None) -> Space:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final
 
 from quorate import features
@@ -20,8 +20,9 @@ from quorate.redis.engine.errors import (
     unknown_command,
 )
 from quorate.redis.engine.limits import LONGEST_NUMBER
-from quorate.redis.engine.memory import TRANSACTION_WITHOUT_MEMORY, WITHOUT_MEMORY
+from quorate.redis.engine.memory import OUT_OF_MEMORY
 from quorate.redis.engine.permission import check_command
+from quorate.redis.engine.watcher import discarded_transaction
 from quorate.redis.engine.work import A_COMMAND, AN_ARGUMENT, POSTPONED, OutOfWork, too_much_work
 
 if TYPE_CHECKING:
@@ -59,21 +60,23 @@ def run_transaction(call: Call, commands: list[list[bytes]], may_be_large: bool)
     """The replies to the commands of a transaction. If the budget, the room for replies or `maxmemory` does not cover
     them all, it raises CommandError and has changed nothing."""
     replies = _replies(call, commands, may_be_large)
+    watcher = call.keyspace.clock.watcher
+    all_or_none = partial(_all_or_none, OUT_OF_MEMORY if watcher is None else watcher.why_full)
     try:
-        return call.keyspace.atomically(_all_or_none, replies) if call.is_counted else b"".join(replies)
+        return call.keyspace.atomically(all_or_none, replies) if call.is_counted else b"".join(replies)
     except OutOfWork:
         reason = too_much_work("transaction", call.limits.work)
         raise CommandError(f"EXECABORT Transaction discarded because {reason}") from None
 
 
-def _all_or_none(replies: Iterator[bytes]) -> bytes:
+def _all_or_none(why_full: str, replies: Iterator[bytes]) -> bytes:
     found = list(replies)
     if _WITHOUT_ROOM in found:
         raise CommandError(
             "EXECABORT Transaction discarded because its replies exceed the limit of this service: ask for less"
         )
-    if WITHOUT_MEMORY in found:
-        raise CommandError(TRANSACTION_WITHOUT_MEMORY)
+    if CommandError(why_full).reply in found:
+        raise discarded_transaction(why_full)
     return b"".join(found)
 
 

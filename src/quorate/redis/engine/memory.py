@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING, Any, Final
 from quorate import features
 from quorate.redis.engine.choice import Choices
 from quorate.redis.engine.clock import Clock
-from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.frequency import Frequencies
 from quorate.redis.engine.paged.large_records import LargeHash
 from quorate.redis.engine.paged.pages import Paged
@@ -34,8 +33,9 @@ if TYPE_CHECKING:
     from quorate.redis.engine.keyspace import Database
 
 OUT_OF_MEMORY: Final = "OOM command not allowed when used memory > 'maxmemory'."
-WITHOUT_MEMORY: Final = CommandError(OUT_OF_MEMORY).reply
-TRANSACTION_WITHOUT_MEMORY: Final = f"EXECABORT Transaction discarded because of: {OUT_OF_MEMORY}"
+OUT_OF_DISK: Final = (
+    "OOM command not allowed when the replicas' disks are nearly full: delete keys, or enlarge the disks"
+)
 GROWING: Final = frozenset(
     {
         *("append", "bitfield", "bitop", "blmove", "brpoplpush", "copy", "decr", "decrby", "function|load"),

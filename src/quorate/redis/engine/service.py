@@ -30,6 +30,7 @@ from quorate.redis.engine.limits import (
     Limits,
     limits_for,
 )
+from quorate.redis.engine.memory import OUT_OF_DISK
 from quorate.redis.engine.operation import (
     Changes,
     Leave,
@@ -68,6 +69,7 @@ from quorate.redis.engine.reply import room_for
 from quorate.redis.engine.script_access import is_script_access
 from quorate.redis.engine.stream import ZERO, Stream, text_of
 from quorate.redis.engine.turns import answer_turn, take_in_turn
+from quorate.redis.engine.watcher import Watcher
 from quorate.redis.engine.work import A_QUERY, cost_of_compiled
 from quorate.state import HASHED_A_CALL
 
@@ -125,6 +127,8 @@ class RedisService:
                 case Piece() as piece:
                     if piece.size > largest:
                         raise string_too_long(self._keyspace.longest_string)
+                    if context.is_disk_full:
+                        raise CommandError(OUT_OF_DISK)
                     pieces.put(client, piece, now, largest)
                     return b""
                 case Fetch() as fetch:
@@ -166,10 +170,15 @@ class RedisService:
         self._looked_at = None  # no query follows, and it may be large
         return is_write
 
+    def _begin(self, context: Context) -> None:
+        self._keyspace.begin(context.time, context.state_format)
+        if context.is_disk_full:
+            self._keyspace.clock.watcher = Watcher(self._keyspace, is_disk_full=True)
+
     def _execute(self, operation: bytes, context: Context, limits: Limits, begun: Begun | None) -> bytes:
         """Execute an operation that is whole."""
         if begun is None:
-            self._keyspace.begin(context.time, context.state_format)
+            self._begin(context)
         replies, done = begun or (b"", 0)
         if done == ALL:
             return replies
@@ -278,6 +287,10 @@ class RedisService:
             return False  # they change who is served first
         self._looked_at = operation, decoded, commands
         return all(map(is_query, commands)) or not any(map(_may_write, commands))
+
+    def runs_on_full_disk(self, operation: bytes) -> bool:
+        """Always: single commands are refused then, as at `maxmemory`."""
+        return True
 
     def only_reads_in(self, operation: bytes, state_format: int) -> bool:
         """`only_reads`, as all replicas decide it while the state has this format. Older replicas do not know the newer

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from quorate import features
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.events import CLASS_OF, Change, Event, events_of
-from quorate.redis.engine.memory import GROWING, OUT_OF_MEMORY, TRANSACTION_WITHOUT_MEMORY
+from quorate.redis.engine.memory import GROWING, OUT_OF_DISK, OUT_OF_MEMORY
 
 if TYPE_CHECKING:
     from quorate.redis.engine.command import Call, Command
@@ -25,12 +25,18 @@ def wanted_events(setting: bytes) -> frozenset[int]:
     return frozenset(setting) if set(setting) & set(b"KE") else frozenset()
 
 
+def discarded_transaction(reason: str) -> CommandError:
+    """The error of a transaction, one of whose commands was refused."""
+    return CommandError(f"EXECABORT Transaction discarded because of: {reason}")
+
+
 class Watcher:
     """Watches one operation."""
 
-    __slots__ = ("_keyspace", "_later", "_touched", "are_all_changed", "is_full", "keys")
+    __slots__ = ("_is_disk_full", "_keyspace", "_later", "_touched", "are_all_changed", "is_full", "keys")
 
-    def __init__(self, keyspace: Keyspace) -> None:
+    def __init__(self, keyspace: Keyspace, *, is_disk_full: bool = False) -> None:
+        self._is_disk_full = is_disk_full
         self._keyspace = keyspace
         self.keys: set[bytes] = set()
         """The keys that the operation has changed."""
@@ -41,6 +47,11 @@ class Watcher:
         """The keys that the present command has changed, and whether they were there before."""
         self._later: list[Event] = []
         """Events that come behind those of the command."""
+
+    @property
+    def why_full(self) -> str:
+        """The error of a command that `is_full` refuses."""
+        return OUT_OF_DISK if self._is_disk_full else OUT_OF_MEMORY
 
     def note(self, database: Database, key: bytes) -> None:
         """The key is about to change."""
@@ -70,10 +81,10 @@ class Watcher:
         around = self._touched, self.is_full
         self._touched = {}
         if self.is_full is None:
-            self.is_full = self._keyspace.memory.is_full
+            self.is_full = self._is_disk_full or self._keyspace.memory.is_full
         try:
             if self.is_full and command.name in GROWING:
-                raise CommandError(OUT_OF_MEMORY)
+                raise CommandError(self.why_full)
             reply = command.handler(call, arguments)
             self._tell(command, arguments)
             return reply
@@ -84,9 +95,9 @@ class Watcher:
 
     def begin_transaction(self, names: Iterable[str]) -> None:
         """All of these commands are run, or none of them if there is no memory left for one."""
-        self.is_full = self._keyspace.memory.is_full
+        self.is_full = self._is_disk_full or self._keyspace.memory.is_full
         if self.is_full and not GROWING.isdisjoint(names):
-            raise CommandError(TRANSACTION_WITHOUT_MEMORY)
+            raise discarded_transaction(self.why_full)
         if self._keyspace.clock.state_format < features.STRICT_MAXMEMORY:
             self.is_full = False  # so its scripts ignored the limit
 

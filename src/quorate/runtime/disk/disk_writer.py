@@ -59,6 +59,10 @@ class CheckedFile(Protocol):
 class States(Protocol):
     """Where a keeper writes checkpoints: `storage.state.StateLog`, or `runtime.disk.stored_state.StoredStates`."""
 
+    @property
+    def spare_bytes(self) -> int:
+        """Reusable space inside the files; negative if they need more for the present state. Any thread may ask."""
+
     def write(self, sequence_number: int, changes: Mapping[Any, bytes], /) -> list[TreePath]:
         """Write what changed. Returns the leaves that have to be written once more."""
 
@@ -97,6 +101,11 @@ class Keeper:
     def trouble(self) -> str | None:
         """Why nothing can be written at the moment; None: it can."""
         return next(iter(self._troubles.values()), None)
+
+    @property
+    def spare_bytes(self) -> int:
+        """See `States.spare_bytes`."""
+        return self._states.spare_bytes
 
     def commit(self, records: Sequence[Record], then: Callable[[], None]) -> None:
         """Write *records*, and call *then* on the event loop once they are as durable as the setting promises.

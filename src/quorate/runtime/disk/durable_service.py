@@ -30,6 +30,7 @@ class KeptService:
         self.query = inner.query
         self.only_reads = inner.only_reads
         self.only_reads_in = getattr(inner, "only_reads_in", None)
+        self.runs_on_full_disk = getattr(inner, "runs_on_full_disk", None)
         self.compiled = getattr(inner, "compiled", None)
         self.execution = getattr(inner, "execution", None)
         self.stored_checksums = getattr(inner, "stored_checksums", None)

@@ -35,13 +35,19 @@ class StoredStates:
                 "class was changed, set it back"
             )
         try:
-            tree.open(LmdbEngine(place), stable, roots.get(stable, EMPTY))
+            self._engine = LmdbEngine(place)
+            tree.open(self._engine, stable, roots.get(stable, EMPTY))
         except OSError as error:
             tree.nodes.engine.close()
             raise ConfigurationError(
                 f"{place / STORE_FILE} cannot be opened: {error.strerror}; a replica writes to its folder, and maps "
                 "this file into memory"
             ) from error
+
+    @property
+    def spare_bytes(self) -> int:
+        """The file never shrinks, but reuses the pages of what was deleted."""
+        return self._engine.reusable_bytes
 
     def write_with(self, keeper: Keeper) -> None:
         """From now on the keeper's thread writes the store."""

@@ -50,6 +50,10 @@ class Report(Protocol):
         """Whether something waits for execution."""
 
     @property
+    def disk_alarm(self) -> bool:
+        """Whether the cluster refuses growth."""
+
+    @property
     def view_changes(self) -> int:
         """How many views were left since the start."""
 
@@ -174,6 +178,8 @@ class Lookout:
         if (waiting := self.disk.waiting_seconds) >= HANGS_SECONDS:
             remedy = "look at the disk of `storage`, and at the kernel's log"
             yield Condition("disk-hangs", logging.ERROR, {"for_seconds": int(waiting), "remedy": remedy})
+        if report.disk_alarm:
+            yield Condition("disk-alarm", logging.ERROR, {"remedy": "delete data, or enlarge the disks"})
         if self.recent_view_changes >= RESTLESS:
             fields = {"in_the_last_minute": self.recent_view_changes}
             yield Condition("views-keep-changing", logging.WARNING, fields)

@@ -14,7 +14,6 @@ from quorate.redis.engine.errors import (
     unknown_subcommand,
     wrong_arity,
 )
-from quorate.redis.engine.memory import OUT_OF_MEMORY
 from quorate.redis.engine.numbers import parse_integer
 from quorate.redis.engine.reply import OK, array, bulk, integer, lines
 from quorate.redis.engine.scripts.script_runs import Script, check_script, run_script
@@ -136,7 +135,7 @@ def check_memory(call: Call, flags: Collection[bytes]) -> None:
     if b"allow-oom" in flags:
         watcher.is_full = False
     elif b"no-writes" not in flags:
-        raise CommandError(OUT_OF_MEMORY)
+        raise CommandError(watcher.why_full)
 
 
 def split_head(source: bytes) -> tuple[bytes, set[bytes]]:

@@ -14,7 +14,6 @@ from quorate.redis.engine.commands.streams import (
     unknown_group,
 )
 from quorate.redis.engine.errors import CommandError
-from quorate.redis.engine.memory import OUT_OF_MEMORY
 from quorate.redis.engine.numbers import INTEGER_MIN
 from quorate.redis.engine.reply import OK, ONE, integer, lines
 from quorate.redis.engine.reply import ZERO as NONE
@@ -86,7 +85,7 @@ def xgroup(call: Call, arguments: list[bytes]) -> bytes:
         return lines(_HELP)
     watcher = call.keyspace.clock.watcher
     if watcher is not None and watcher.is_full and call.is_counted and subcommand.startswith(b"create"):
-        raise CommandError(OUT_OF_MEMORY)
+        raise CommandError(watcher.why_full)
     key, name = arguments[2:4]
     may_create, read = _group_options(arguments, subcommand) if _ARITIES[subcommand] < 0 else (False, None)
     stream = read_stream(call, key)

@@ -1,0 +1,30 @@
+"""How much of its disk a replica keeps free."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from quorate.config import Settings
+
+RESERVED_INTERVALS: Final = 16
+"""The reserve, in checkpoint intervals. The window has two. Their requests are in the log, and once more while a
+restart rewrites it; as state they take up to twice their size. That makes eight. The rest is for what is written until
+the reports are ordered, and for the checkpoints of deletions."""
+RESERVED_PERCENT_MAX: Final = 40
+RESERVE_MAX: Final = 2 << 30
+
+
+class Space(NamedTuple):
+    """A measurement of a replica's disk, in bytes."""
+
+    room: int
+    """What the state may still take. It is negative once the reserve is in use."""
+    reserve: int
+    promised: int = 0
+    """What the state would still take if the service's own limits were reached."""
+
+
+def reserve_of(disk_bytes: int, settings: Settings) -> int:
+    """The space to keep free on a disk of this size."""
+    wanted = RESERVED_INTERVALS * max(settings.checkpoint_bytes, settings.batch_bytes_max)
+    return min(wanted, RESERVE_MAX, disk_bytes * RESERVED_PERCENT_MAX // 100)

@@ -1,0 +1,85 @@
+"""Measures how much room a replica's state has left, and passes that to the rules of `core.disk_space`."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+import time
+from concurrent.futures import Future
+from contextlib import suppress
+from functools import partial
+from threading import Thread
+from typing import Final
+
+from quorate.core.replica import Replica
+from quorate.core.reserve import Space, reserve_of
+from quorate.errors import NotReady
+from quorate.folders.folder import ReplicaFolder
+from quorate.runtime.disk.durability import Found, storage_of
+from quorate.runtime.node import Node
+from quorate.services.store import tree_of
+
+INTERVAL_SECONDS: Final = 1.0
+SHORT_INTERVAL_SECONDS: Final = 0.1
+_SCARCE_BYTES: Final = 1 << 30
+"""With less room, a fast writer could use it up within the longer interval."""
+_CONNECT_SECONDS: Final = 1.0
+
+
+def measure(folder: ReplicaFolder, spare_bytes: int) -> Space | None:
+    """The space of a replica whose state files have *spare_bytes*. None: the file system does not tell."""
+    place, configuration = storage_of(folder), folder.configuration
+    try:
+        usage, device = shutil.disk_usage(place), place.stat().st_dev
+    except OSError:
+        return None
+    copies = 1  # `quorate up` puts all replicas on one disk
+    for name in {configuration.name_of(one) for one in range(configuration.replica_count)} - {folder.path.name}:
+        with suppress(OSError):
+            copies += (folder.path.parent / name / place.relative_to(folder.path)).stat().st_dev == device
+    reserve = reserve_of(usage.total // copies, configuration.settings)
+    return Space(usage.free // copies + spare_bytes - reserve, reserve) if usage.total else None
+
+
+class SpaceWatch:
+    """Watches the disk of one replica in one configuration."""
+
+    def __init__(self, folder: ReplicaFolder, found: Found, replica: Replica) -> None:
+        self._folder = folder
+        self._found = found
+        self._replica = replica
+        self._unconnected_at = 0.0
+        self.space: Space | None = None
+        """The latest measurement. Any thread may read it."""
+
+    async def run(self, node: Node) -> None:
+        """Measure until cancelled."""
+        keeper, tree = self._found.keeper, tree_of(self._found.service)
+        while keeper is not None:
+            space = await self._measure(keeper.spare_bytes)
+            if space is not None:
+                space = self.space = space._replace(promised=self._promised(node))
+                if self._replica.must_note_space(space):
+                    node.with_next_time("space", partial(self._replica.note_space, space))
+            is_scarce = space is not None and space.room < _SCARCE_BYTES
+            if is_scarce and tree is not None:
+                tree.collect_garbage()  # the scrubber does that too, but may be turned off
+            await asyncio.sleep(SHORT_INTERVAL_SECONDS if is_scarce else INTERVAL_SECONDS)
+
+    async def _measure(self, spare_bytes: int) -> Space | None:
+        """In a daemon thread: a disk that hangs must block neither the event loop nor the exit."""
+        result: Future[Space | None] = Future()
+        result.set_running_or_notify_cancel()
+        Thread(target=lambda: result.set_result(measure(self._folder, spare_bytes)), daemon=True).start()
+        return await asyncio.wrap_future(result)
+
+    def _promised(self, node: Node) -> int:
+        """0 while a new cluster connects: a report of its capacity would make it look used to its last replica."""
+        if len(node.first_heard()) < self._folder.configuration.replica_count - 1:
+            self._unconnected_at = time.monotonic()
+        is_connecting = not self._replica.last_executed and time.monotonic() < self._unconnected_at + _CONNECT_SECONDS
+        promised_bytes = getattr(self._found.service, "promised_disk_bytes", None)
+        try:
+            return 0 if is_connecting or promised_bytes is None else int(promised_bytes())
+        except NotReady:
+            return 0

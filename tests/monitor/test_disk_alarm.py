@@ -1,0 +1,21 @@
+"""What `status` and `rolling` make of the disk alarm."""
+
+from quorate.monitor.rolling import doubt
+from support.answers import answers_of, disk, health_of
+
+
+def test_the_alarm_is_believed_of_f_plus_1_and_stops_no_rolling_restart(cluster_folder):
+    answers = answers_of(4)
+    answers[0] |= {"disk_alarm": True, "disk": disk(room_bytes=-5 << 20, promised_bytes=0)}
+    assert health_of(cluster_folder.configuration, answers).healthy
+    answers[1]["disk_alarm"] = True
+    report = health_of(cluster_folder.configuration, answers)
+    assert (report.healthy, report.faults_left, doubt(report)) == (False, 1, None)
+    assert report.notes == ["the disk of replica 0 lacks 5 MB of its reserve: make room"]
+
+
+def test_free_pages_count_and_volumes_are_compared_with_the_room(cluster_folder):
+    answers = answers_of(4)
+    answers[2]["disk"] = disk(free_bytes=400 << 20, room_bytes=30 << 30, promised_bytes=32 << 30)
+    [note] = health_of(cluster_folder.configuration, answers).notes
+    assert note.startswith("full volumes would need up to 2,048 MB more disk space at replica 2")

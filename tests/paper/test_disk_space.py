@@ -1,0 +1,166 @@
+"""SPACE-1 to SPACE-5: replicas agree that their disks are nearly full."""
+
+import pytest
+from msgspec.structs import replace
+
+from quorate.config import Settings
+from quorate.core.disk_table import NEW_CLUSTER_BATCHES, DiskReport, DiskTable
+from quorate.core.reserve import Space, reserve_of
+from quorate.core.tables import decode_snapshot, encode_snapshot
+from quorate.messages.protocol import Outcome, Request
+from quorate.services.table import TableService
+from support.core.compiled import BOTH_RULES
+from support.core.group import Group
+
+RESERVE = 512 << 20
+LOW, PLENTY = Space(-1, RESERVE), Space(1 << 40, RESERVE)
+SETTINGS = Settings(checkpoint_interval=8)
+
+
+class Notes(TableService):
+    def execute(self, operation, context):
+        if operation == b"fail":
+            raise ValueError
+        return b"full" if context.is_disk_full else b"ok"
+
+    def only_reads(self, operation):
+        return operation == b"get"
+
+    def runs_on_full_disk(self, operation):
+        return operation in (b"delete", b"fail")
+
+    def fit_to_disks(self, capacity):
+        self.table.put(b"capacity", capacity)
+
+
+def measure(group, space, *replicas):
+    for number in replicas:
+        if group.replicas[number].must_note_space(space):
+            group.replicas[number].note_space(space, group.now, group.wall)
+            group.settle(number)
+            group.run()
+
+
+def alarms(group):
+    return {replica.report().disk_alarm for replica in group.replicas}
+
+
+@BOTH_RULES
+@pytest.mark.parametrize("authentication", ["signature", "mac"])
+@pytest.mark.parametrize(("count", "faults"), [(1, 0), (4, 1), (7, 2)])
+def test_space_2_the_alarm_takes_f_plus_1_replicas(rules, count, faults, authentication):
+    group = Group(count, Settings(checkpoint_interval=4, request_authentication=authentication), rules=rules)
+    measure(group, LOW, *range(faults))
+    assert alarms(group) == {False}
+    measure(group, LOW, faults)
+    assert alarms(group) == {True}
+    measure(group, LOW, *range(2 * faults + 1))
+    measure(group, PLENTY, *range(faults))
+    measure(group, Space(1, RESERVE), faults)  # within the hysteresis
+    assert alarms(group) == {True}
+    measure(group, PLENTY, faults)
+    assert alarms(group) == {False}
+    assert not any(replica.report().incidents for replica in group.replicas)
+
+
+def test_space_1_nothing_is_ordered_with_enough_space_or_before_format_4():
+    group = Group()
+    measure(group, PLENTY, 0, 1, 2, 3)
+    for number in range(3):
+        group.core(number).tables.state_format = 3
+    measure(group, LOW, 0, 1, 2, 3)
+    assert [replica.last_executed for replica in group.replicas] == [0] * 4
+
+
+def test_space_1_a_lost_report_is_sent_again_and_a_primary_cannot_suppress_it():
+    group = Group()
+    group.reaches = lambda sender, receiver, message: not isinstance(message, Request)
+    measure(group, LOW, 1, 2)
+    group.reaches = lambda sender, receiver, message: receiver != 0 or not isinstance(message, Request)
+    measure(group, LOW, 1, 2)
+    assert alarms(group) == {False}
+    group.advance(3000)
+    assert alarms(group) == {True}
+
+
+def test_space_1_replays_gaps_and_clients_do_not_count():
+    group = Group(1)
+    tables, key = group.core(0).tables, group.authenticators[0].public_key
+    low = tables.disks.next_request(key, DiskReport(True))
+    measure(group, LOW, 0)
+    measure(group, PLENTY, 0)
+    for request in (low, replace(low, timestamp=4)):
+        tables.disks.execute(request, DiskReport(True), 3)
+    group.submit(group.request(low.operations, 0, 1))
+    assert alarms(group) == {False}
+
+
+def test_space_2_the_alarm_survives_a_restart_and_counts_only_present_members():
+    group = Group(4, SETTINGS)
+    measure(group, LOW, 1, 2, 0)
+    assert group.restart(3).report().disk_alarm
+    snapshot = decode_snapshot(encode_snapshot(group.core(3).tables.snapshot()))
+    assert snapshot.digest() != replace(snapshot, disks=b"").digest()
+    keys = [one.public_key for one in group.authenticators]
+    for members, alarm in (([b"a", *keys[:0:-1]], True), ([b"a", b"b", *keys[2:]], False)):
+        table = DiskTable(members)
+        table.restore(snapshot.disks)
+        assert table.alarm is alarm
+
+
+@BOTH_RULES
+@pytest.mark.parametrize(
+    ("operations", "outcome", "results"),
+    [
+        ((b"put", b"put", b"fail"), Outcome.DISK_FULL, (None, None)),
+        ((b"get", b"delete", b"fail", b"put"), Outcome.EXECUTED, (b"full", b"full", None)),
+    ],
+)
+def test_space_3_only_what_may_grow_is_refused(rules, operations, outcome, results):
+    group = Group(rules=rules, service=Notes)
+    session = group.open_session()
+
+    def ask(operations, timestamp):
+        group.replies.clear()
+        group.submit(group.request(operations, session, timestamp))
+        return {(reply.outcome, reply.results) for _, reply in group.replies}
+
+    measure(group, LOW, 1, 2)
+    assert ask(operations, 1) == {(outcome, results)}
+    measure(group, PLENTY, 1)
+    assert ask((b"put",), 2) == {(Outcome.EXECUTED, (b"ok",))}
+
+
+@BOTH_RULES
+def test_space_4_checkpoints_come_without_requests_while_space_is_short(rules):
+    group = Group(4, SETTINGS, rules=rules)
+
+    def stable_after(milliseconds, space=PLENTY):
+        group.advance(milliseconds)
+        measure(group, space, 0)
+        return group.core(3).log.low_watermark
+
+    measure(group, LOW, 1, 2)
+    assert [stable_after(0), stable_after(1000), stable_after(9000)] == [8, 8, 16]
+    group.open_session()
+    assert [stable_after(0), stable_after(1000)] == [16, 24]
+    measure(group, PLENTY, 1)
+    scarce = Space(RESERVE // 2, RESERVE)
+    assert [stable_after(10_000), stable_after(0, scarce), stable_after(10_000, scarce)] == [24, 32, 32]
+
+
+@BOTH_RULES
+def test_space_4_a_small_disk_shortens_the_interval(rules):
+    group = Group(4, SETTINGS, rules=rules, service=Notes)
+    session = group.open_session()
+    measure(group, Space(1, reserve_of(40_000, SETTINGS)), 0)
+    group.submit(group.request((bytes(1000),), session, 1))
+    assert group.core(3).log.low_watermark == 8
+
+
+def test_space_5_a_liar_cannot_choose_the_capacity():
+    group = Group(service=Notes)
+    for replica, room, agreed in ((3, 1, None), (0, 900, 900), (0, 5, 900), (1, 800, 800), (2, 850, 800)):
+        measure(group, Space(room, RESERVE, promised=1000), replica)
+        assert {service.table.get(b"capacity") for service in group.services} == {agreed}
+    assert DiskTable([b"a"]).updated(b"a", DiskReport(True, 5), NEW_CLUSTER_BATCHES + 1) == DiskReport(True)

@@ -1,0 +1,111 @@
+"""What the built-in services refuse during the disk alarm."""
+
+import errno
+
+import pytest
+
+import quorate
+from quorate.files.protocol import operations as op
+from quorate.redis.engine import Pipeline, RedisService, Transaction, encode_operation
+from quorate.redis.engine.memory import OUT_OF_DISK
+from support.files.machine import Machine
+from support.objects.replica import Replica
+from support.redis.subjects import AGREED_TIME, command
+
+
+@quorate.replicated
+class Note:
+    text: str = ""
+
+    def write(self, text: str) -> None:
+        self.text = text
+
+
+@quorate.replicated
+class Shelf:
+    books: quorate.Map[int, str] = quorate.Map()
+
+    def replace(self, count: int) -> None:
+        self.books.clear()
+        for number in range(count):
+            self.books[number] = "title"
+
+
+def is_refused(call, *arguments):
+    with pytest.raises(OSError, match="nearly full") as raised:
+        call(*arguments)
+    return raised.value.errno == errno.ENOSPC
+
+
+def test_classes_shrink_but_do_not_grow():
+    replica = Replica(Note, Shelf)
+    note, shelf = replica.open(Note, "a"), replica.open(Shelf, "a")
+    note.write("abc")
+    shelf.replace(300)
+    replica.is_disk_full = True
+    assert is_refused(note.write, "abcd")
+    assert is_refused(replica.open(Note, "b").write, "")
+    assert is_refused(replica.together, quorate.call(note.write, ""), quorate.call(shelf.replace, 400))
+    note.write("xyz")
+    shelf.replace(0)
+    assert replica.delete(note)
+    assert replica.names(Note) == []
+
+
+def test_locks_work_and_queues_drain():
+    replica = Replica(quorate.Lock, quorate.Queue)
+    lock, queue = replica.open(quorate.Lock, "a"), replica.open(quorate.Queue[str], "a")
+    lock.release(lock.acquire(5).token)
+    queue.put("job")
+    replica.is_disk_full = True
+    assert is_refused(queue.put, "more")
+    assert is_refused(replica.open(quorate.Lock, "new").acquire, 5)
+    assert lock.release(lock.renew(lock.acquire(5).token, 5).token)
+    assert queue.done(queue.take(5).number)
+
+
+def test_redis_refuses_as_at_maxmemory():
+    service, refusal = RedisService(), OUT_OF_DISK.encode()
+
+    def run(operation, is_full=True):
+        context = quorate.Context(b"c", AGREED_TIME, b"", 1, is_disk_full=is_full)
+        return service.execute(encode_operation(operation), context)
+
+    write, read, delete = command("SET", "a", 1), command("GET", "a"), command("DEL", "a")
+    script = command("EVAL", "redis.pcall('SET', 'b', 1) return redis.pcall('SET', 'b', 1)", 0)
+    assert run(Pipeline(protocol=2, database=0, commands=write), is_full=False) == b"+OK\r\n"
+    for growing in (write, script):
+        assert run(Pipeline(protocol=2, database=0, commands=growing)) == b"-%b\r\n" % refusal
+        aborted = run(Transaction(protocol=2, database=0, watched=[], commands=delete + growing))
+        assert aborted == b"-EXECABORT Transaction discarded because of: %b\r\n" % refusal
+    assert run(Pipeline(protocol=2, database=0, commands=read + delete)) == b"$1\r\n1\r\n:1\r\n"
+
+
+def test_files_are_changed_and_removed_but_do_not_grow():
+    machine = Machine()
+    inode = machine.create()
+    machine.run(op.Write(inode, 0, b"abc"))
+    for growing in (
+        op.Write(inode, None, b"d" * 4096),
+        op.Create(op.ROOT, b"new"),
+        op.Link(inode, op.ROOT, b"new"),
+        op.SetXattr(inode, b"user.a", b"b"),
+    ):
+        assert machine.refusal(growing, is_disk_full=True) == "ENOSPC"
+    for harmless in (
+        op.Write(inode, 0, b"xyz"),
+        op.SetAttributes(inode, size=1, uid=7),
+        op.BeginLease(5),
+        op.Rename(op.ROOT, b"file", op.ROOT, b"longer name"),
+        op.Unlink(op.ROOT, b"longer name"),
+    ):
+        machine.run(harmless, is_disk_full=True)
+
+
+def test_the_first_volume_fits_the_disks_until_an_administrator_sizes_it():
+    machine = Machine()
+    machine.service.fit_to_disks(8000)
+    assert (machine.run(op.GetSpace(op.ROOT)).bytes_max, machine.service.promised_disk_bytes()) == (3000, 6000)
+    machine.run(op.SetVolume(op.DEFAULT_VOLUME, 9000, 10))
+    machine.service.fit_to_disks(4000)
+    assert machine.run(op.GetSpace(op.ROOT)).bytes_max == 9000
