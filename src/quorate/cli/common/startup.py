@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 _QUIET_SECONDS: Final = 3.0
 """An ordinary start connects within this time, and logs nothing."""
 _TRANSIENT: Final = frozenset(
-    {errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EAGAIN}
+    {errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS}
     | {errno.EIO, errno.ESTALE, errno.ETIMEDOUT}  # as from network storage
 )
 
