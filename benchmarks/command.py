@@ -28,7 +28,7 @@ _EXAMPLES = """
 \b
 Examples:
   python -m benchmarks                                       everything, in twenty minutes
-  python -m benchmarks --only default                        the default configuration, in six minutes
+  python -m benchmarks --only default                        the default configuration, in seven minutes
   python -m benchmarks --only default --only c64             one of its workloads
   python -m benchmarks --only full-load                      ten minutes each of 32 bytes, 4 KiB and 1 MiB
   python -m benchmarks --full --only attacks                 all attacks, in twenty minutes

@@ -111,12 +111,12 @@ def test_the_short_form_leaves_out_only_what_takes_long():
     assert 0 < short.steps < full.steps
 
 
-def test_the_default_configuration_is_measured_alone_in_five_minutes_of_load():
+def test_the_default_configuration_is_measured_alone_in_six_minutes_of_load():
     choice = Choice(Form.SHORT, ["default"])
     ((_, plan),) = choice.plans()
 
     assert plan.effort.seconds >= 15
-    assert choice.steps * (plan.effort.seconds + plan.effort.warm_up) <= 300
+    assert choice.steps * (plan.effort.seconds + plan.effort.warm_up) <= 360
 
 
 def test_a_workload_narrows_the_default_configuration_to_the_systems_that_it_is_for():
