@@ -164,3 +164,12 @@ def test_space_5_a_liar_cannot_choose_the_capacity():
         measure(group, Space(room, RESERVE, promised=1000), replica)
         assert {service.table.get(b"capacity") for service in group.services} == {agreed}
     assert DiskTable([b"a"]).updated(b"a", DiskReport(True, 5), NEW_CLUSTER_BATCHES + 1) == DiskReport(True)
+
+
+def test_space_5_an_upgraded_cluster_keeps_its_limits():
+    """Older formats do not record whether an administrator has chosen them."""
+    group = Group(service=Notes)
+    for replica in range(4):
+        group.core(replica).configuration = replace(group.configuration, state_format=3)
+    measure(group, Space(900, RESERVE, promised=1000), *range(4))
+    assert {service.table.get(b"capacity") for service in group.services} == {None}

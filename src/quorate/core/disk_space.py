@@ -65,6 +65,7 @@ def _due_report(core: Core, space: Space, last_executed: int) -> DiskReport | No
     table, key = core.tables.disks, core.auth.public_key
     recorded = table.row(key).report
     hysteresis = space.reserve // RESERVED_INTERVALS if recorded.is_low else 0
-    capacity = space.room if 0 < space.room < space.promised else None
+    is_upgraded = core.configuration.state_format < features.DISK_ALARM  # its limits may be an administrator's choice
+    capacity = space.room if not is_upgraded and 0 < space.room < space.promised else None
     report = table.updated(key, DiskReport(space.room < hysteresis, capacity), last_executed + 1)
     return None if report == recorded else report
