@@ -87,13 +87,13 @@ def test_files_are_changed_and_removed_but_do_not_grow():
     machine.run(op.Write(inode, 0, b"abc"))
     for growing in (
         op.Write(inode, None, b"d" * 4096),
+        op.Write(inode, 0, b"xyz"),  # a backup may hold the old block for hours
         op.Create(op.ROOT, b"new"),
         op.Link(inode, op.ROOT, b"new"),
         op.SetXattr(inode, b"user.a", b"b"),
     ):
         assert machine.refusal(growing, is_disk_full=True) == "ENOSPC"
     for harmless in (
-        op.Write(inode, 0, b"xyz"),
         op.SetAttributes(inode, size=1, uid=7),
         op.BeginLease(5),
         op.Rename(op.ROOT, b"file", op.ROOT, b"longer name"),
