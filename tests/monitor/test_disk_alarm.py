@@ -1,5 +1,6 @@
 """What `status` and `rolling` make of the disk alarm."""
 
+from quorate.monitor.disks import would_raise_alarm
 from quorate.monitor.rolling import doubt
 from support.answers import answers_of, disk, health_of
 
@@ -19,3 +20,10 @@ def test_free_pages_count_and_volumes_are_compared_with_the_room(cluster_folder)
     answers[2]["disk"] = disk(free_bytes=400 << 20, room_bytes=30 << 30, promised_bytes=32 << 30)
     [note] = health_of(cluster_folder.configuration, answers).notes
     assert note.startswith("full volumes would need up to 2,048 MB more disk space at replica 2")
+
+
+def test_an_upgrade_foresees_the_alarm(cluster_folder):
+    answers = answers_of(4)
+    for replica, expected in enumerate((False, True)):
+        answers[replica]["disk"] = disk(room_bytes=-1)
+        assert would_raise_alarm(health_of(cluster_folder.configuration, answers).replicas) is expected

@@ -216,10 +216,10 @@ async def _approve(options: Options, number: int) -> None:
         standing = await standing_of(client, options.timeout)
         for line in _Describer(standing.configuration, standing.settings, clients).lines(operation):
             options.ui.tell(line)
+        await check(standing)
         if isinstance(operation, ChangeMembers):
             count = len(decode_members(operation.membership, Membership).replicas)
             watcher.tell(f"afterwards: {describe_group(count)}")
-        await check(standing)
         if watcher.confirm("Approve?"):  # the answer may come much later
             await _open_proposal(client, number, options.timeout)
             await check(await standing_of(client, options.timeout))

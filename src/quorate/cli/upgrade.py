@@ -20,6 +20,7 @@ from quorate.client.aio import connect
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.diagnosis import who_lacks_format
+from quorate.monitor.disks import nearly_full_disks, would_raise_alarm
 from quorate.monitor.health import assess
 from quorate.monitor.survey import ask_all
 
@@ -91,6 +92,8 @@ async def _upgrade(directory: Path, timeout: float) -> int | None:
         if report.state_format == STATE_FORMAT:
             return None
         lacking = list(who_lacks_format(report.replicas, STATE_FORMAT))
+        if would_raise_alarm(report.replicas):
+            lacking += ["the new format would refuse writes", *nearly_full_disks(report.replicas)]
         if lacking:
             raise RequestFailed(f"nothing was changed: {'; '.join(lacking)}")
         try:

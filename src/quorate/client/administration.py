@@ -205,8 +205,8 @@ def _of_kind(kind: type[_Result], result: AccessResult) -> _Result:
         return result
     match result:
         case Refused(reason):
-            remedy = ": it needs a newer state format, so run `quorate upgrade`" if reason == NO_OPERATION else ""
-            raise PermissionDenied(reason + remedy)
+            is_unknown = reason == NO_OPERATION
+            raise PermissionDenied("this needs a newer state format: run `quorate upgrade`" if is_unknown else reason)
         case Proposed(number, approvals, needed):
             waiting = AwaitsApproval(f"proposal {number} has {approvals} of the {needed} approvals that it needs")
             waiting.proposal, waiting.approvals, waiting.needed = number, approvals, needed

@@ -53,7 +53,8 @@ def nearly_full_disks(replicas: Sequence[Replica]) -> Iterator[str]:
             lacking = -(disk.room_bytes >> 20)
             yield f"the disk of replica {replica.id} lacks {lacking:,} MB of its reserve: make room"
         elif disk and is_nearly_full(free := _usable_bytes(disk), disk.size_bytes or 0):
-            yield f"the disk of replica {replica.id} has only {free >> 20:,} MB free: make room"
+            beyond = "" if disk.room_bytes is None else " beyond its reserve"
+            yield f"the disk of replica {replica.id} has only {free >> 20:,} MB free{beyond}: make room"
 
 
 def _usable_bytes(disk: Disk) -> int:
@@ -65,6 +66,12 @@ def disk_alarm(replicas: Sequence[Replica]) -> Iterator[str]:
     """A problem if f + 1 replicas say that the cluster refuses growth."""
     if sum(replica.disk_alarm for replica in replicas) >= quorums_of(len(replicas)).weak:
         yield "the disks are nearly full, so writes that add data are refused: delete data, or enlarge the disks"
+
+
+def would_raise_alarm(replicas: Sequence[Replica]) -> bool:
+    """Whether f + 1 replicas lack their reserve, which raises the alarm if the state format has one."""
+    rooms = (replica.disk.room_bytes or 0 for replica in replicas if replica.disk)
+    return sum(room < 0 for room in rooms) >= quorums_of(len(replicas)).weak
 
 
 def oversized_volumes(replicas: Sequence[Replica]) -> Iterator[str]:
