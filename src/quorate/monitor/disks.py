@@ -65,7 +65,10 @@ def _usable_bytes(disk: Disk) -> int:
 def disk_alarm(replicas: Sequence[Replica]) -> Iterator[str]:
     """A problem if f + 1 replicas say that the cluster refuses growth."""
     if sum(replica.disk_alarm for replica in replicas) >= quorums_of(len(replicas)).weak:
-        yield "the disks are nearly full, so writes that add data are refused: delete data, or enlarge the disks"
+        yield (
+            "the disks are nearly full, so writes that add data are refused: delete data, or enlarge the disks; "
+            "deleted files keep their space until a running backup ends"
+        )
 
 
 def would_raise_alarm(replicas: Sequence[Replica]) -> bool:
