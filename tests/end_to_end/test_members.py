@@ -10,7 +10,7 @@ import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from itertools import product
 from pathlib import Path
@@ -815,9 +815,9 @@ def test_after_a_change_up_outlasts_a_replica_that_exits_during_the_start(start_
     children = Path(f"/proc/{again.process.pid}/task/{again.process.pid}/children")
 
     def replicas():
-        return [
-            pid for pid in children.read_text().split() if b"/replica-" in Path(f"/proc/{pid}/cmdline").read_bytes()
-        ]
+        with suppress(ProcessLookupError, FileNotFoundError):  # another child has ended meanwhile
+            pids = children.read_text().split()
+            return [pid for pid in pids if b"/replica-" in Path(f"/proc/{pid}/cmdline").read_bytes()]
 
     os.kill(int(eventually(replicas, "a replica", 60)[0]), signal.SIGKILL)
     assert again.wait_until_up().redis().get("key") == b"kept"
