@@ -67,7 +67,7 @@ def disk_alarm(replicas: Sequence[Replica]) -> Iterator[str]:
     if sum(replica.disk_alarm for replica in replicas) >= quorums_of(len(replicas)).weak:
         yield (
             "the disks are nearly full, so writes that add data are refused: delete data, or enlarge the disks; "
-            "deleted files keep their space until a running backup ends"
+            "a running backup may hold deleted data until it ends"
         )
 
 
