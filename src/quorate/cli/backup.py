@@ -109,8 +109,8 @@ def backup(
     intact, all that was acknowledged is in the backup; otherwise it says what may be missing. All but one may be copies
     without their private keys.
 
-    For replicated classes, run it where their file is: its versions go into the backup. FILE is readable by you alone.
-    No private key is in it.
+    For replicated classes, run the command in the folder of their module, so that the backup includes their source.
+    FILE is readable by you alone. No private key is in it.
 
     \b
     Example:  quorate backup quorate-data shop.backup
@@ -279,7 +279,7 @@ def restore(
 
     With --cluster each member restores its own replica, and --fingerprint is that of the new cluster.
 
-    For replicated classes, run it where their file is, or is to be: the backup's versions of it are put there.
+    For replicated classes, run the command in the folder where their module belongs: their source is restored there.
 
     \b
     Example:  quorate restore shop.backup shop --replace

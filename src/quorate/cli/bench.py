@@ -118,8 +118,8 @@ def bench(
 ) -> None:
     """Measure the cluster in DIRECTORY: throughput, and the latency of each operation.
 
-    One client process keeps --clients operations in flight; what is in flight together shares requests. DIRECTORY is
-    the cluster's folder or a client's. The benchmark's writes stay in the cluster.
+    One client process keeps --clients operations in flight; concurrent operations are batched into requests. DIRECTORY
+    is the cluster's folder or a client's. The benchmark's writes stay in the cluster.
 
     \b
     Example:  quorate bench quorate-data --clients 1 --seconds 10

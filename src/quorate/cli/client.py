@@ -129,7 +129,7 @@ def add(
     Example:  quorate client add quorate-data shop --out shop --prefix cart: --prefix stock:
 
     Exit codes: 0 it may use the cluster; 1 it was refused, or the request timed out; 2 an option or a folder is wrong;
-    5 it is proposed.
+    5 the change awaits approvals.
     """
     _, configuration = load_client(directory, ask_passphrase)
     _need_name(name)
@@ -297,14 +297,14 @@ def list_clients(directory: Path, as_json: bool, timeout: float) -> None:
 def revoke(directory: Path, name_or_key: str, as_json: bool, timeout: float) -> None:
     """Revoke a client permanently: by its name, or by the first digits of its public key.
 
-    From one sequence number on, every replica refuses its requests, closes its sessions and its links. Its key never
-    comes back; its name may be given to another.
+    From one sequence number on, every replica refuses its requests, closes its sessions and its links. The key cannot
+    be added again, but the name can be reused.
 
     \b
     Example:  quorate client revoke quorate-data reports
 
-    Exit codes: 0 it is revoked; 1 it was refused, or the request timed out; 2 there is no such client; 5 it is
-    proposed.
+    Exit codes: 0 it is revoked; 1 it was refused, or the request timed out; 2 there is no such client; 5 the change
+    awaits approvals.
     """
 
     async def find_and_revoke(access: Administration) -> tuple[AccessRow, int]:

@@ -77,9 +77,9 @@ def doctor(
 ) -> None:
     """Examine the cluster in DIRECTORY: answer twelve questions with yes, no or unknown, and say what to do.
 
-    DIRECTORY is the cluster's folder or a client's. With an administrator's key it has
-    one empty operation ordered. If a replica does not answer and its folder is in DIRECTORY, it reads that folder, and
-    changes nothing there. So it also works when the cluster is down.
+    DIRECTORY is the cluster's folder or a client's. With an administrator's key, doctor tests ordering with one empty
+    operation. If a replica does not answer and its folder is in DIRECTORY, it reads that folder, and changes nothing
+    there. So it also works when the cluster is down.
 
     \b
     Example:  quorate doctor quorate-data --backup shop.backup

@@ -92,7 +92,7 @@ def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
         default=CONNECT_SECONDS,
         show_default=True,
         type=Seconds(),
-        help="Seconds that it waits for the cluster when it starts.",
+        help="Seconds to wait for the cluster at startup.",
     )
     @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
     @passphrase_option
@@ -117,7 +117,7 @@ def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
 def ls(volume: Volume, path: bytes, is_long: bool, as_json: bool) -> None:
     """List a directory, or show one file.
 
-    PATH is `/` unless it is given. What is not printable in a name is escaped.
+    PATH is `/` unless it is given. Unprintable characters in names are escaped.
 
     \b
     Example:  quorate files ls quorate-data/client /photos -l
@@ -186,7 +186,7 @@ def put(volume: Volume, local: tuple[bytes, ...], remote: bytes, as_json: bool) 
 def rm(volume: Volume, paths: tuple[bytes, ...], recursive: bool, as_json: bool) -> None:
     """Remove files, or trees.
 
-    A symbolic link is removed itself, never what it leads to. If one of the paths is wrong, nothing is removed.
+    A symbolic link is removed itself, never its target. If one of the paths is wrong, nothing is removed.
 
     \b
     Example:  quorate files rm quorate-data/client -r /photos/2019

@@ -90,10 +90,11 @@ def found(
     as_json: bool,
     **source: Any,
 ) -> None:
-    """Assemble a cluster.toml from public files. That takes no secret, so anybody may do it.
+    """Assemble a cluster.toml from public files. No private key is needed.
 
-    REPLICAS are the member.toml files that `quorate member prepare` has made, and `quorate client prepare` makes those
-    of administrators. The same files and options give the same fingerprint. All compare it, and run `quorate join`.
+    REPLICAS are the member.toml files that `quorate member prepare` has made, and `quorate client prepare` makes the
+    administrators' client.toml files. The same files and options give the same fingerprint. All members compare the
+    fingerprint, and run `quorate join`.
 
     With --backup it starts disaster recovery for a cluster that has lost its quorum or its administrators. A replica
     that stays can be given by its name. Service and settings are the old ones, and administrators that are not named
@@ -218,14 +219,14 @@ def writing(path: Path) -> Iterator[None]:
 def join(folder: Path, file: Path, wanted: str | None, authority: Path | None, as_json: bool) -> None:
     """Give the folder of a replica or a client its cluster.toml, which is FILE, and with TLS a certificate.
 
-    FOLDER was made by `quorate member prepare` or `quorate client prepare`. A client that has a cluster already takes
-    only a file that follows from its own: by signed changes, or by the endorsements of enough replicas. A stopped
-    replica accepts a file that follows by signed changes, such as a new address.
+    FOLDER was made by `quorate member prepare` or `quorate client prepare`. A client that already has a cluster.toml
+    accepts FILE only if signed reconfigurations lead to it, or enough replicas have endorsed it. A stopped replica
+    accepts FILE if signed reconfigurations, such as a move, lead to it.
 
     \b
     Example:  quorate join oslo cluster.toml --fingerprint 3f9c…
 
-    Exit codes: 0 done; 2 the file is not the one that is meant, or does not fit the folder.
+    Exit codes: 0 done; 2 FILE has another fingerprint, or does not fit the folder.
     """
     configuration = refounding.read_cluster_file(file, wanted)
     key_pair = load_key(folder / KEY_FILE, ask_passphrase)
@@ -334,8 +335,8 @@ def endorse(folder: Path, file: Path, wanted: str | None, as_json: bool, **own: 
     """Sign that the cluster in FILE replaces the cluster whose stopped replica is in FOLDER.
 
     FILE is what `quorate found --backup` wrote. It is signed only if your own backup gives the state that it names. The
-    signature is added to FILE: pass it on. It takes f + 1 replicas, or f + 2 if 3 divides their number. FOLDER never
-    runs the old cluster again.
+    signature is added to FILE: pass FILE on to the next member. FILE needs f + 1 signatures, or f + 2 if 3 divides the
+    number of replicas. FOLDER never runs the old cluster again.
 
     \b
     Example:  quorate endorse oslo next.toml --backup oslo.backup

@@ -131,8 +131,8 @@ def redis(
     """Serve Redis clients (RESP2 and RESP3) until Ctrl-C or SIGTERM.
 
     DIRECTORY has the gateway's credentials: a client's folder, or the cluster's. Whoever reaches the address may do
-    what this client may, unless its folder has a file redis.password: then nothing is done before AUTH. With --client,
-    AUTH NAME PASSWORD chooses another client of the cluster (`quorate client add` makes their folders).
+    what this client may, unless its folder has a file redis.password: then AUTH is required. With --client, AUTH NAME
+    PASSWORD chooses another client of the cluster (`quorate client add` makes their folders).
 
     \b
     Example:  quorate gateway redis quorate-data/client --listen 127.0.0.1:6380
@@ -148,8 +148,8 @@ def redis(
               quorate gateway redis shop --listen 0.0.0.0:6379 --tls-cert gateway.pem --tls-key gateway.key
               redis-cli --tls --cacert ca.pem -h gateway.example ping
 
-    Exit codes: 0 stopped by a signal; 1 --wait has run out, or another error that may pass; 2 an option or the folder
-    is wrong, or the port is taken.
+    Exit codes: 0 stopped by a signal; 1 --wait has run out, or another temporary error; 2 an option or the folder is
+    wrong, or the port is taken.
     """
     configure_logging("text", log_level)
     log_if_native_is_missing()

@@ -117,8 +117,8 @@ def nfs(
     Example:  quorate gateway nfs quorate-data/client
               quorate gateway nfs camera --volume photos --listen 127.0.0.1:2050
 
-    Exit codes: 0 stopped by a signal; 1 --wait has run out, or another error that may pass; 2 an option or the folder
-    is wrong, or the port is taken.
+    Exit codes: 0 stopped by a signal; 1 --wait has run out, or another temporary error; 2 an option or the folder is
+    wrong, or the port is taken.
     """
     listener = _Listener(
         *Address.parse(listen, "--listen"), ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics

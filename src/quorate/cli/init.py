@@ -111,13 +111,12 @@ def init(
     owner's private key, everyone's public keys and addresses, and the settings. All keys are made on this machine:
     `quorate found` is for parties that must not see each other's keys.
 
-    With --durability memory a cluster whose replicas were all stopped can only restart empty. --renew prepares that,
-    for any cluster: it writes a new incarnation into every folder of DIRECTORY, removes what its replicas had kept on
-    disk, leaves all else as it is, and says what to copy.
+    --renew erases the data of a stopped cluster, keeps its keys and settings, and prints which files to copy. A cluster
+    with --durability memory needs --renew after all its replicas have stopped.
 
-    --tls makes a certificate authority in DIRECTORY/authority, and a certificate for each member that it signs.
-    --renew-certificates has it sign new ones, also for added clients, while the cluster runs or not. Keep that folder
-    somewhere safe. In a cluster of `quorate found`, each member runs that with its own folder.
+    --tls makes a certificate authority in DIRECTORY/authority, and a certificate for each member. Keep that folder
+    safe. --renew-certificates issues new certificates, also for added clients; the cluster may keep running. In a
+    cluster of `quorate found`, each member runs --renew-certificates on its own folder.
 
     \b
     Example:  quorate init shop --replicas 4 --host 10.0.0.1 --host 10.0.0.2 --host 10.0.0.3 --host 10.0.0.4

@@ -177,9 +177,9 @@ def cli() -> None:
 
     A cluster of 3f+1 replicas stays correct while f of them crash, lie or are compromised.
 
-    Name a cluster with the argument DIRECTORY or with --dir; the default is $QUORATE_DIR, or quorate-data. If a command
-    gets more arguments than it requires, and no --dir, DIRECTORY has to be among them. The words after `--` of invoke
-    and rolling do not count.
+    Name a cluster with the argument DIRECTORY or with --dir; the default is $QUORATE_DIR, or quorate-data. To pass an
+    optional argument, name the cluster too, as in `quorate files ls shop /notes`. `invoke` and `rolling` use the
+    default cluster if no argument comes before `--`.
 
     \b
     Example:  quorate up

@@ -46,14 +46,14 @@ def member() -> None:
     """Add, remove, replace and move the replicas of a running cluster.
 
     DIRECTORY is the cluster's folder, or an administrator's. A REPLICA is named by its id or its name. Clients and
-    gateways follow by themselves. A command that was interrupted can be repeated.
+    gateways follow automatically. A command that was interrupted can be repeated.
 
     \b
     Example:  quorate member list quorate-data
               quorate member replace quorate-data 2
               quorate member add quorate-data --count 3
 
-    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong; 5 it is proposed.
+    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong; 5 the change awaits approvals.
     """
 
 
@@ -115,8 +115,8 @@ def add(options: Options, as_json: bool, files: tuple[Path, ...], count: int | N
     Example:  quorate member add quorate-data --count 3
               quorate member add admin oslo.toml riga.toml bern.toml
 
-    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong, or the cluster would stop; 5 it is
-    proposed.
+    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong, or the cluster would stop; 5 the change
+    awaits approvals.
     """
     joining = [load_member(file) for file in files]
     run_change(change_members(options, joining=joining, count=count or (0 if files else 1)), as_json)
@@ -131,8 +131,8 @@ def remove(options: Options, as_json: bool, replicas: tuple[str, ...]) -> None:
     \b
     Example:  quorate member remove quorate-data 4 5 6
 
-    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong, or the cluster would stop; 5 it is
-    proposed.
+    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong, or the cluster would stop; 5 the change
+    awaits approvals.
     """
     run_change(change_members(options, leaving=replicas), as_json)
 
@@ -150,8 +150,8 @@ def replace(options: Options, as_json: bool, replica: str, file: Path | None) ->
     \b
     Example:  quorate member replace quorate-data 2
 
-    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong, or the cluster would stop; 5 it is
-    proposed.
+    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong, or the cluster would stop; 5 the change
+    awaits approvals.
     """
     joining = [load_member(file)] if file else []
     run_change(change_members(options, [replica], joining, count=0 if file else 1), as_json)
@@ -164,14 +164,14 @@ def replace(options: Options, as_json: bool, replica: str, file: Path | None) ->
 def move(options: Options, as_json: bool, replica: str, address: str) -> None:
     """Give a replica another address. It keeps its key and its data.
 
-    If it can listen there it does so at once. Otherwise it exits: take its folder to the new machine, and start it. The
-    cluster has to do without it meanwhile.
+    If the replica can listen on the new address, it switches at once. Otherwise it exits: take its folder to the new
+    machine, and start it. The cluster has to do without it meanwhile.
 
     \b
     Example:  quorate member move admin 2 10.0.0.7:7102
 
-    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong, or the cluster would stop; 5 it is
-    proposed.
+    Exit codes: 0 done; 1 it was refused, or timed out; 2 an argument is wrong, or the cluster would stop; 5 the change
+    awaits approvals.
     """
     run_change(move_member(options, replica, *address_of(address, "HOST:PORT")), as_json)
 
@@ -187,8 +187,8 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
     \b
     Example:  quorate member cancel quorate-data
 
-    Exit codes: 0 none is under way any more; 1 it is too late, or the request timed out; 2 DIRECTORY is wrong; 5 it is
-    proposed.
+    Exit codes: 0 no reconfiguration is in progress; 1 it is too late, or the request timed out; 2 DIRECTORY is wrong; 5
+    the change awaits approvals.
     """
 
     async def run() -> int | None:

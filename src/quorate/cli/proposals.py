@@ -108,7 +108,8 @@ def proposal() -> None:
               quorate proposal list admin
               quorate proposal approve admin 1
 
-    Exit codes: 0 done; 1 it was refused, or the request timed out; 2 an argument is wrong; 5 it is proposed.
+    Exit codes: 0 done; 1 it was refused, or the request timed out; 2 an argument is wrong; 5 the change awaits
+    approvals.
     """
 
 
@@ -271,7 +272,7 @@ def require(directory: Path, count: int, hours: float | None, timeout: float, as
     \b
     Example:  quorate proposal require admin 3
 
-    Exit codes: 0 done; 1 it was refused, or the request timed out; 2 DIRECTORY is wrong; 5 it is proposed.
+    Exit codes: 0 done; 1 it was refused, or the request timed out; 2 DIRECTORY is wrong; 5 the change awaits approvals.
     """
     if hours is not None and math.isnan(hours):
         raise ConfigurationError("--hours takes a number")

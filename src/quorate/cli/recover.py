@@ -21,9 +21,9 @@ from quorate.runtime.lifetime import hold_folder
 def recover(folder: Path, clean: bool) -> None:
     """Let the replica of FOLDER recover at its next start, after it was compromised or lost its disk.
 
-    Stop it first, and fix what was wrong with its machine. Then it trusts none of its votes, checks its state
-    against what a quorum signed and fetches what differs, draws new session keys, and has the others forget what it
-    signed before. Until its recovery is complete it is silent: recover one replica at a time, or f at most.
+    Stop it first, and fix what was wrong with its machine. Then it trusts none of its votes, checks its state against
+    what a quorum signed and fetches what differs, draws new session keys, and has the others forget what it signed
+    before. The replica does not vote until its recovery is complete: recover one replica at a time, or f at most.
 
     A replica on a new disk has to recover too, or it could contradict its earlier votes.
 

@@ -67,8 +67,8 @@ def replica(
 ) -> None:
     """Run the replica of FOLDER until SIGTERM or Ctrl-C.
 
-    Started again, it continues from what it kept in FOLDER/storage. If that is gone or damaged, or the cluster's
-    durability is memory, it does not know what it voted: it recovers, and is silent until then.
+    After a restart the replica continues from FOLDER/storage. If the storage is missing or damaged, or the cluster's
+    durability is memory, the replica recovers from the others before it votes again.
 
     If its host name does not resolve, or this machine lacks its address, it waits and logs why.
 

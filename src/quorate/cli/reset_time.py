@@ -27,7 +27,7 @@ from quorate.monitor.survey import ask_all
 @json_option
 @passphrase_option
 def reset_time(directory: Path, timeout: float, as_json: bool) -> None:
-    """Set the cluster's time back to the replicas' clocks, after those were ahead.
+    """Set the cluster's time back to the replicas' clocks, after the clocks were ahead.
 
     DIRECTORY is the cluster's folder, or an administrator's. Correct the clocks first.
 
@@ -37,7 +37,8 @@ def reset_time(directory: Path, timeout: float, as_json: bool) -> None:
     \b
     Example:  quorate reset-time quorate-data
 
-    Exit codes: 0 done, or not needed; 1 it was refused, or timed out; 2 DIRECTORY is wrong; 5 it is proposed.
+    Exit codes: 0 done, or not needed; 1 it was refused, or timed out; 2 DIRECTORY is wrong; 5 the change awaits
+    approvals.
     """
     load_requester(directory, ask_passphrase)
     seconds = asyncio.run(_reset(directory, timeout))

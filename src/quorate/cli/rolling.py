@@ -66,7 +66,7 @@ class _Doubt(Exception):
 def rolling(
     directory: Path, command: tuple[str, ...], chosen: tuple[int, ...], patience: float, timeout: float, as_json: bool
 ) -> None:
-    """Restart the replicas one at a time, backups first, and stop at the first problem.
+    """Restart the replicas one at a time, the primary last, and stop at the first problem.
 
     DIRECTORY is the cluster's folder, a client's or a monitor's. COMMAND restarts one replica and returns. In its
     arguments, {n} stands for the replica's id, {name} for its name, and {host} for its host. It runs without a shell.

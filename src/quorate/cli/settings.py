@@ -39,7 +39,7 @@ def settings(options: Options, as_json: bool, changes: tuple[str, ...]) -> None:
     Example:  quorate settings quorate-data
               quorate settings quorate-data view_change_timeout_ms=3000 checkpoint_interval=256
 
-    Exit codes: 0 done; 1 it was refused, or timed out; 2 a name or a value is wrong; 5 it is proposed.
+    Exit codes: 0 done; 1 it was refused, or timed out; 2 a name or a value is wrong; 5 the change awaits approvals.
     """
     if changes:
         run_change(change_settings(options, dict(map(parse_setting, changes))), as_json)

@@ -60,18 +60,18 @@ def skip(directory: Path, number: int | None, as_json: bool) -> None:
     """Skip the batch of operations with this sequence NUMBER.
 
     A poison operation stops every replica that executes it: it crashes Python, takes all memory, or never returns. It
-    is ordered, so each replica meets it again after a restart. After three times a replica refuses to execute it, and
+    is ordered, so each replica replays it after a restart. After three attempts a replica refuses to execute it, and
     says so in its log and in `quorate status`. Each time that you restart it, it tries once more. This command lets the
     replicas continue: the operations of that batch count as executed, have no results and change nothing. Their clients
     get an error.
 
     DIRECTORY is the folder of a whole cluster, or of one replica. Where each replica has a machine of its own, do this
     at every machine. A replica that refuses the batch continues within a minute; restart one that still executes it. If
-    the batch ends there by itself, it is undone and skipped. Without NUMBER nothing is changed, and the batches with
-    which the replicas have trouble are listed.
+    that replica finishes the batch after all, the batch is rolled back and skipped. Without NUMBER nothing is changed,
+    and the batches with which the replicas have trouble are listed.
 
-    A batch that enough replicas have executed is not skipped: clients may know its results. A replica that has trouble
-    alone fetches the state of the others.
+    A batch that enough replicas have executed is not skipped: clients may know its results. If only one replica fails
+    on a batch, that replica fetches the state of the others.
 
     \b
     Example:  quorate skip quorate-data

@@ -155,8 +155,8 @@ def up(
     \b
     Example:  quorate up --replicas 7 --redis 127.0.0.1:6380
 
-    Exit codes: 0 stopped by Ctrl-C or SIGTERM; 1 the cluster did not come up, or all replicas here ended and those
-    elsewhere are no quorum; 2 an option or the folder is wrong, or a port that it needs is taken.
+    Exit codes: 0 stopped by Ctrl-C or SIGTERM; 1 the cluster did not come up, or all local replicas exited and the
+    remote replicas are too few for a quorum; 2 an option or the folder is wrong, or a port that it needs is taken.
     """
     if tls and lab:
         raise ConfigurationError("a laboratory's callers have no certificates: leave out --tls, or --lab")

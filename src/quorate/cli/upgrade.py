@@ -36,23 +36,23 @@ def upgrade(directory: Path, module: str | None, timeout: float, as_json: bool) 
 
     DIRECTORY is the cluster's folder, or an administrator's.
 
-    With MODULE, all replicas change at the same sequence number to the version of MODULE that is in the current
-    folder. Every replica needs it before: see `quorate stage`.
+    With MODULE, all replicas change at the same sequence number to the version of MODULE that is in the current folder.
+    Run `quorate stage` on every replica's machine first.
 
-    Without MODULE it switches the format of the state, which ends a rolling upgrade. First install the new version of
-    Quorate at every replica, one after the other: each is stopped, and started again with its folder. The cluster works
-    all the time, and continues with the format that it has. Then this command has all replicas switch at the same
-    sequence number. There is no downgrade: from then on an older version cannot take part.
+    Without MODULE, all replicas switch to the newest state format, which ends a rolling upgrade. First restart the
+    replicas with the new version of Quorate, one at a time. There is no downgrade: from then on an older version cannot
+    take part.
 
-    Nothing is changed unless every replica answers and has the new version or knows the new format.
+    Nothing is changed unless every replica answers and has the new version or knows the new format. The switch is also
+    refused if the disks are so full that the new format would refuse writes.
 
     \b
     Example:  quorate upgrade quorate-data
               quorate upgrade quorate-data bank
 
-    Exit codes: 0 the cluster uses the new version or format; 1 a replica does not have it or cannot be asked, the
-    client is no administrator, or the request timed out; 2 DIRECTORY is not a client's folder, or there is no such
-    MODULE.
+    Exit codes: 0 the cluster uses the new version or format; 1 a replica lacks it or is unreachable, the disks are
+    nearly full, the client is not an administrator, or the request timed out; 2 DIRECTORY is not a client's folder, or
+    there is no such MODULE; 5 the change awaits approvals.
     """
     load_requester(directory, ask_passphrase)
     if module is not None:

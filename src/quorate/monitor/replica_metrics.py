@@ -27,7 +27,7 @@ _GAUGES: Final = {
     "stalled_seconds": ("stalled_seconds", "For how long nothing was executed although something waits."),
     "needs_state": ("needs_state", "1 while it has to fetch a checkpoint from the others."),
     "state_format": ("state_format", "The format of the replicated state."),
-    "disk_alarm": ("disk_alarm", "1 while the cluster refuses growth, as f + 1 disks are nearly full."),
+    "disk_alarm": ("disk_alarm", "1 while the cluster refuses new data, because f + 1 disks are nearly full."),
     "client_links": ("client_links", "Open connections of clients."),
 }
 _COUNTERS: Final = {
@@ -74,7 +74,7 @@ class ReplicaMetrics:
         families = Families(self._configuration, replica=str(self._replica_id))
         quorums = quorums_of(self._replica_count)
         families.gauge("replicas", "How many replicas the cluster has.", quorums.replica_count)
-        families.gauge("quorum", "How many of them it needs.", quorums.quorum)
+        families.gauge("quorum", "How many replicas make a quorum.", quorums.quorum)
         is_working = report is not None and report.not_ready is None
         families.gauge("working", "1 if it votes with a quorum, and has caught up; as /readyz.", is_working)
         families.gauge("standstill_seconds", "By how much its event loop is late.", self.pulse.standstill)
@@ -98,10 +98,10 @@ class ReplicaMetrics:
 
 
 def _add_disk(families: Families, disk: Disk) -> None:
-    families.gauge("disk_free_bytes", "Free space on the disk of its storage.", disk.free_bytes)
-    families.gauge("disk_size_bytes", "The size of that disk.", disk.size_bytes)
-    families.gauge("disk_room_bytes", "What the state may still take before it reaches the reserve.", disk.room_bytes)
-    families.gauge("disk_promised_bytes", "What it would still take if all volumes were filled.", disk.promised_bytes)
+    families.gauge("disk_free_bytes", "Free space on the replica's disk.", disk.free_bytes)
+    families.gauge("disk_size_bytes", "Size of the replica's disk.", disk.size_bytes)
+    families.gauge("disk_room_bytes", "Disk space left for the state, excluding the reserve.", disk.room_bytes)
+    families.gauge("disk_promised_bytes", "Additional disk space needed to fill all volumes.", disk.promised_bytes)
     seconds = None if disk.sync_seconds is None else max(disk.sync_seconds, disk.waiting_seconds)
     text = "How long a test write takes to reach the disk: the median of a minute, or the one that hangs."
     families.gauge("disk_sync_seconds", text, seconds)
@@ -114,7 +114,7 @@ def _add_standing(families: Families, report: Report) -> None:
         families.gauge("status", "1 for its present status.", report.status == status, status=status)
     for name, (field, text) in _GAUGES.items():
         families.gauge(name, text, getattr(report, field))
-    families.gauge("clock_timestamp_seconds", "The time by its clock.", (report.clock_us or 0) / 1e6)
+    families.gauge("clock_timestamp_seconds", "The time on the replica's clock.", (report.clock_us or 0) / 1e6)
     for name, (field, text) in _COUNTERS.items():
         families.counter(name, text, getattr(report, field))
 

@@ -35,7 +35,9 @@ def change_options(command: Callable[..., None]) -> Callable[..., None]:
         "--wait", default=WAIT_SECONDS, show_default=True, type=Seconds(), help="Seconds to wait for the whole change."
     )
     yes = click.option("--yes", is_flag=True, help="Skip the confirmation, as when there is no terminal.")
-    ignore = click.option("--ignore-old-clients", is_flag=True, help="Go on even if clients older than 0.3 would stop.")
+    ignore = click.option(
+        "--ignore-old-clients", is_flag=True, help="Continue even if clients older than 0.3 would stop."
+    )
     return directory_argument(yes(ignore(wait(timeout_option(json_option(passphrase_option(run)))))))
 
 

@@ -35,7 +35,7 @@ wait_option: Final = click.option(
     "patience",
     type=Seconds(),
     callback=lambda context, option, seconds: math.inf if seconds is None else seconds,
-    help="Give up if the network or the cluster is not there so many seconds after the start.  [default: no limit]",
+    help="Seconds to wait for the network and the cluster at startup.  [default: no limit]",
 )
 
 

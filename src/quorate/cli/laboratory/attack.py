@@ -98,8 +98,8 @@ def attack(
     a cluster that `quorate up --lab` runs. A replica that lied follows the rules again afterwards, and stays counted as
     faulty. More than f at once are refused.
 
-    With --all, links are also cut between network namespaces, each with one replica: where the system does not let
-    this user make some, those attacks are skipped, and the table says why.
+    With --all, links are also cut between network namespaces, each with one replica: without the permission to create
+    namespaces, those attacks are skipped, and the table says why.
 
     \b
     Example:  quorate up --lab --dir quorate-lab

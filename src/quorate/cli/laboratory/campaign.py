@@ -61,7 +61,7 @@ _REPORT_SECONDS: Final = 60.0
 @click.option("--scheduler", metavar="ADDRESS", help="A Dask scheduler.  [default: one on this machine]")
 @click.option("--rules", type=click.Choice(RULES), metavar="NAME", default="python", help=RULES_HELP)
 @click.option("--jobs", type=click.IntRange(min=1), help="Workers on this machine.  [default: one a core]")
-@click.option("--seconds", type=click.FloatRange(min=0, min_open=True), help="Stop after so long.")
+@click.option("--seconds", type=click.FloatRange(min=0, min_open=True), help="Stop after this many seconds.")
 @click.option(
     "--output",
     type=click.Path(file_okay=False, path_type=Path),
@@ -72,7 +72,7 @@ _REPORT_SECONDS: Final = 60.0
 @click.option(
     "--resume", type=click.Path(exists=True, dir_okay=False, path_type=Path), help="A results file to resume."
 )
-@click.option("--mix", is_flag=True, help="Add to results of other sources; their seeds are run again.")
+@click.option("--mix", is_flag=True, help="Add to results of other code versions, and rerun their seeds.")
 @click.option("--json", "as_json", is_flag=True, help="One JSON document instead of text.")
 def campaign(
     seeds: str,
@@ -92,7 +92,7 @@ def campaign(
 ) -> None:
     """Run very many simulated worlds, spread over cores or machines, and make a report of them.
 
-    What is done is kept: stopped by Ctrl-C, by --seconds or by a power cut, the same command continues where it was.
+    Progress is saved: after Ctrl-C, --seconds or a power failure, repeat the command to resume.
 
     \b
     Example:  quorate campaign --seeds 0:20000

@@ -79,7 +79,7 @@ class Terms(NamedTuple):
 @click.option("--seconds", type=Seconds(1), default=60.0, show_default=True, help="How long to inject faults.")
 @click.option("--seed", type=click.IntRange(0), help="Seed of the faults and the workload; random by default.")
 @click.option(
-    "--replicas", type=click.IntRange(4, REPLICAS_MAX), default=4, show_default=True, help="How many there are."
+    "--replicas", type=click.IntRange(4, REPLICAS_MAX), default=4, show_default=True, help="Number of replicas."
 )
 @click.option(
     "--service",
@@ -127,11 +127,11 @@ def chaos(
 ) -> None:
     """Inject faults into a new cluster on this machine while clients work, and check what they saw.
 
-    From a seed replicas are killed, stopped, paused, cut off and damaged, up to f at a time, including those that have
-    not recovered; and now and then all of them are killed. Meanwhile callers read, write and transfer, through two
-    gateways and with the library, also in Lua scripts; others use blocking commands and pub/sub. Then: nothing
-    acknowledged is lost, nothing was executed or delivered twice, what callers saw is linearizable, and all replicas
-    come to one state without help.
+    Following a seeded plan, replicas are killed, stopped, paused, cut off and damaged, up to f at a time, including
+    those that have not recovered; and now and then all of them are killed. Meanwhile callers read, write and transfer,
+    through two gateways and with the library, also in Lua scripts; others use blocking commands and pub/sub. The final
+    check is that nothing acknowledged is lost, nothing was executed or delivered twice, what callers saw is
+    linearizable, and all replicas come to one state without help.
 
     Among the faults, replicas are replaced, added and removed (not with --links), and settings change (not with
     --default-settings).

@@ -143,7 +143,7 @@ _CHOICE = click.option(
 _SEED = click.option("--seed", type=int, default=0, show_default=True, help="Seed of the random choices and the keys.")
 _TRAITORS = click.option("--traitors", default="", help="The traitors' numbers, for example 0,3.")
 _ORDER = click.option("--order", default="attack", show_default=True, help="What the commander orders.")
-_COMMANDER = click.option("--commander", type=int, default=0, show_default=True, help="His number.")
+_COMMANDER = click.option("--commander", type=int, default=0, show_default=True, help="The commander's number.")
 _TRACE = click.option("--trace", "with_trace", is_flag=True, help="Show every message.")
 _JSON = click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
 _SVG = click.option(
@@ -238,7 +238,7 @@ def sm(problem: Problem, strategy: str, graph_text: str | None, depth: int | Non
 @_options("problem", _problem, _N, _M, _TRAITORS, _CHOICE, _SEED)
 @_with_strategy(SIGNED_STRATEGIES)
 @click.option("--orders", required=True, help="Every general's own order, for example attack,retreat,attack,attack.")
-@click.option("--algorithm", type=click.Choice(["om", "sm"]), default="om", show_default=True, help="Run n times.")
+@click.option("--algorithm", type=click.Choice(["om", "sm"]), default="om", show_default=True, help="The algorithm.")
 @_JSON
 def vector(problem: Problem, strategy: str, orders: str, algorithm: str, as_json: bool) -> None:
     """Interactive consistency: everybody is the commander once, and the loyal end with the same vector.

@@ -30,13 +30,13 @@ STOPPING: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 @click.option("--dir", "directory", metavar="DIRECTORY", help="A running laboratory, in place of SOURCE.")
 @click.option("--values", is_flag=True, help="Show the operations and results of a running cluster.")
 @click.option("--record", type=click.Path(dir_okay=False), help="Also record a running cluster to this file.")
-@click.option("--port", type=click.IntRange(1, 65535), help=f"Where the page is.  [default: {PORT}, or a free one]")
+@click.option("--port", type=click.IntRange(1, 65535), help=f"The page's port.  [default: {PORT}, or a free one]")
 @click.option("--no-browser", is_flag=True, help="Only print the link.")
 @click.option(
     "--export",
     type=click.Path(file_okay=False, path_type=Path),
     metavar="FOLDER",
-    help="Write the tour as static files into FOLDER, and end. They open from disk or from any web server.",
+    help="Write the tour as static files into FOLDER, and exit. They open from disk or from any web server.",
 )
 def lab(
     source: str | None,

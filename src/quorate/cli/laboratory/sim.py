@@ -84,8 +84,8 @@ def sim(
 ) -> None:
     """Deterministic simulation: run whole clusters in hostile worlds, and check safety and liveness.
 
-    Each seed is a world of its own: network, clocks, crashes, traitors and clients all follow from it. First anything
-    may happen; then all but the traitors heals, and every request has to be answered.
+    Each seed is a world of its own: network, clocks, crashes, traitors and clients all follow from it. First faults are
+    injected. Then all faults except the traitors end, and every request has to be answered.
 
     \b
     Example:  quorate sim --seeds 0:200 --replicas 7
