@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from typing import Any
 
 import pytest
 
 from quorate.client.aio import AsyncClient, connect
+from quorate.config import Settings
 from quorate.core.access import AccessTable
 from quorate.errors import PermissionDenied, RequestFailed
 from quorate.messages.access import LISTED_MAX, Accepted, Grant, RaiseStateFormat, Refused, encode_access
@@ -58,6 +60,31 @@ def test_clients_are_added_listed_and_revoked(with_client: Any) -> None:
         assert await client.invoke(b"op") == b"done op"
 
     with_client(scenario, tables())
+
+
+@pytest.mark.parametrize("is_in_flight", [False, True])
+def test_without_a_link_to_the_primary_all_replicas_are_asked_at_once(fake_cluster, run, is_in_flight):
+    async def until(condition):
+        while not condition():
+            await asyncio.sleep(0)
+
+    async def scenario():
+        no_retry = Settings(view_change_timeout_ms=3_600_000, view_change_timeout_max_ms=3_600_000)
+        async with fake_cluster(settings=no_retry) as cluster, connect(cluster.path) as client:
+            for replica in cluster.replicas:
+                replica.administer, replica.relay = tables()(), []
+            primary = cluster.replicas[0]
+            await until(lambda: len(client.connected) == 4)
+            await client.access.mark()  # the first request on a link goes to all anyway
+            marking = client.access.mark()
+            if is_in_flight:
+                marking = asyncio.ensure_future(marking)
+                await until(lambda: len(primary.requests) == 2)
+            await primary.stop()
+            await until(lambda: 0 not in client.connected)
+            assert await marking == 7
+
+    run(scenario())
 
 
 def test_a_long_table_comes_in_pieces(with_client: Any) -> None:

@@ -150,6 +150,12 @@ class Administration:
             self._session.follow(configuration, microseconds_now())
             self._replied.set()
 
+    def link_changed(self, replica_id: int) -> None:
+        """The link to a replica was opened or lost. An operation that waits for that replica goes to all."""
+        if self._session is not None:
+            self._session.link_changed(replica_id, microseconds_now())
+            self._replied.set()
+
     def awaits(self, reply: Reply) -> bool:
         """Whether a reply, not verified yet, would be of use."""
         return self._session is not None and self._session.awaits(reply.session, reply.timestamp)
@@ -175,9 +181,10 @@ class Administration:
             now = microseconds_now()
             for effect in session.settle(now):
                 match effect:
-                    case SendRequest(receivers, frame):
-                        for receiver in receivers:
-                            self._send(receiver, frame)
+                    case SendRequest(receivers, frame, needs_primary):
+                        reached = [receiver for receiver in receivers if self._send(receiver, frame)]
+                        if needs_primary and session.primary not in reached:
+                            session.primary_lost(now)
                     case Completed((None,)):
                         raise RequestFailed("it was executed; its result was above reply_bytes_max")
                     case Completed(results):

@@ -387,6 +387,7 @@ class AsyncClient:
     def _link_changed(self, replica_id: int) -> None:
         self._let_mailbox_send()
         self._coalescer.link_changed(replica_id)
+        self.access.link_changed(replica_id)
         if replica_id in self.connected:
             self._pacing.link_opened()
             self._awaits.send_again(replica_id)
