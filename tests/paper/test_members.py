@@ -382,6 +382,21 @@ def test_member_12_the_only_transition_is_not_lost_with_the_replica_that_leaves(
     scene.until(lambda: all(scene.configurations[at].number for at in (0, 1, NEWCOMER)), seconds=2)
 
 
+def test_member_12_a_leaver_hands_out_a_transition_that_it_gets_late_from_a_faulty_replica():
+    """Replica 2 alone collects the signatures. Later it shows the transition to replica 3, and says no more."""
+    scene = Scene(REPLACE_3)
+    scene.reaches = lambda sender, receiver, message: (
+        message is not None and (receiver == 2 or not isinstance(message, NewConfiguration))
+    )
+    scene.until(lambda: scene.latest.number)
+    scene._heal()  # the world now checks for its end, and must not give up on replica 3
+    scene._hear_of(3, scene.latest)
+    scene.wait(0.1)
+    assert [scene.configurations[at].number for at in range(4)] == [0, 0, 1, 1]
+    scene.cut(2)
+    scene.until(lambda: all(scene.configurations[at].number for at in (0, 1, NEWCOMER)), seconds=2)
+
+
 SEEDS = [(4, seed) for seed in range(40)] + [(7, seed) for seed in range(8)]
 
 

@@ -32,3 +32,7 @@ def test_the_traitors_rise_and_fall_with_f_and_lie_at_each_border():
     assert all(
         outcome.happened[what] for what in ("chain of a traitor", "forged chain", "greeting of a traitor", "backup")
     )
+
+
+def test_a_leaver_stays_correct_while_only_traitors_have_the_transition():
+    assert world_of(draw_plan(63000839, "members")).run().verdicts == ()

@@ -398,22 +398,24 @@ class ChangingWorld(World):
 
     # The end
 
-    def _what_is_missing(self) -> Pending | None:
-        """A client that knows too few of the present members gets a new `cluster.toml` from its operator."""
-        members = set(self._members_of(self.latest))
+    def _clean_up(self, members: set[int]) -> None:
+        """What operators do after a change. A client that knows too few of the *members* gets the new `cluster.toml`,
+        and nobody waits for a replica that was replaced while it was away."""
         for client in self.clients:
             known = set(self._members_of(self.configurations[client.address]))
             if len(known & members) <= quorums_of(self.latest.replica_count).faults:
                 self._client_follows(client.address, self.latest)
-        for node in self.replicas:  # one that was replaced while it was away is switched off
-            is_overtaken = self.configurations[node.address].number < self.latest.number and self._is_member(
-                node.address
-            )
-            if is_overtaken and node.address not in members:
+        for node in self.replicas:
+            if self._is_member(node.address) and node.address not in members:
                 node.is_correct = False
+
+    def _what_is_missing(self) -> Pending | None:
+        members = set(self._members_of(self.latest))
+        behind = [at for at in members - set(self._liars) if self.configurations[at].number < self.latest.number]
+        if not behind:  # until then the old group may be needed, and giving up a leaver could exceed its f
+            self._clean_up(members)
         missing = super()._what_is_missing()
         reasons = [f"{len(self._changes_left)} changes are not made"] if self._changes_left else []
-        behind = [at for at in members - set(self._liars) if self.configurations[at].number < self.latest.number]
         reasons += [f"node {address} is not in configuration {self.latest.number}" for address in sorted(behind)]
         staying = [at for at in self._leavers if self.configurations[at].number == self.latest.number]
         reasons += [f"node {address} has left, and still has its key" for address in staying]
