@@ -54,3 +54,4 @@ TIME_RESET: Final = 4
 APPROVED_CHANGES_WIN: Final = 4  # over an ordinary client with the same key or name
 PROOFS_TO_FORMER_MEMBERS: Final = 4  # a replica that can read this format proves its key to one that has left
 DISK_ALARM: Final = 4  # nearly full disks refuse growth, and the first volume fits the disks
+TYPED_REFUSALS: Final = 4  # a Redis script that returns the error OOM does not discard its transaction

@@ -76,8 +76,11 @@ def test_redis_refuses_as_at_maxmemory():
     assert run(Pipeline(protocol=2, database=0, commands=write), is_full=False) == b"+OK\r\n"
     for growing in (write, script):
         assert run(Pipeline(protocol=2, database=0, commands=growing)) == b"-%b\r\n" % refusal
+    for growing in (write, command("EVAL", "#!lua\nreturn 1", 0)):
         aborted = run(Transaction(protocol=2, database=0, watched=[], commands=delete + growing))
         assert aborted == b"-EXECABORT Transaction discarded because of: %b\r\n" % refusal
+    imitation = command("EVAL", "return {err = ARGV[1]}", 0, refusal)
+    assert run(Transaction(protocol=2, database=0, watched=[], commands=imitation)) == b"*1\r\n-%b\r\n" % refusal
     assert run(Pipeline(protocol=2, database=0, commands=read + delete)) == b"$1\r\n1\r\n:1\r\n"
 
 

@@ -53,11 +53,15 @@ class Health(NamedTuple):
     service: str
     durability: str
     replicas: list[Replica]
+    restart_blockers: Sequence[str] = ()
+    """The problems without the disk alarm, since enlarging the disks may take a restart."""
 
     def as_json(self) -> dict[str, object]:
         """The document of `quorate status --json`."""
         dead = [{"between": list(pair), "reason": reason.text} for pair, reason in self.dead_links.items()]
-        return self._asdict() | {"dead_links": dead, "replicas": [replica.as_json() for replica in self.replicas]}
+        fields = self._asdict()
+        del fields["restart_blockers"]
+        return fields | {"dead_links": dead, "replicas": [replica.as_json() for replica in self.replicas]}
 
 
 def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAnswer]) -> Health:
@@ -75,8 +79,10 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     found.problems.extend(text for _, text in differing)
     dead = dead_links(replicas, _status_intervals(replicas, settings.status_interval_ms))
     found.problems.extend(describe_links(dead))
-    for describe in (describe_lag, hanging_disks, full_disks, disk_alarm, bad_certificates, refused_client):
+    for describe in (describe_lag, hanging_disks, full_disks, bad_certificates, refused_client):
         found.problems.extend(describe(replicas))
+    restart_blockers = found.problems.copy()
+    found.problems.extend(disk_alarm(replicas))
     found.notes.extend(seen_by_others(replicas, quorums.weak, settings.status_interval_ms))
     found.notes.extend(nearly_full_disks(replicas))
     found.notes.extend(oversized_volumes(replicas))
@@ -99,6 +105,7 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
         service=configuration.service,
         durability=configuration.settings.durability,
         replicas=replicas,
+        restart_blockers=restart_blockers,
     )
 
 

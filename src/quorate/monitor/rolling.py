@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from quorate.monitor.disks import disk_alarm
 from quorate.monitor.health import Health, describe_report
 from quorate.runtime.health.readiness import why_not_voting
 
@@ -15,9 +14,8 @@ def doubt(report: Health) -> str | None:
         if (why := why_not_voting(replica)) is not None:
             why = replica.reason or replica.storage_trouble or replica.service_trouble or why
             return f"replica {replica.id} does not take part: {why}"
-    harmless = list(disk_alarm(report.replicas))  # enlarging the disks may take a restart
-    if problems := [problem for problem in report.problems if problem not in harmless]:
-        return problems[0]
+    if report.restart_blockers:
+        return report.restart_blockers[0]
     if len(report.voting) < report.n:
         return "the replicas are in different views"
     return None if report.faults_left > 0 else describe_report(report)

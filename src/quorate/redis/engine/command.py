@@ -48,7 +48,7 @@ class Call:
 
     __slots__ = (
         *("_choices", "_seed", "client", "database", "denied", "dialect", "interpreter", "is_counted", "keyspace"),
-        *("limits", "longest_string", "microseconds", "prefixes", "room", "script_steps", "scripts", "work"),
+        *("limits", "longest_string", "microseconds", "prefixes", "refusal", "room", "script_steps", "scripts", "work"),
     )
 
     def __init__(
@@ -87,6 +87,8 @@ class Call:
         """The commands and subcommands that its scripts may not call."""
         self.scripts = 0
         """How many scripts it has run."""
+        self.refusal: bytes | None = None
+        """The error of a command that lacked space. What happens inside a script does not count."""
         self._seed = seed
         self._choices: Choices | None = None
 

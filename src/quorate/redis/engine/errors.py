@@ -23,6 +23,10 @@ class ReplyTooLarge(CommandError):
         super().__init__(REPLY_TOO_LARGE)
 
 
+class NoSpace(CommandError):
+    """A command is refused because `maxmemory` is reached, or the disks are nearly full."""
+
+
 class NeedsOrder(Exception):
     """A query has found that its answer depends on the time, so the command has to be ordered."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import cached_property, partial
+from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
 from quorate import features
@@ -15,6 +15,7 @@ from quorate.redis.engine.errors import (
     REPLY_HAS_NO_ROOM,
     CommandError,
     NeedsOrder,
+    NoSpace,
     ReplyTooLarge,
     string_too_long,
     unknown_command,
@@ -60,23 +61,24 @@ def run_transaction(call: Call, commands: list[list[bytes]], may_be_large: bool)
     """The replies to the commands of a transaction. If the budget, the room for replies or `maxmemory` does not cover
     them all, it raises CommandError and has changed nothing."""
     replies = _replies(call, commands, may_be_large)
-    watcher = call.keyspace.clock.watcher
-    all_or_none = partial(_all_or_none, OUT_OF_MEMORY if watcher is None else watcher.why_full)
     try:
-        return call.keyspace.atomically(all_or_none, replies) if call.is_counted else b"".join(replies)
+        return call.keyspace.atomically(_all_or_none, call, replies) if call.is_counted else b"".join(replies)
     except OutOfWork:
         reason = too_much_work("transaction", call.limits.work)
         raise CommandError(f"EXECABORT Transaction discarded because {reason}") from None
 
 
-def _all_or_none(why_full: str, replies: Iterator[bytes]) -> bytes:
+def _all_or_none(call: Call, replies: Iterator[bytes]) -> bytes:
     found = list(replies)
     if _WITHOUT_ROOM in found:
         raise CommandError(
             "EXECABORT Transaction discarded because its replies exceed the limit of this service: ask for less"
         )
-    if CommandError(why_full).reply in found:
-        raise discarded_transaction(why_full)
+    if call.keyspace.clock.state_format < features.TYPED_REFUSALS:
+        if NoSpace(OUT_OF_MEMORY).reply in found:
+            raise discarded_transaction(OUT_OF_MEMORY)
+    elif call.refusal is not None:
+        raise discarded_transaction(call.refusal.decode())
     return b"".join(found)
 
 
@@ -105,6 +107,8 @@ def _replies(call: Call, commands: list[list[bytes]], may_be_large: bool) -> Ite
         except CommandError as error:
             if isinstance(error, ReplyTooLarge) and call.keyspace.clock.state_format >= features.PIECES:
                 call.room = 0  # so a gateway can send this command and all after it once more (`pieces.Generous`)
+            if isinstance(error, NoSpace):
+                call.refusal = error.text
             reply = error.reply
         yield reply
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from quorate import features
-from quorate.redis.engine.errors import CommandError
+from quorate.redis.engine.errors import CommandError, NoSpace
 from quorate.redis.engine.events import CLASS_OF, Change, Event, events_of
 from quorate.redis.engine.memory import GROWING, OUT_OF_DISK, OUT_OF_MEMORY
 
@@ -84,7 +84,7 @@ class Watcher:
             self.is_full = self._is_disk_full or self._keyspace.memory.is_full
         try:
             if self.is_full and command.name in GROWING:
-                raise CommandError(self.why_full)
+                raise NoSpace(self.why_full)
             reply = command.handler(call, arguments)
             self._tell(command, arguments)
             return reply

@@ -10,6 +10,7 @@ from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
 from quorate.redis.engine.errors import (
     NOT_AN_INTEGER,
     CommandError,
+    NoSpace,
     no_permission_for,
     unknown_subcommand,
     wrong_arity,
@@ -135,7 +136,7 @@ def check_memory(call: Call, flags: Collection[bytes]) -> None:
     if b"allow-oom" in flags:
         watcher.is_full = False
     elif b"no-writes" not in flags:
-        raise CommandError(watcher.why_full)
+        raise NoSpace(watcher.why_full)
 
 
 def split_head(source: bytes) -> tuple[bytes, set[bytes]]:

@@ -13,7 +13,7 @@ from quorate.redis.engine.commands.streams import (
     read_stream,
     unknown_group,
 )
-from quorate.redis.engine.errors import CommandError
+from quorate.redis.engine.errors import CommandError, NoSpace
 from quorate.redis.engine.numbers import INTEGER_MIN
 from quorate.redis.engine.reply import OK, ONE, integer, lines
 from quorate.redis.engine.reply import ZERO as NONE
@@ -85,7 +85,7 @@ def xgroup(call: Call, arguments: list[bytes]) -> bytes:
         return lines(_HELP)
     watcher = call.keyspace.clock.watcher
     if watcher is not None and watcher.is_full and call.is_counted and subcommand.startswith(b"create"):
-        raise CommandError(watcher.why_full)
+        raise NoSpace(watcher.why_full)
     key, name = arguments[2:4]
     may_create, read = _group_options(arguments, subcommand) if _ARITIES[subcommand] < 0 else (False, None)
     stream = read_stream(call, key)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.redis.engine.command import Call, Command, Kind
 from quorate.redis.engine.commands.streams import reading_of
-from quorate.redis.engine.errors import CommandError, ReplyTooLarge
+from quorate.redis.engine.errors import CommandError, NoSpace, ReplyTooLarge
 from quorate.redis.engine.limits import LONGEST_NUMBER, SCRIPT_MEMORY, SCRIPT_STEPS_A_START, SCRIPT_STEPS_AN_OPERATION
 from quorate.redis.engine.reply import RESP2, RESP3
 from quorate.redis.engine.work import OutOfMemory
@@ -128,8 +128,10 @@ class _Inside:
                 raise  # the limit is Quorate's, so the script is ended and undone
             call.work.owe(_AN_ERROR)
             reply = error.reply
+            if isinstance(error, NoSpace):
+                return reply
         watcher = call.keyspace.clock.watcher
-        if watcher is not None and is_write and call.is_counted and reply != CommandError(watcher.why_full).reply:
+        if watcher is not None and is_write and call.is_counted:
             watcher.is_full = False  # as in Redis, `maxmemory` ends no script that has begun to write
         return reply
 
