@@ -25,17 +25,8 @@ from datetime import datetime
 from typing import Final, Generic, TypeVar
 
 import quorate
-from quorate.blocking import (
-    Leased,
-    Steps,
-    in_steps,
-    of_client,
-    or_else,
-    sent_as,
-    span_of,
-    waits,
-    without_last_parameter,
-)
+from quorate.blocking import Leased, in_steps, of_client, or_else, sent_as, span_of, waits, without_last_parameter
+from quorate.client.steps import Steps
 from quorate.objects.calls import stands_for
 from quorate.objects.classes import Token
 from quorate.objects.opened import AsStored, method_of, watched_as, without_types

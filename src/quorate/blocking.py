@@ -1,7 +1,6 @@
 """What the ready-made classes do in the client: waiting for a lock or an item, and holding a lease in a `with` block.
 
-Each such thing is written once, as a generator of steps. It yields a call and gets its result, or yields a `_Wait`.
-`_run` takes the steps in a thread, and `_run_later` in a task.
+Each such thing is written once, as a generator of steps (`client.steps`).
 """
 
 from __future__ import annotations
@@ -13,22 +12,20 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Callable, Generator
-from contextlib import aclosing, closing, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from contextvars import Context
-from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial, wraps
 from types import TracebackType
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar, cast
-from weakref import WeakValueDictionary, proxy
+from typing import Any, Final, NamedTuple, TypeVar, cast
+from weakref import proxy
 
+from quorate.client.steps import Steps, Wait, clock_of, monotonic, run_steps, run_steps_later
 from quorate.client.timeouts import INVOKE_SECONDS, Default, checked, seconds_left, timeout
-from quorate.client.watches import AsyncWatch
 from quorate.errors import LeaseLost, RequestFailed, WatchTimeout
-from quorate.objects.opened import IN_CLIENT, InClient, Pending, call, cluster_of, perform, perform_later
+from quorate.objects.opened import IN_CLIENT, InClient, call, cluster_of
 
-_Result = TypeVar("_Result")
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
 SECONDS_MAX: Final = 10**10
@@ -41,9 +38,6 @@ _LATE_GRANTS_MAX: Final = 3
 _LOOK_AGAIN_SECONDS: Final = 1.0
 """Formats 1 and 2 have no timers, so no watch hears that a time is up. A client that waits tries again this often."""
 _BLOCKS: Final = "__quorate_blocks__"
-_UNDOING: Final[set[asyncio.Task[None]]] = set()
-"""The event loop does not keep its tasks alive."""
-_LINES: Final[WeakValueDictionary[tuple[object, ...], _Line]] = WeakValueDictionary()
 
 
 def span_of(seconds: float) -> timedelta:
@@ -56,168 +50,14 @@ def span_of(seconds: float) -> timedelta:
 # Steps
 
 
-@dataclass
-class _Line:
-    """The threads, or the tasks of one event loop, that wait for the same object. One at a time watches it. If all of
-    them tried whenever something is free, serving them would take quadratic time."""
-
-    lock: Any
-    free: int = 0
-    """So many more may try without a look, as that much was available."""
-
-    def take(self) -> bool:
-        is_free, self.free = self.free > 0, max(0, self.free - 1)
-        return is_free
-
-
-class _Wait(NamedTuple):
-    """A step: watch something for up to *seconds*. Its result is whether *is_over* was true of the first result and a
-    later one, or of the first and itself."""
-
-    cluster: Any
-    watched: Any
-    is_over: Callable[[Any, Any], bool]
-    seconds: float
-    shared: object = None
-    """The object whose `available()` it watches, if others may wait for that too."""
-
-    def line(self, loop: object, lock: object) -> _Line:
-        return _Line(lock) if self.shared is None else _LINES.setdefault((os.getpid(), loop, self.shared), _Line(lock))
-
-    def end_with(self, latest: Any, line: _Line) -> bool:
-        line.free = 0 if self.shared is None else latest - 1
-        return True
-
-
-Steps: TypeAlias = Generator[Pending[Any] | _Wait, Any, _Result]
-
-
-class _Clock(Protocol):
-    """What a `LocalCluster` has as its `clock`, in place of the machine's clock and of threads."""
-
-    def monotonic(self) -> float: ...
-
-    def repeat(self, seconds: float, action: Callable[[], object]) -> Callable[[], object]: ...
-
-
-def _clock_of(cluster: object) -> _Clock | None:
-    return getattr(cluster, "clock", None)
-
-
-def _now(cluster: object) -> float:
-    return (_clock_of(cluster) or time).monotonic()
-
-
-def _run(steps: Steps[_Result]) -> _Result:
-    resume: Callable[[Any], Any] = steps.send
-    value = None
-    while True:
-        try:
-            step = resume(value)
-        except StopIteration as end:
-            return cast(_Result, end.value)
-        try:
-            value = _wait(step) if isinstance(step, _Wait) else perform((step,), step.cluster.ask)[0]
-            resume = steps.send
-        except Exception as error:  # noqa: BLE001 - the steps get it
-            resume, value = steps.throw, error
-
-
-async def _run_later(steps: Steps[_Result], undo: Callable[[Any], Steps[None]] | None = None) -> _Result:
-    """If the task is cancelled during a call, *undo* gets that call's result in the background."""
-    resume: Callable[[Any], Any] = steps.send
-    value: Any = None
-    while True:
-        try:
-            step = resume(value)
-        except StopIteration as end:
-            return cast(_Result, end.value)
-        try:
-            if isinstance(step, _Wait):
-                value = await _wait_later(step)
-            else:
-                value = await (_call_later(step) if undo is None else _call_or_undo(step, undo))
-            resume = steps.send
-        except Exception as error:  # noqa: BLE001 - the steps get it
-            resume, value = steps.throw, error
-
-
-async def _call_later(step: Pending[Any]) -> Any:
-    return (await perform_later((step,), step.cluster.ask_later))[0]
-
-
-async def _call_or_undo(step: Pending[Any], undo: Callable[[Any], Steps[None]]) -> Any:
-    async def clean_up() -> None:
-        with suppress(Exception):  # nobody is left to tell
-            await _run_later(undo(await sent))
-
-    sent = asyncio.create_task(_call_later(step))
-    try:
-        return await asyncio.shield(sent)
-    except asyncio.CancelledError:
-        _UNDOING.add(task := asyncio.create_task(clean_up(), context=Context()))
-        task.add_done_callback(_UNDOING.discard)
-        raise
-
-
-def _wait(step: _Wait) -> bool:
-    end, line = _now(step.cluster) + step.seconds, step.line(None, threading.Lock())
-    if not line.lock.acquire(timeout=min(step.seconds, threading.TIMEOUT_MAX)):
-        return False
-    try:
-        return line.take() or _watch(step, end, line)
-    finally:
-        line.lock.release()
-
-
-async def _wait_later(step: _Wait) -> bool:
-    end, line = _now(step.cluster) + step.seconds, step.line(asyncio.get_running_loop(), asyncio.Lock())
-    try:
-        async with asyncio.timeout(min(step.seconds, SECONDS_MAX)):
-            await line.lock.acquire()
-    except TimeoutError:
-        return False
-    try:
-        return line.take() or await _watch_later(step, end, line)
-    finally:
-        line.lock.release()
-
-
-def _watch(step: _Wait, end: float, line: _Line) -> bool:
-    left = max(0, end - _now(step.cluster))
-    with closing(step.cluster.watch(step.watched, timeout=left)) as watch, suppress(WatchTimeout):
-        first = latest = next(watch)
-        while not step.is_over(first, latest):
-            watch.timeout = end - _now(step.cluster)
-            latest = next(watch)
-        return step.end_with(latest, line)
-    return False
-
-
-async def _watch_later(step: _Wait, end: float, line: _Line) -> bool:
-    left, cluster = max(0, end - _now(step.cluster)), step.cluster
-    if _clock_of(cluster) is None:  # the blocking client's own watch would stop the event loop
-        watch = AsyncWatch[Any](step.watched, left, cluster.next_answer)
-    else:
-        watch = cluster.watch(step.watched, timeout=left)
-    async with aclosing(watch):
-        with suppress(WatchTimeout):
-            first = latest = await anext(watch)
-            while not step.is_over(first, latest):
-                watch.timeout = end - _now(cluster)
-                latest = await anext(watch)
-            return step.end_with(latest, line)
-    return False
-
-
 def in_steps(steps: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function]:
     """Let a client take these steps in place of sending a call of the method."""
 
     async def later(*arguments: Any, **named: Any) -> Any:
-        return await _run_later(steps(*arguments, **named))
+        return await run_steps_later(steps(*arguments, **named))
 
     def mark(function: _Function) -> _Function:
-        setattr(function, IN_CLIENT, InClient(lambda *arguments, **named: _run(steps(*arguments, **named)), later))
+        setattr(function, IN_CLIENT, InClient(lambda *arguments, **named: run_steps(steps(*arguments, **named)), later))
         return function
 
     return mark
@@ -296,9 +136,9 @@ def _tries(
         raise ValueError(f"`wait` is a number of seconds from 0 on, or None for no limit, not {wait!r}")
     attempt, cluster = call(getattr(opened, name), seconds), cluster_of(opened)
     allowed = checked(seconds_left(wait))
-    end = _now(cluster) + allowed
+    end = monotonic(cluster) + allowed
     while True:
-        sent = _now(cluster)
+        sent = monotonic(cluster)
         result = yield attempt
         if result is not None or wait == 0:
             return result, sent
@@ -311,17 +151,17 @@ def _tries(
 def _until_available(opened: Any, end: float, otherwise: str | None) -> Steps[bool]:
     """Whether another try is worth it before *end*."""
     cluster = cluster_of(opened)
-    if (left := end - _now(cluster)) <= 0:
+    if (left := end - monotonic(cluster)) <= 0:
         return False
-    shared = opened if _clock_of(cluster) is None else None
+    shared = opened if clock_of(cluster) is None else None
     try:
-        return bool((yield _Wait(cluster, call(opened.available), lambda _, count: count > 0, left, shared)))
+        return bool((yield Wait(cluster, call(opened.available), lambda _, count: count > 0, left, shared)))
     except LookupError as error:
         if not _is_unknown_method(error):
             raise
     watched = opened if otherwise is None else call(getattr(opened, otherwise))
-    has_changed = yield _Wait(cluster, watched, lambda first, latest: first != latest, min(left, _LOOK_AGAIN_SECONDS))
-    return has_changed or _now(cluster) < end - 1e-3
+    has_changed = yield Wait(cluster, watched, lambda first, latest: first != latest, min(left, _LOOK_AGAIN_SECONDS))
+    return has_changed or monotonic(cluster) < end - 1e-3
 
 
 # Holding
@@ -351,11 +191,11 @@ class Held:
     def check(self) -> None:
         """Raise `LeaseLost` if a renewal was refused, or none was confirmed in time. It asks no replica, so call it as
         often as you like. It cannot replace the fencing token: the process may stand still just after it."""
-        if self._is_over or _now(self._cluster) >= self._sure_until:
+        if self._is_over or monotonic(self._cluster) >= self._sure_until:
             raise LeaseLost(f"the lease on {self._opened!r} with token {self.token} has ended, or may have")
 
     def __enter__(self) -> Held:
-        _run(self._acquire())
+        run_steps(self._acquire())
         try:
             if self._renews and not self._renew_by_clock():
                 stopped = threading.Event()
@@ -368,7 +208,7 @@ class Held:
         return self
 
     async def __aenter__(self) -> Held:
-        await _run_later(self._acquire(), self._give_back)
+        await run_steps_later(self._acquire(), self._give_back)
         if self._renews and not self._renew_by_clock():
             self._stop = asyncio.create_task(self._keep_later(), context=Context()).cancel
         return self
@@ -377,10 +217,10 @@ class Held:
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> None:
         self._renews = False  # first, as a signal's exception may end this anywhere
-        Context().run(_run, self._release(error))
+        Context().run(run_steps, self._release(error))
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> None:
-        await asyncio.shield(asyncio.create_task(_run_later(self._release(error)), context=Context()))
+        await asyncio.shield(asyncio.create_task(run_steps_later(self._release(error)), context=Context()))
 
     def _acquire(self) -> Steps[None]:
         if self.token:
@@ -390,7 +230,7 @@ class Held:
             if grant is None:
                 remedy = "`hold(wait=...)` says how long to wait"
                 raise WatchTimeout(f"{self._opened!r} did not become free in time; {remedy}")
-            if _now(self._cluster) < sent + self._seconds:
+            if monotonic(self._cluster) < sent + self._seconds:
                 self.token, self.until, self._sure_until = grant.token, grant.until, sent + self._seconds
                 return
             yield from self._give_back(grant)  # somebody else may be inside by now
@@ -401,9 +241,9 @@ class Held:
             yield call(self._opened.release, grant.token)
 
     def _renew_by_clock(self) -> bool:
-        clock = _clock_of(self._cluster)
+        clock = clock_of(self._cluster)
         if clock is not None:
-            self._stop = clock.repeat(self._seconds / _RENEWALS, lambda: _run(self._renew()))
+            self._stop = clock.repeat(self._seconds / _RENEWALS, lambda: run_steps(self._renew()))
         return clock is not None
 
     def _pause(self, last: float) -> float:
@@ -417,7 +257,7 @@ class Held:
             while not stopped.wait(self._pause(last)) and self._renews:
                 last = time.monotonic()
                 with timeout(self._seconds):
-                    _run(self._renew())
+                    run_steps(self._renew())
 
     async def _keep_later(self) -> None:
         last = self._sure_until - self._seconds
@@ -425,10 +265,10 @@ class Held:
             await asyncio.sleep(self._pause(last))
             last = time.monotonic()
             with timeout(self._seconds):
-                await _run_later(self._renew())
+                await run_steps_later(self._renew())
 
     def _renew(self) -> Steps[None]:
-        sent = _now(self._cluster)
+        sent = monotonic(self._cluster)
         try:
             grant = yield call(self._opened.renew, self.token, self._seconds)
         except RequestFailed:

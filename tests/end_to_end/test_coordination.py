@@ -12,7 +12,7 @@ import pytest
 
 import quorate
 from quorate import blocking
-from quorate.client import awaits
+from quorate.client import awaits, steps
 from support.objects.coordination_model import Worker, judge
 from support.samples import short_and_long
 
@@ -151,8 +151,8 @@ def test_many_who_wait_make_few_tries(start_cluster, monkeypatch):
 
 def test_a_burst_wakes_as_many_as_it_has_items_with_one_look(start_cluster, monkeypatch):
     cluster = start_cluster("--service", "objects", "--replicas", "1", with_redis=False).wait_until_up()
-    count, looks, watch = 100, [], blocking._watch_later
-    monkeypatch.setattr(blocking, "_watch_later", lambda *given: looks.append(1) or watch(*given))
+    count, looks, watch = 100, [], steps._watch_later
+    monkeypatch.setattr(steps, "_watch_later", lambda *given: looks.append(1) or watch(*given))
 
     async def burst():
         async with quorate.connect(cluster.directory / "client", wait_seconds=60) as client:

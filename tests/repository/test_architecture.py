@@ -169,7 +169,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "__main__": {"cli"},
     "blocking": {"client", "errors", "objects"},
-    "batteries": {"blocking", "objects"},
+    "batteries": {"blocking", "client", "objects"},
     "testing": {"batteries", "client", "core", "errors", "messages", "objects", "services"},
     "pytest_plugin": {"testing"},
     "former_places": set(),

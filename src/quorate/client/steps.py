@@ -1,0 +1,182 @@
+"""Client logic that is written once for threads and for asyncio, as a generator of steps.
+
+The generator yields a call or another step, and gets its result or its exception. `run_steps` takes the steps in a
+thread, and `run_steps_later` in a task.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import threading
+import time
+from collections.abc import Callable, Generator
+from contextlib import aclosing, closing, suppress
+from contextvars import Context
+from dataclasses import dataclass
+from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar, cast
+from weakref import WeakValueDictionary
+
+from quorate.client.watches import AsyncWatch
+from quorate.errors import WatchTimeout
+from quorate.objects.opened import Pending, perform, perform_later
+
+_Result = TypeVar("_Result")
+
+_UNDOING: Final[set[asyncio.Task[None]]] = set()
+"""The event loop does not keep its tasks alive."""
+_LINES: Final[WeakValueDictionary[tuple[object, ...], _Line]] = WeakValueDictionary()
+
+
+@dataclass
+class _Line:
+    """The threads, or the tasks of one event loop, that wait for the same object. One at a time watches it. If all of
+    them tried whenever something is free, serving them would take quadratic time."""
+
+    lock: Any
+    free: int = 0
+    """So many more may try without a look, as that much was available."""
+
+    def take(self) -> bool:
+        is_free, self.free = self.free > 0, max(0, self.free - 1)
+        return is_free
+
+
+class Wait(NamedTuple):
+    """A step: watch something for up to *seconds*. Its result is whether *is_over* was true of the first result and a
+    later one, or of the first and itself."""
+
+    cluster: Any
+    watched: Any
+    is_over: Callable[[Any, Any], bool]
+    seconds: float
+    shared: object = None
+    """The object whose `available()` it watches, if others may wait for that too."""
+
+    def line(self, loop: object, lock: object) -> _Line:
+        return _Line(lock) if self.shared is None else _LINES.setdefault((os.getpid(), loop, self.shared), _Line(lock))
+
+    def end_with(self, latest: Any, line: _Line) -> bool:
+        line.free = 0 if self.shared is None else latest - 1
+        return True
+
+
+Steps: TypeAlias = Generator[Pending[Any] | Wait, Any, _Result]
+
+
+class _Clock(Protocol):
+    """What a `LocalCluster` has as its `clock`, in place of the machine's clock and of threads."""
+
+    def monotonic(self) -> float: ...
+
+    def repeat(self, seconds: float, action: Callable[[], object]) -> Callable[[], object]: ...
+
+
+def clock_of(cluster: object) -> _Clock | None:
+    return getattr(cluster, "clock", None)
+
+
+def monotonic(cluster: object) -> float:
+    return (clock_of(cluster) or time).monotonic()
+
+
+def run_steps(steps: Steps[_Result]) -> _Result:
+    resume: Callable[[Any], Any] = steps.send
+    value = None
+    while True:
+        try:
+            step = resume(value)
+        except StopIteration as end:
+            return cast(_Result, end.value)
+        try:
+            value = _wait(step) if isinstance(step, Wait) else perform((step,), step.cluster.ask)[0]
+            resume = steps.send
+        except Exception as error:  # noqa: BLE001 - the steps get it
+            resume, value = steps.throw, error
+
+
+async def run_steps_later(steps: Steps[_Result], undo: Callable[[Any], Steps[None]] | None = None) -> _Result:
+    """If the task is cancelled during a call, *undo* gets that call's result in the background."""
+    resume: Callable[[Any], Any] = steps.send
+    value: Any = None
+    while True:
+        try:
+            step = resume(value)
+        except StopIteration as end:
+            return cast(_Result, end.value)
+        try:
+            if isinstance(step, Wait):
+                value = await _wait_later(step)
+            else:
+                value = await (_call_later(step) if undo is None else _call_or_undo(step, undo))
+            resume = steps.send
+        except Exception as error:  # noqa: BLE001 - the steps get it
+            resume, value = steps.throw, error
+
+
+async def _call_later(step: Pending[Any]) -> Any:
+    return (await perform_later((step,), step.cluster.ask_later))[0]
+
+
+async def _call_or_undo(step: Pending[Any], undo: Callable[[Any], Steps[None]]) -> Any:
+    async def clean_up() -> None:
+        with suppress(Exception):  # nobody is left to tell
+            await run_steps_later(undo(await sent))
+
+    sent = asyncio.create_task(_call_later(step))
+    try:
+        return await asyncio.shield(sent)
+    except asyncio.CancelledError:
+        _UNDOING.add(task := asyncio.create_task(clean_up(), context=Context()))
+        task.add_done_callback(_UNDOING.discard)
+        raise
+
+
+def _wait(step: Wait) -> bool:
+    end, line = monotonic(step.cluster) + step.seconds, step.line(None, threading.Lock())
+    if not line.lock.acquire(timeout=min(step.seconds, threading.TIMEOUT_MAX)):
+        return False
+    try:
+        return line.take() or _watch(step, end, line)
+    finally:
+        line.lock.release()
+
+
+async def _wait_later(step: Wait) -> bool:
+    end, line = monotonic(step.cluster) + step.seconds, step.line(asyncio.get_running_loop(), asyncio.Lock())
+    try:
+        async with asyncio.timeout(min(step.seconds, threading.TIMEOUT_MAX)):
+            await line.lock.acquire()
+    except TimeoutError:
+        return False
+    try:
+        return line.take() or await _watch_later(step, end, line)
+    finally:
+        line.lock.release()
+
+
+def _watch(step: Wait, end: float, line: _Line) -> bool:
+    left = max(0, end - monotonic(step.cluster))
+    with closing(step.cluster.watch(step.watched, timeout=left)) as watch, suppress(WatchTimeout):
+        first = latest = next(watch)
+        while not step.is_over(first, latest):
+            watch.timeout = end - monotonic(step.cluster)
+            latest = next(watch)
+        return step.end_with(latest, line)
+    return False
+
+
+async def _watch_later(step: Wait, end: float, line: _Line) -> bool:
+    left, cluster = max(0, end - monotonic(step.cluster)), step.cluster
+    if clock_of(cluster) is None:  # the blocking client's own watch would stop the event loop
+        watch = AsyncWatch[Any](step.watched, left, cluster.next_answer)
+    else:
+        watch = cluster.watch(step.watched, timeout=left)
+    async with aclosing(watch):
+        with suppress(WatchTimeout):
+            first = latest = await anext(watch)
+            while not step.is_over(first, latest):
+                watch.timeout = end - monotonic(cluster)
+                latest = await anext(watch)
+            return step.end_with(latest, line)
+    return False
