@@ -29,6 +29,7 @@ from quorate.blocking import Leased, in_steps, of_client, or_else, sent_as, span
 from quorate.client.steps import Steps
 from quorate.objects.calls import stands_for
 from quorate.objects.classes import Token
+from quorate.objects.lock_queues import leave_queue, waiters_ahead
 from quorate.objects.opened import AsStored, method_of, watched_as, without_types
 from quorate.objects.surroundings import reply_bytes_max, time_offset
 from quorate.objects.values import codec
@@ -267,7 +268,7 @@ class Lock(Leased):
     @waits()
     def acquire(self, seconds: float, *, wait: float | None = 0) -> Grant | None:
         """Take the lock for *seconds*. If it is held, also by the same client, wait for it up to *wait* seconds (None:
-        for ever), and then return None. Those who wait are served in no particular order.
+        for ever), and then return None. Waiters are served in order, and a call that does not wait comes after them.
 
         If the call times out, the lock may be held with a token that nobody knows. It is free again when that lease
         expires."""
@@ -276,6 +277,9 @@ class Lock(Leased):
             if not self.timer:
                 self._end_at(self.until)
             return None
+        if waiters_ahead(self):
+            return None
+        leave_queue(self)
         self.token = quorate.next_token(self.token)
         self._end_at(until)
         return Grant(self.token, until)
@@ -300,8 +304,8 @@ class Lock(Leased):
 
     @quorate.reads
     def available(self) -> int:
-        """1 if the lock is free, and 0 if it is held."""
-        return 0 if self.timer or self._is_held() else 1
+        """1 if the lock is free, and 0 if it is held or kept for a waiter."""
+        return 0 if self.timer or self._is_held() or waiters_ahead(self) else 1
 
     def _is_held(self) -> bool:
         return self.until is not None and quorate.now() < self.until
@@ -336,12 +340,13 @@ class Semaphore(Leased):
     @waits()
     def acquire(self, seconds: float, *, wait: float | None = 0) -> Grant | None:
         """Take a permit for *seconds*. If all are held, wait for one up to *wait* seconds (None: for ever), and then
-        return None."""
+        return None. Waiters are served in order."""
         until = quorate.now() + span_of(seconds)
-        if len(self._held()) >= self.places:
+        if len(self._held()) + waiters_ahead(self) >= self.places:
             if not self.timer:
                 self._expire()
             return None
+        leave_queue(self)
         self.token = quorate.next_token(self.token)
         self.taken[self.token] = until + time_offset()
         self._expire()
@@ -365,8 +370,9 @@ class Semaphore(Leased):
 
     @quorate.reads
     def available(self) -> int:
-        """How many permits are free."""
-        return max(0, self.places - len(self.taken if self.timer else self._held()))
+        """How many permits are free, and not kept for waiters."""
+        held = self._held() if self.taken and not self.timer else self.taken  # a read of the time would be ordered
+        return max(0, self.places - len(held) - waiters_ahead(self))
 
     def _held(self) -> dict[int, datetime]:
         now = quorate.now() + time_offset()  # monotonic, because the permits have no timers of their own

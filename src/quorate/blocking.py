@@ -9,6 +9,7 @@ import asyncio
 import inspect
 import math
 import os
+import secrets
 import sys
 import threading
 import time
@@ -21,10 +22,21 @@ from types import TracebackType
 from typing import Any, Final, NamedTuple, TypeVar, cast
 from weakref import proxy
 
-from quorate.client.steps import Steps, Wait, clock_of, monotonic, run_steps, run_steps_later
+from quorate.client.local_queue import local_queue
+from quorate.client.steps import Admission, BestEffort, Steps, Wait, clock_of, monotonic, run_steps, run_steps_later
 from quorate.client.timeouts import INVOKE_SECONDS, Default, checked, seconds_left, timeout
 from quorate.errors import LeaseLost, RequestFailed, WatchTimeout
-from quorate.objects.opened import IN_CLIENT, InClient, call, cluster_of
+from quorate.objects.lock_queues import TICKET_BITS, Queued
+from quorate.objects.opened import (
+    IN_CLIENT,
+    InClient,
+    Pending,
+    WithTicket,
+    call,
+    cluster_of,
+    wait_call,
+)
+from quorate.waiters import LEAVE_SECONDS, RENEWAL_SECONDS
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
@@ -37,6 +49,7 @@ _LATE_GRANTS_MAX: Final = 3
 """So often a block asks for a lease, if the answer takes longer than the lease lasts."""
 _LOOK_AGAIN_SECONDS: Final = 1.0
 """Formats 1 and 2 have no timers, so no watch hears that a time is up. A client that waits tries again this often."""
+_CLOCK_RESOLUTION: Final = 1e-3
 _BLOCKS: Final = "__quorate_blocks__"
 
 
@@ -100,7 +113,7 @@ def or_else(older: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function
     return mark
 
 
-def _is_unknown_method(error: Exception) -> bool:
+def _is_unknown_method(error: BaseException) -> bool:
     """Replicas also raise a plain LookupError for an unknown class or a bad name. The fallback then gets it again."""
     return type(error) is LookupError
 
@@ -137,15 +150,54 @@ def _tries(
     attempt, cluster = call(getattr(opened, name), seconds), cluster_of(opened)
     allowed = checked(seconds_left(wait))
     end = monotonic(cluster) + allowed
-    while True:
-        sent = monotonic(cluster)
-        result = yield attempt
-        if result is not None or wait == 0:
-            return result, sent
-        if not (yield from _until_available(opened, end, otherwise)):
-            if allowed < checked(wait) and not isinstance(wait, Default):
-                raise WatchTimeout(f"the time of `quorate.timeout` was up while waiting for {opened!r}")
-            return None, sent
+    sent, result = monotonic(cluster), (yield attempt)
+    if result is None and wait != 0:
+        result, sent = yield from _retries(opened, attempt, end, otherwise)
+        if result is None and allowed < checked(wait) and not isinstance(wait, Default):
+            raise WatchTimeout(f"the time of `quorate.timeout` was up while waiting for {opened!r}")
+    return result, sent
+
+
+def _retries(opened: Any, attempt: Pending[Any], end: float, otherwise: str | None) -> Steps[tuple[Any, float]]:
+    """Wait in the object's queue. If it has none, or the state format is below 4, race the other waiters."""
+    cluster, result, sent = cluster_of(opened), None, end
+    if isinstance(opened, Queued):
+        try:
+            with local_queue(opened) as admitted:
+                # In a `LocalCluster` only a watch moves the clock, so nobody may wait for anything else.
+                is_admitted = clock_of(cluster) or (yield Admission(admitted, end - monotonic(cluster)))
+                return (yield from _in_queue(opened, attempt, end)) if is_admitted else (None, end)
+        except LookupError as error:
+            if not _is_unknown_method(error):
+                raise
+    while result is None and (yield from _until_available(opened, end, otherwise)):
+        sent, result = monotonic(cluster), (yield attempt)
+    return result, sent
+
+
+def _in_queue(opened: Any, attempt: Pending[Any], end: float) -> Steps[tuple[Any, float]]:
+    """Keep a place until *attempt* succeeds in its turn, or until *end*."""
+    cluster, ticket = cluster_of(opened), secrets.randbits(TICKET_BITS)
+    renewal, available = wait_call(opened, ticket, is_waiting=True), WithTicket(call(opened.available), ticket)
+    leave = BestEffort(wait_call(opened, ticket, is_waiting=False), LEAVE_SECONDS)
+    try:
+        has_turn = yield renewal
+        while True:
+            pause = min(end - monotonic(cluster), RENEWAL_SECONDS)
+            if has_turn or (pause > 0 and (yield Wait(cluster, available, lambda _, count: count > 0, pause))):
+                sent, result = monotonic(cluster), (yield WithTicket(attempt, ticket))
+                if result is not None:
+                    return result, sent
+            if (left := end - monotonic(cluster)) <= _CLOCK_RESOLUTION:
+                break
+            has_turn = yield BestEffort(renewal, left)  # a long wait outlasts an outage
+    except BaseException as error:
+        if not isinstance(error, GeneratorExit) and not _is_unknown_method(error):
+            with suppress(Exception):  # the first error matters, and the place expires anyway
+                yield leave
+        raise
+    yield leave
+    return None, end
 
 
 def _until_available(opened: Any, end: float, otherwise: str | None) -> Steps[bool]:
@@ -161,7 +213,7 @@ def _until_available(opened: Any, end: float, otherwise: str | None) -> Steps[bo
             raise
     watched = opened if otherwise is None else call(getattr(opened, otherwise))
     has_changed = yield Wait(cluster, watched, lambda first, latest: first != latest, min(left, _LOOK_AGAIN_SECONDS))
-    return has_changed or monotonic(cluster) < end - 1e-3
+    return has_changed or monotonic(cluster) < end - _CLOCK_RESOLUTION
 
 
 # Holding
@@ -324,7 +376,7 @@ def _place(owner: object) -> _Place:
     return _Place((id(frame), frame.f_code), owner)
 
 
-class Leased:
+class Leased(Queued):
     """What `Lock` and `Semaphore` have in common."""
 
     @of_client

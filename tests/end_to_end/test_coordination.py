@@ -25,6 +25,13 @@ with cluster.open(quorate.Lock, "killed").hold(1) as held:
     print(held.token, flush=True)
     sys.stdin.read()
 """
+WAITER = """
+import sys, quorate
+cluster = quorate.connect_sync(sys.argv[1], wait_seconds=60)
+watch = cluster.watch
+cluster.watch = lambda *given, **named: print("queued", flush=True) or watch(*given, **named)
+cluster.open(quorate.Lock, "fair").acquire(3600, wait=None)
+"""
 
 
 @pytest.mark.parametrize("kills", short_and_long(1, 8))
@@ -118,10 +125,32 @@ def test_blocks_renew_and_those_who_wait_take_over(start_cluster, helpers, monke
     asyncio.run(with_the_other_client())
 
 
+def test_eight_workers_get_equal_turns_behind_a_killed_waiter(start_cluster):
+    folder = start_cluster("--service", "objects", with_redis=False).wait_until_up().directory / "client"
+    turns = []
+
+    def work(number, client):
+        while len(turns) < 8 * 40:
+            with client.open(quorate.Lock, "fair").hold(120, wait=120):
+                turns.append(number)
+
+    with ThreadPoolExecutor(8) as pool, ExitStack() as stack:
+        clients = [stack.enter_context(quorate.connect_sync(folder, wait_seconds=60)) for _ in range(8)]
+        with clients[0].open(quorate.Lock, "fair").hold(120):
+            assert not any(client.open(quorate.Lock, "fair").acquire(1) for client in clients)
+            with subprocess.Popen([sys.executable, "-c", WAITER, str(folder)], stdout=subprocess.PIPE) as waiter:
+                assert waiter.stdout.readline() == b"queued\n"
+                waiter.kill()
+            working = pool.map(work, range(8), clients)
+        list(working)
+        assert clients[0].names(quorate.Lock) == []
+    assert [turns.count(number) for number in range(8)] == pytest.approx([len(turns) / 8] * 8, rel=0.1)
+
+
 def test_many_who_wait_make_few_tries(start_cluster, monkeypatch):
     cluster = start_cluster("--service", "objects", "--replicas", "1", with_redis=False).wait_until_up()
-    count, looks, until_available = 100, [], blocking._until_available
-    monkeypatch.setattr(blocking, "_until_available", lambda *given: looks.append(1) or until_available(*given))
+    count, tries, with_ticket = 100, [], blocking.WithTicket
+    monkeypatch.setattr(blocking, "WithTicket", lambda *given: tries.append(1) or with_ticket(*given))
 
     def work(lock):
         with lock.hold(120, wait=120) as held:
@@ -146,7 +175,7 @@ def test_many_who_wait_make_few_tries(start_cluster, monkeypatch):
         with ThreadPoolExecutor(count) as pool:
             tokens = [*pool.map(work, locks), *asyncio.run(in_tasks(locks[0]))]
     assert len(set(tokens)) == 2 * count
-    assert len(looks) < 20 * count
+    assert 0 < len(tries) < 20 * count
 
 
 def test_a_burst_wakes_as_many_as_it_has_items_with_one_look(start_cluster, monkeypatch):

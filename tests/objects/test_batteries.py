@@ -99,7 +99,7 @@ def test_tokens_and_terms_leap_over_a_restore(replica_of: Callable[..., Any]) ->
     replica = replica_of(quorate.Lock, quorate.Semaphore, quorate.Election)
     ways: list[Callable[[str], int]] = [
         lambda name: replica.open(quorate.Lock, name).acquire(0).token,
-        lambda name: replica.open(quorate.Semaphore, name).acquire(0).token,
+        lambda name: replica.open(quorate.Semaphore, name).acquire(1e-6).token,
         lambda name: replica.open(quorate.Election, name).stand("a", 0).term,
     ]
     lasting = replica.open(quorate.Election, "lasting")

@@ -7,8 +7,13 @@ from objects.recorded_calls import record
 from quorate.objects import opened
 from quorate.testing import LocalCluster
 
-RECORDED = {(1, 1): "cea0ff2d148722f7", (2, 2): "d36ae54c45d877eb", (3, 2): "9426c96c38e2933a"}
-"""What `recorded_calls.py` prints with commit af37676."""
+RECORDED = {
+    (1, 1): "cea0ff2d148722f7",
+    (2, 2): "d36ae54c45d877eb",
+    (3, 2): "9426c96c38e2933a",
+    (4, 3): "e5ac9695d2a4a8b5",
+}
+"""What `recorded_calls.py` prints with commit af37676, and for format 3 with 49bf786."""
 
 
 @pytest.mark.parametrize(("seed", "state_format"), RECORDED)

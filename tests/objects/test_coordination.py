@@ -30,7 +30,7 @@ def cluster():
     return LocalCluster()
 
 
-@pytest.fixture(params=[2, 3], ids="format {}".format)
+@pytest.fixture(params=[2, 3, 4], ids="format {}".format)
 def any_cluster(request, cluster):
     cluster.clock.state_format = request.param
     return cluster
@@ -162,12 +162,21 @@ def test_a_call_waits_as_long_as_it_is_told_to(any_cluster, cls, is_async):
         get(10, wait=9)
 
 
-def test_waiting_sends_nothing_that_is_ordered(cluster):
+def test_a_waiter_in_a_queue_sends_one_ordered_call_a_second(cluster):
+    lock = cluster.open(quorate.Lock, "x")
+    lock.acquire(60)
+    before = cluster.clock.sequence_number
+    assert lock.acquire(1, wait=None)
+    assert cluster.clock.sequence_number - before == 60 + 3, "besides two tries and the timer"
+
+
+def test_waiting_without_a_queue_sends_nothing_that_is_ordered(cluster):
+    cluster.clock.state_format = 3
     lock = cluster.open(quorate.Lock, "x")
     lock.acquire(3600)
     before = cluster.clock.sequence_number
     assert lock.acquire(1, wait=None)
-    assert cluster.clock.sequence_number - before == 3, "two tries and the timer"
+    assert cluster.clock.sequence_number - before == 4, "two tries, the refused call to join, and the timer"
 
 
 @pytest.mark.parametrize("cls", LEASED)

@@ -23,6 +23,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "messages": {"errors"},
     "config": {"errors", "messages"},
     "nesting": set(),
+    "waiters": set(),
     "core": {"config", "errors", "messages", "nesting"},
     "wording": set(),
     "generals": {"wording"},
@@ -179,7 +180,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
-COMMON = {"address", "features", "system"}
+COMMON = {"address", "features", "system", "waiters"}
 """Every part may import these."""
 
 COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")
@@ -222,7 +223,7 @@ BANNED_IN_RULES = {
     *("asyncio", "datetime", "logging", "os", "random", "secrets", "select", "signal", "socket", "subprocess", "sys"),
     *("threading", "time", "uuid", "uvloop", "concurrent", "multiprocessing", "pathlib"),
 }
-RULES = ["core", "messages", "files.engine", "files.protocol"]
+RULES = ["core", "messages", "files.engine", "files.protocol", "waiters"]
 
 LINES_MAX = 600
 """A file has one job. Where a job needs more lines than this, it is more than one."""

@@ -6,6 +6,7 @@ import pytest
 
 import quorate
 from quorate.files.protocol import operations as op
+from quorate.objects.opened import wait_call
 from quorate.redis.engine import Pipeline, RedisService, Transaction, encode_operation
 from quorate.redis.engine.memory import OUT_OF_DISK
 from support.files.machine import Machine
@@ -59,7 +60,9 @@ def test_locks_work_and_queues_drain():
     queue.put("job")
     replica.is_disk_full = True
     assert is_refused(queue.put, "more")
-    assert is_refused(replica.open(quorate.Lock, "new").acquire, 5)
+    assert is_refused(replica.open(quorate.Queue[str], "new").take, 5)
+    for is_waiting in (True, False):
+        assert replica.together(wait_call(lock, 1, is_waiting=is_waiting)) == [True]
     assert lock.release(lock.renew(lock.acquire(5).token, 5).token)
     assert queue.done(queue.take(5).number)
 

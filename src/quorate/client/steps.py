@@ -11,15 +11,21 @@ import os
 import threading
 import time
 from collections.abc import Callable, Generator
+from concurrent import futures
 from contextlib import aclosing, closing, suppress
 from contextvars import Context
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar, cast
 from weakref import WeakValueDictionary
 
+from quorate.client.timeouts import timeout
 from quorate.client.watches import AsyncWatch
-from quorate.errors import WatchTimeout
-from quorate.objects.opened import Pending, perform, perform_later
+from quorate.errors import RequestFailed, WatchTimeout
+from quorate.objects.opened import (
+    Pending,
+    perform,
+    perform_later,
+)
 
 _Result = TypeVar("_Result")
 
@@ -61,7 +67,26 @@ class Wait(NamedTuple):
         return True
 
 
-Steps: TypeAlias = Generator[Pending[Any] | Wait, Any, _Result]
+class Admission(NamedTuple):
+    """A step: wait up to *seconds* in a `local_queue`. Its result is whether the caller was admitted."""
+
+    admitted: futures.Future[None]
+    seconds: float
+
+
+class BestEffort(NamedTuple):
+    """A step: a call that gets *seconds*, whatever `quorate.timeout` says. Its result is None if the request fails."""
+
+    call: Pending[Any]
+    seconds: float
+
+    def steps(self) -> Steps[Any]:
+        with suppress(RequestFailed), timeout(self.seconds):
+            return (yield self.call)
+
+
+_Step: TypeAlias = Pending[Any] | Wait | Admission | BestEffort
+Steps: TypeAlias = Generator[_Step, Any, _Result]
 
 
 class _Clock(Protocol):
@@ -89,9 +114,8 @@ def run_steps(steps: Steps[_Result]) -> _Result:
         except StopIteration as end:
             return cast(_Result, end.value)
         try:
-            value = _wait(step) if isinstance(step, Wait) else perform((step,), step.cluster.ask)[0]
-            resume = steps.send
-        except Exception as error:  # noqa: BLE001 - the steps get it
+            resume, value = steps.send, _take(step)
+        except BaseException as error:  # noqa: BLE001 - the steps get it
             resume, value = steps.throw, error
 
 
@@ -105,13 +129,32 @@ async def run_steps_later(steps: Steps[_Result], undo: Callable[[Any], Steps[Non
         except StopIteration as end:
             return cast(_Result, end.value)
         try:
-            if isinstance(step, Wait):
-                value = await _wait_later(step)
-            else:
-                value = await (_call_later(step) if undo is None else _call_or_undo(step, undo))
-            resume = steps.send
-        except Exception as error:  # noqa: BLE001 - the steps get it
+            resume, value = steps.send, await _take_later(step, undo)
+        except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - the steps get it
             resume, value = steps.throw, error
+
+
+def _take(step: _Step) -> Any:
+    match step:
+        case Wait():
+            return _wait(step)
+        case Admission(admitted, seconds):
+            return bool(futures.wait([admitted], min(seconds, threading.TIMEOUT_MAX)).done)
+        case BestEffort():
+            return Context().run(run_steps, step.steps())
+    return perform((step,), step.cluster.ask)[0]
+
+
+async def _take_later(step: _Step, undo: Callable[[Any], Steps[None]] | None) -> Any:
+    match step:
+        case Wait():
+            return await _wait_later(step)
+        case Admission(admitted, seconds):
+            await asyncio.wait([asyncio.wrap_future(admitted)], timeout=min(seconds, threading.TIMEOUT_MAX))
+            return admitted.done()
+        case BestEffort():
+            return await asyncio.create_task(run_steps_later(step.steps()), context=Context())
+    return await (_call_later(step) if undo is None else _call_or_undo(step, undo))
 
 
 async def _call_later(step: Pending[Any]) -> Any:

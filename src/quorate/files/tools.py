@@ -78,5 +78,11 @@ def _on_a_file(random: Random) -> AnyOperation:
 
 def _under_a_lease(random: Random) -> AnyOperation:
     lock = op.LockRange(random.randrange(2), random.choice(list(op.LockKind)), random.randrange(9))
-    choices: tuple[AnyOperation, ...] = (op.Hold(FOUND), op.SetLock(FOUND, lock), op.RenewLease(1), op.EndLease())
+    choices: tuple[AnyOperation, ...] = (
+        op.Hold(FOUND),
+        op.SetLock(FOUND, lock),
+        op.WaitForLock(FOUND, lock),
+        op.RenewLease(1),
+        op.EndLease(),
+    )
     return random.choice(choices)

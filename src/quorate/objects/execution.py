@@ -23,6 +23,7 @@ from quorate.objects.evolution.migrations import ONLY_IN_METHODS
 from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.evolution.upgrade import migrate
 from quorate.objects.format_2.classes import in_format_2
+from quorate.objects.lock_queues import QUEUE, TICKET, WAIT, QueueRow, has_queue, is_disposable, is_ticket
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
 from quorate.objects.rows import ChangedRows, Rows, next_number
@@ -76,11 +77,13 @@ class _Used:
     """It is new, a method has opened it, and none of its fields was assigned to."""
 
 
-def method_of(served: Served, call: Call) -> tuple[StoredClass, Method]:
+def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClass, Method]:
     """What a call means. Raises LookupError if nothing."""
     if "\0" in call.name:
         raise LookupError("the name of an object has a zero byte in it")
     stored = served.named(call.kind)
+    if call.method == WAIT.name and has_queue(stored.kind, state_format):
+        return stored, WAIT
     method = stored.kind.methods.get(call.method) or EVERY.get(call.method)
     if method is None:
         name = stored.kind.name
@@ -108,6 +111,8 @@ class Execution:
         self._timer_arguments: list[dict[str, Any]] = []
         self._hidden: ExitStack | None = None
         """While a method runs that only reads: the fields that it may not look at."""
+        self._tickets: dict[bytes, int] = {}
+        """The ticket of the present call, if it has one, by the key of its object."""
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
         self.reply_bytes_max: Final = service.reply_bytes_max
 
@@ -120,7 +125,7 @@ class Execution:
             self._served.class_values.refuse_changes(context)
 
     def _call(self, call: Call, has_types: bool) -> bytes:
-        stored, method = method_of(self._served, call)
+        stored, method = method_of(self._served, call, self._context.state_format)
         prefixes = self._context.prefixes
         if prefixes and not stored.key_of(call.name).startswith(prefixes):
             raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
@@ -129,6 +134,9 @@ class Execution:
             bound, problem = codec.read_arguments(call.arguments, stored.scope, is_strict=stored.is_strict)
         else:
             bound = method.read_arguments_format_2(call.arguments, stored.history.signatures.get(call.method, ()))
+        self._tickets = {}
+        if self._has_queue(stored) and type(bound) is dict and is_ticket(bound.get(TICKET)):
+            self._tickets[stored.key_of(call.name)] = bound.pop(TICKET)
         method.check(bound)
         if problem and stored.is_strict:
             raise TypeError(f"{method.title}: {problem}: does the client use another version of that class?")
@@ -290,6 +298,9 @@ class Execution:
                 rows.put(used.loaded.key, row)
                 if used.is_new:
                     Names(rows, used.loaded.stored.name).add(used.name)
+                if self._has_queue(stored := used.loaded.stored) and is_disposable(used.loaded, rows):
+                    Names(rows, stored.name).forget(used.name)
+                    self._remove_rows(stored, used.loaded.key)
         if self._timer_arguments:
             codec.write(self._timer_arguments, None, owners, "the arguments of a timer")
 
@@ -303,9 +314,13 @@ class Execution:
         return fields if has_types else in_format_2(stored.kind).write(fields)
 
     def _delete(self, stored: StoredClass, name: str) -> bool:
-        key, rows = stored.key_of(name), self._rows
-        if not Names(rows, stored.name).remove(name):
-            return False
+        exists = Names(self._rows, stored.name).remove(name)
+        if exists:
+            self._remove_rows(stored, stored.key_of(name))
+        return exists
+
+    def _remove_rows(self, stored: StoredClass, key: bytes) -> None:
+        rows = self._rows
         if stored.kind.tokens and (row := rows.get(key)) is not None:
             values, floor = stored.read(row).values, _TOKEN + stored.name.encode()
             rows.put(floor, max(rows.get(floor) or 0, *(values.get(field, 0) for field in stored.kind.tokens)))
@@ -313,7 +328,10 @@ class Execution:
             stored.container(rows, key, field).clear()
         rows.put(key, None)
         rows.put(key + _LIFE, None)
-        return True
+        rows.put(key + QUEUE, None)
+
+    def _has_queue(self, stored: StoredClass) -> bool:
+        return has_queue(stored.kind, self._context.state_format)
 
     # For `objects.surroundings`
 
@@ -332,6 +350,13 @@ class Execution:
     def name_of(self, instance: object) -> str:
         """The name of an object."""
         return self._used_as(instance).name
+
+    def queue_of(self, instance: object) -> QueueRow | None:
+        """The queue of an object in use, if it can have one."""
+        for key, used in self._used.items():
+            if used.loaded.instance is instance and self._has_queue(used.loaded.stored):
+                return QueueRow(self._rows, key + QUEUE, self._tickets.get(key))
+        return None
 
     @property
     def time_offset(self) -> int:

@@ -9,22 +9,24 @@ from quorate.objects.calls import Call
 from quorate.objects.classes import DELETE
 from quorate.objects.execution import method_of
 from quorate.objects.format_2.classes import OF_SERVICE
+from quorate.objects.lock_queues import WAIT, has_queue
 from quorate.objects.rows import GARBAGE, ChangedRows, Rows
 from quorate.objects.served import Served
 
 _ENOSPC: Final = 28
 _NO_SPACE: Final = "the replicas' disks are nearly full: delete data, or enlarge the disks"
-_BOUNDED_METHODS: Final = frozenset({"acquire", "renew", "release", "stand", "resign", "take", "done"})
+_BOUNDED_METHODS: Final = frozenset({"acquire", "renew", "release", "stand", "resign", "take", "done", WAIT.name})
 """Methods of the built-in classes that add at most a lease. Locks must keep working, and queues must drain."""
 _DISCARD_BYTES: Final = 128
 """Clearing a container first adds up to this much. Later ticks remove its entries."""
 
 
-def refuse_growth(served: Served, calls: Sequence[Call], before: Rows, after: ChangedRows) -> None:
+def refuse_growth(served: Served, calls: Sequence[Call], before: Rows, after: ChangedRows, state_format: int) -> None:
     """Raise OSError if the calls would leave more bytes than they found."""
     growth = sum(_size(key, row) - _size(key, before.get(key)) for key, row in after.changed.items())
     discarded = (after.get(GARBAGE) or 0) - (before.get(GARBAGE) or 0)
-    if growth > discarded * _DISCARD_BYTES and not all(_is_exempt(served, call, before) for call in calls):
+    are_exempt = (_is_exempt(served, call, before, state_format) for call in calls)
+    if growth > discarded * _DISCARD_BYTES and not all(are_exempt):
         raise OSError(_ENOSPC, _NO_SPACE)
 
 
@@ -34,11 +36,12 @@ def _size(key: bytes, row: object) -> int:
     return len(key) + (len(row) if isinstance(row, bytes) else 0)
 
 
-def _is_exempt(served: Served, call: Call, rows: Rows) -> bool:
+def _is_exempt(served: Served, call: Call, rows: Rows, state_format: int) -> bool:
     if call.method in OF_SERVICE or call.method == DELETE:
         return True
-    stored, method = method_of(served, call)
+    stored, method = method_of(served, call, state_format)
     if method.only_reads:  # it may have migrated the object
         return True
-    exists = rows.get(stored.key_of(call.name)) is not None
+    # A free lock has no row, so it cannot be told from a new one.
+    exists = has_queue(stored.kind, state_format) or rows.get(stored.key_of(call.name)) is not None
     return exists and stored.kind.is_built_in and call.method in _BOUNDED_METHODS

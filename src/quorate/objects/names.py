@@ -46,14 +46,19 @@ class Names:
         del self._names[name]
         return True
 
+    def forget(self, name: str) -> None:
+        """Remove a name without remembering its place."""
+        self._names.pop(name, None)
+        self._deleted.pop(name, None)
+
     def after(self, name: str | None, count: int) -> list[str]:
         """The names that follow one, which may be deleted by now. Raises LookupError if its place is not known."""
         if name is not None and name not in self._names:
-            if name not in self._deleted:
+            when = 0
+            while name is not None and (later := self._deleted.get(name, (0, None)))[0] > when:
+                when, name = later
+            if name is not None and name not in self._names:
                 raise LookupError(
                     f"no object {name!r} is there or was deleted lately: list the names from the beginning"
                 )
-            when, name = self._deleted[name]
-            while name is not None and (later := self._deleted.get(name, (0, None)))[0] > when:
-                when, name = later
         return self._names.after(name, min(count, NAMES_MAX))

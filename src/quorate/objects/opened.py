@@ -30,6 +30,7 @@ from quorate.objects.calls import (
 from quorate.objects.classes import DELETE, EVERY, FIELDS, OF_SERVICE, Kind, kind_of, with_their_fields
 from quorate.objects.exceptions import read_exception
 from quorate.objects.format_2.classes import in_format_2
+from quorate.objects.lock_queues import TICKET, WAIT
 from quorate.objects.methods import Method
 from quorate.objects.values import codec
 from quorate.objects.values.hints import classes_of, type_of
@@ -150,6 +151,20 @@ class AsStored(Pending[tuple[Any, Any]]):
         return stored, super()._result(written, has_types)
 
 
+class WithTicket(Pending[Any]):
+    """A call of a waiter for a lock (`objects.lock_queues`). Only a call with types can carry the ticket."""
+
+    def __init__(self, call: Pending[Any], ticket: int) -> None:
+        scope = call._opened.scope
+        arguments = codec.write_arguments(codec.read(call._arguments, scope) | {TICKET: ticket}, scope)
+        super().__init__(call._opened, call.method, arguments)
+
+
+def wait_call(opened: object, ticket: int, *, is_waiting: bool) -> Pending[bool]:
+    """The call that takes or renews a place in the queue of a lock, or gives it up."""
+    return WithTicket(vars(opened)[_OPENED].call(WAIT, (is_waiting,), {}), ticket)
+
+
 def watched_as(name: str) -> Callable[[_Function], _Function]:
     """Let a watch of a method follow the method *name*, whose result is a tuple that begins with this one's. So it also
     yields when the rest of that tuple changes."""
@@ -228,7 +243,9 @@ def watched_call(watched: Any) -> Pending[Any]:
 
 def written(calls: tuple[Pending[Any], ...], *, has_types: bool | None = None) -> tuple[bytes, bool]:
     """The operation that makes these calls, and whether it only reads."""
-    if has_types is None:
+    if has_types is None and calls and isinstance(calls[0], WithTicket):
+        has_types = True
+    elif has_types is None:
         has_types = bool(calls) and calls[0].kind is not None and not (_without_types and _is_older(calls[0].cluster))
     operation = [WITH_TYPES] * has_types + [call._written(has_types) for call in calls]
     return encode_plain(operation), all(call.method.only_reads for call in calls)

@@ -105,6 +105,11 @@ def surround(surroundings: Surroundings | None) -> Surroundings | None:
     return before
 
 
+def current_surroundings() -> Surroundings | None:
+    """Those of the method that is running, if any."""
+    return _present
+
+
 def hash_of(instance: object) -> int:
     """The hash of a replicated object. Python's own follows from the address, and would give a set of objects another
     order at each replica."""

@@ -144,7 +144,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                     value = execution.call(call, has_types=has_types)
                 values.append(msgspec.Raw(value))
             if context.is_disk_full and served is not None:
-                refuse_growth(served, calls[has_types:], self.table, rows)
+                refuse_growth(served, calls[has_types:], self.table, rows, context.state_format)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
             return self._raised(error, index, has_types, is_older=execution is None)
@@ -339,7 +339,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 find: Any = partial(format_2.method_of, self._kinds)
             else:
                 known = self._served if self._format_in_force >= features.TYPED_CLASSES else None
-                find = partial(method_of, self._serve(ChangedRows(self.table)) if known is None else known[1])
+                served = self._serve(ChangedRows(self.table)) if known is None else known[1]
+                find = partial(method_of, served, state_format=state_format)
                 calls = calls[calls[:1] == [WITH_TYPES] :]
             return all((OF_SERVICE.get(call.method) or find(call)[1]).only_reads for call in calls)
         except (msgspec.DecodeError, LookupError, TypeError, UnicodeDecodeError, RecursionError):

@@ -3,22 +3,32 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import islice
+from typing import Final
 
 from msgspec.structs import replace
 
-from quorate.files.engine import leases
+from quorate import waiters
+from quorate.files.engine import leases, schedule
 from quorate.files.engine.execution import Execution
 from quorate.files.engine.inodes import CLAIMS
+from quorate.files.engine.transaction import Table, Transaction
 from quorate.files.protocol.errors import Errno, need
 from quorate.files.protocol.limits import LOCKS_OF_A_FILE_MAX
-from quorate.files.protocol.operations import GetLock, LockKind, LockRange, SetLock
+from quorate.files.protocol.operations import GetLock, LockKind, LockRange, SetLock, WaitForLock
 from quorate.files.protocol.results import Conflict, Done, HeldLock
+
+_Queue = list[waiters.Waiter[tuple[int, HeldLock]]]
+_WAITERS: Final = Table[_Queue]("lock waiters", _Queue, [])
+"""One row for all files. A ticket is an inode and the wanted lock."""
+_DEADLOCK_MICROSECONDS: Final = 10_000_000
+_RIVALS_CHECKED_MAX: Final = 16
+"""Bounds the work of a call, as each rival is compared with all locks of the file."""
 
 
 def get_lock(run: Execution, operation: GetLock) -> Conflict:
     need(operation.lock.kind is not LockKind.UNLOCK, Errno.EINVAL)
-    held = CLAIMS.get(run.tx, run.inode(operation.inode).number).locks
-    return Conflict(_conflict(run, held, _wanted(run, operation.lock)))
+    return Conflict(_blocker(run, run.inode(operation.inode).number, _wanted(run, operation.lock)))
 
 
 def set_lock(run: Execution, operation: SetLock) -> Done:
@@ -27,11 +37,52 @@ def set_lock(run: Execution, operation: SetLock) -> Done:
     claims = CLAIMS.get(run.tx, number)
     locks = [part for lock in claims.locks for part in _left_of(lock, wanted)]
     if operation.lock.kind is not LockKind.UNLOCK:
-        need(_conflict(run, claims.locks, wanted) is None, Errno.EAGAIN)
+        need(_blocker(run, number, wanted) is None, Errno.EAGAIN)
+        _store(run.tx, waiters.leave(_WAITERS.get(run.tx), (number, wanted)))
         locks = _joined(locks, wanted)
     need(len(locks) <= LOCKS_OF_A_FILE_MAX, Errno.ENOLCK)
     leases.set_claims(run.tx, run.lease, number, replace(claims, locks=tuple(locks)))
     return Done()
+
+
+def wait_for_lock(run: Execution, operation: WaitForLock) -> Done:
+    leases.need_lease(run)
+    need(operation.lock.kind is not LockKind.UNLOCK, Errno.EINVAL)
+    queue, ticket = _WAITERS.get(run.tx), (run.inode(operation.inode).number, _wanted(run, operation.lock))
+    queue = waiters.join(queue, ticket, run.context.time) if operation.is_waiting else waiters.leave(queue, ticket)
+    _store(run.tx, queue)
+    return Done()
+
+
+def expire_waiters(tx: Transaction, time: int) -> None:
+    """Remove the places that were not renewed in time."""
+    _store(tx, waiters.expire(_WAITERS.get(tx), time))
+
+
+def time_set_back(tx: Transaction, microseconds: int) -> None:
+    """Move the end of each place back with the agreed time."""
+    _WAITERS.put(tx, [replace(waiter, expires=waiter.expires - microseconds) for waiter in _WAITERS.get(tx)])
+
+
+def _store(tx: Transaction, queue: _Queue) -> None:
+    if queue != _WAITERS.get(tx):
+        _WAITERS.put(tx, queue)
+        schedule.plan(tx, schedule.Chore.WAITERS, waiters.next_expiry(queue))
+
+
+def _blocker(run: Execution, number: int, wanted: HeldLock) -> HeldLock | None:
+    """The held lock that is in the way, or else the lock that an earlier waiter wants."""
+    held = CLAIMS.get(run.tx, number).locks
+    if conflict := _conflict(run, held, wanted):
+        return conflict
+    queue = _WAITERS.get(run.tx)
+    ahead = waiters.ahead_of(queue, (number, wanted))
+    rivals = (lock for inode, lock in ahead if inode == number and _conflict(run, (lock,), wanted))
+    waited = queue[len(ahead)].waited if len(ahead) < len(queue) else 0
+    if waited >= _DEADLOCK_MICROSECONDS or any(_have_one_owner(lock, wanted) for lock in held):
+        # A blocked rival may be waiting for the caller, or for a holder that waits for the caller.
+        rivals = (lock for lock in islice(rivals, _RIVALS_CHECKED_MAX) if not _conflict(run, held, lock))
+    return next(rivals, None)
 
 
 def _wanted(run: Execution, lock: LockRange) -> HeldLock:

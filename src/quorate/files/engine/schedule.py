@@ -17,6 +17,7 @@ class Chore(IntEnum):
 
     RECLAIM = 0
     LEASES = 1
+    WAITERS = 2
 
 
 _DEADLINES: Final = Table("schedule", dict[Chore, int], {})

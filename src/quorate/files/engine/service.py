@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
+from quorate import features
 from quorate.core.ports import Context
 from quorate.files.engine import attributes, blocks, contents, leases, locks, names, renaming, schedule, volumes, xattrs
 from quorate.files.engine.answers import Memo
@@ -53,8 +54,13 @@ HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
     operations.Release: leases.release,
     operations.SetLock: locks.set_lock,
     operations.GetLock: locks.get_lock,
+    operations.WaitForLock: locks.wait_for_lock,
 }
-_CHORES: Final = {schedule.Chore.RECLAIM: blocks.reclaim, schedule.Chore.LEASES: leases.expire}
+_CHORES: Final = {
+    schedule.Chore.RECLAIM: blocks.reclaim,
+    schedule.Chore.LEASES: leases.expire,
+    schedule.Chore.WAITERS: locks.expire_waiters,
+}
 
 
 class FileService(StoreService):
@@ -67,7 +73,7 @@ class FileService(StoreService):
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Answer a call. One that is malformed gets EINVAL."""
-        call = decode_call(operation)
+        call = _decode(operation, context.state_format)
         if call is None:
             return encode_answer(Errno.EINVAL)
         if not call.token or call.only_reads:
@@ -85,6 +91,11 @@ class FileService(StoreService):
     def only_reads(self, operation: bytes) -> bool:
         """Whether the call has only queries, or is malformed."""
         call = decode_call(operation)
+        return call is None or call.only_reads
+
+    def only_reads_in(self, operation: bytes, state_format: int) -> bool:
+        """The same as replicas decide it under this state format."""
+        call = _decode(operation, state_format)
         return call is None or call.only_reads
 
     def runs_on_full_disk(self, operation: bytes) -> bool:
@@ -114,9 +125,10 @@ class FileService(StoreService):
         tx.commit()
 
     def time_set_back(self, microseconds: int) -> None:
-        """Let leases and chores keep their remaining time."""
+        """Let leases, waiters and chores keep their remaining time."""
         tx = Transaction(self.store)
         leases.time_set_back(tx, microseconds)
+        locks.time_set_back(tx, microseconds)
         for chore, deadline in schedule.deadlines(tx).items():
             schedule.plan(tx, chore, max(deadline - microseconds, schedule.AT_ONCE))
         tx.commit()
@@ -132,3 +144,11 @@ class FileService(StoreService):
             return encode_answer(refusal.errno)
         run.tx.commit()
         return encode_answer(result)
+
+
+def _decode(operation: bytes, state_format: int) -> Call | None:
+    """None: the call is malformed, or looks so to the older replicas of this state format."""
+    call = decode_call(operation)
+    if call is None or state_format >= features.FAIR_LOCKS:
+        return call
+    return None if any(isinstance(step, operations.WaitForLock) for step in (*call.after, call.operation)) else call

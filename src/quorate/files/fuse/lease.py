@@ -19,7 +19,7 @@ from quorate.files.fuse.gathering import Author
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.limits import FILE_BYTES_MAX
-from quorate.files.protocol.results import Attributes
+from quorate.files.protocol.results import Attributes, HeldLock
 
 _RENEWALS_A_TERM: Final = 6
 
@@ -137,6 +137,15 @@ class Lease:
             if number == self.number:  # else the lease ended while the answer was on its way
                 self._lockers.setdefault(inode, {})[Locker(lock.owner, lock.is_flock)] = handle
                 return file
+
+    async def wait(self, inode: int, lock: op.LockRange, *, is_waiting: bool) -> None:
+        """Take or renew a place in the queue for a lock, or give it up."""
+        with suppress(OSError):  # a waiter can do without a place, and has to before state format 4
+            await self.change(op.WaitForLock(inode, lock, is_waiting), Author(MOUNT, self.epoch))
+
+    async def blocker(self, inode: int, lock: op.LockRange) -> HeldLock | None:
+        """What keeps a waiter from its lock. Unlike `ask` it always names the lease, which identifies the place."""
+        return (await self.change(op.GetLock(inode, lock), Author(MOUNT, self.epoch))).lock
 
     async def unlock(self, inode: int, locker: Locker, first: int = 0, last: int = FILE_BYTES_MAX) -> None:
         """Give up a range. Only one who gives up the whole file is known to have no lock left."""

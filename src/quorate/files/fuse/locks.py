@@ -8,10 +8,15 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import time
+from concurrent.futures import Future
 from contextlib import suppress
 from struct import Struct
 from typing import Final
 
+from msgspec.structs import replace
+
+from quorate.client.local_queue import local_queue
 from quorate.files.client import refusal
 from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
@@ -19,6 +24,7 @@ from quorate.files.fuse.open_files import OpenFile
 from quorate.files.fuse.wire import Opcode, Request
 from quorate.files.protocol.limits import FILE_BYTES_MAX
 from quorate.files.protocol.operations import GetLock, LockKind, LockRange
+from quorate.waiters import LEAVE_SECONDS, RENEWAL_SECONDS
 
 WAITERS_MAX: Final = 4096
 """So many programs may wait for locks. That leaves the server room for the requests of those who hold them."""
@@ -81,28 +87,51 @@ async def wait_for_lock(job: Job) -> bytes:
         return await _set_at_once(job)
     if job.open_files.waiters >= WAITERS_MAX:
         raise refusal(errno.ENOLCK)
+    handle, wanted = _decode(job)
     job.open_files.waiters += 1
     try:
-        with suppress(BlockingIOError):
-            return await _set_at_once(job)
-        return await _take_when_free(job)
+        with local_queue((job.lease, job.inode, replace(wanted, owner=0, pid=0))) as admitted:
+            if Locker(wanted.owner, wanted.is_flock) not in job.lease.lockers(job.inode):  # others may wait for it
+                await _until_admitted(job, admitted)
+            with suppress(BlockingIOError):
+                return await _set_at_once(job)
+            try:
+                return await _take_in_turn(job, job.open_files[handle].file, wanted)
+            except (OSError, asyncio.CancelledError):
+                with suppress(TimeoutError):  # the place expires anyway
+                    await asyncio.wait_for(job.lease.wait(job.inode, wanted, is_waiting=False), LEAVE_SECONDS)
+                raise
     finally:
         job.open_files.waiters -= 1
 
 
-async def _take_when_free(job: Job) -> bytes:
-    """The service keeps no waiters, so ask it again and again. Any signal ends the wait, as on a local disk."""
-    handle, wanted = _decode(job)
-    pause = _FIRST_PAUSE_SECONDS
-    while not job.is_interrupted:
-        async with job.open_files[handle].file.locking:
-            with suppress(BlockingIOError):
-                if not job.is_interrupted and (await job.ask(GetLock(job.inode, wanted))).lock is None:
+async def _until_admitted(job: Job, admitted: Future[None]) -> None:
+    awaitable = asyncio.wrap_future(admitted)
+    while not admitted.done():
+        if job.is_interrupted:
+            raise refusal(errno.EINTR)
+        await asyncio.wait([awaitable], timeout=_LONGEST_PAUSE_SECONDS)
+
+
+async def _take_in_turn(job: Job, file: OpenFile, wanted: LockRange) -> bytes:
+    """Keep a place in the queue, and poll: more often while the lock changes hands. Any signal ends the wait, as on a
+    local disk."""
+    pause, renew_at, previous = _FIRST_PAUSE_SECONDS, time.monotonic(), None
+    while True:
+        async with file.locking:
+            if job.is_interrupted:
+                raise refusal(errno.EINTR)
+            if time.monotonic() >= renew_at:
+                renew_at = time.monotonic() + RENEWAL_SECONDS
+                await job.wait_for(lambda: job.lease.wait(job.inode, wanted, is_waiting=True))
+            blocker = await job.wait_for(lambda: job.lease.blocker(job.inode, wanted))
+            if blocker is None:
+                with suppress(BlockingIOError):
                     await _take(job)
                     return b""
+        pause = min(1.5 * pause, _LONGEST_PAUSE_SECONDS) if blocker == previous else _FIRST_PAUSE_SECONDS
+        previous = blocker
         await asyncio.sleep(pause)
-        pause = min(2 * pause, _LONGEST_PAUSE_SECONDS)
-    raise refusal(errno.EINTR)
 
 
 async def _take(job: Job) -> None:

@@ -378,7 +378,7 @@ class LockRange(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
 
 
 class SetLock(Operation[results.Done], frozen=True):
-    """Take, change or give up a lock. It never waits: a conflict is EAGAIN."""
+    """Take, change or give up a lock. It never waits: a conflict with a lock or an earlier waiter is EAGAIN."""
 
     inode: Number
     lock: LockRange
@@ -389,3 +389,12 @@ class GetLock(Query[results.Conflict], frozen=True):
 
     inode: Number
     lock: LockRange
+
+
+class WaitForLock(Operation[results.Done], frozen=True):
+    """Take or renew a place in the queue for a lock, or give it up. It returns at once: repeat it every second, until
+    `SetLock` succeeds with an equal *lock*. Before state format 4 it is EINVAL."""
+
+    inode: Number
+    lock: LockRange
+    is_waiting: bool = True

@@ -1,0 +1,109 @@
+"""The waiters of a `Lock` or `Semaphore`, and when a free one is removed.
+
+State format 3 has frozen the fields and public methods of these classes and of users' subclasses. So the queue has a
+row of its own, a waiter joins it with the call `WAIT`, and its other calls carry the extra argument `TICKET`.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from quorate import features, waiters
+from quorate.objects import timers
+from quorate.objects.classes import Kind
+from quorate.objects.methods import Method
+from quorate.objects.rows import Rows, encode
+from quorate.objects.stored import Loaded
+from quorate.objects.surroundings import current_surroundings
+
+TICKET: Final = "*ticket"
+TICKET_BITS: Final = 63
+QUEUE: Final = b"\0\0waiters"
+"""After the key of an object: the row with its waiters, and the number of the timer that expires them."""
+_decode: Final = msgspec.msgpack.Decoder(tuple[list[waiters.Waiter[int]], int]).decode
+
+
+class Queued:
+    """The base of the classes whose objects have a queue."""
+
+    def _expire_waiters(self) -> None:
+        _update(self, is_waiting=False)
+
+
+class QueueRow(NamedTuple):
+    """Where an object's queue is stored, and the ticket that the current call has for it."""
+
+    rows: Rows
+    key: bytes
+    ticket: int | None
+
+    def read(self) -> tuple[list[waiters.Waiter[int]], int]:
+        """The waiters and their timer."""
+        row = self.rows.get(self.key)
+        return ([], 0) if row is None else _decode(row)
+
+
+def has_queue(kind: Kind, state_format: int) -> bool:
+    """Whether clients can queue for objects of this class."""
+    return state_format >= features.FAIR_LOCKS and issubclass(kind.cls, Queued)
+
+
+def is_ticket(value: object) -> bool:
+    """Whether a client's value can identify a waiter."""
+    return type(value) is int and value.bit_length() <= TICKET_BITS
+
+
+def waiters_ahead(lock: Queued) -> int:
+    """How many waiters are served before the caller. It does not read the time, so that it can be watched."""
+    row = _row_of(lock)
+    return 0 if row is None else len(waiters.ahead_of(row.read()[0], row.ticket))
+
+
+def leave_queue(lock: Queued) -> None:
+    """Remove the caller's place, if it has one."""
+    _update(lock, is_waiting=False)
+
+
+def _wait(lock: Any, is_waiting: bool) -> bool:
+    """Take or renew the caller's place, or give it up. Returns whether it is the caller's turn."""
+    _update(lock, is_waiting=is_waiting)
+    return bool(lock.available())
+
+
+WAIT: Final = Method(Queued, "*wait", _wait)
+
+
+def is_disposable(lock: Loaded, rows: Rows) -> bool:
+    """Whether only its token tells a lock from a new one. A user's subclass may mean something by existing."""
+    kind = lock.stored.kind
+    if not kind.is_built_in or rows.get(lock.key + QUEUE) is not None:
+        return False
+    if any(getattr(lock.instance, name) != getattr(kind.cls, name) for name in kind.fields if name not in kind.tokens):
+        return False
+    # Removing an object cancels its timers, and a user's method may have set one. They are only counted by class.
+    return not any(name == kind.name and method in ("acquire", "resize") for name, method, *_ in timers.awaited(rows))
+
+
+def _row_of(lock: Queued) -> QueueRow | None:
+    """None: the object is not stored in a cluster, as in a unit test."""
+    surroundings = current_surroundings()
+    find = None if surroundings is None else getattr(surroundings.host, "queue_of", None)
+    return None if find is None else find(lock)
+
+
+def _update(lock: Queued, *, is_waiting: bool) -> None:
+    surroundings, row = current_surroundings(), _row_of(lock)
+    if surroundings is None or row is None:
+        return
+    (queue, timer), host, offset = row.read(), surroundings.host, timers.time_offset(row.rows)
+    now = surroundings.context.time + offset  # monotonic, so that places outlast `quorate reset-time` unchanged
+    if row.ticket is not None:
+        queue = waiters.join(queue, row.ticket, now) if is_waiting else waiters.leave(queue, row.ticket)
+    queue = waiters.expire(queue, now)
+    host.cancel_timer(timer)
+    if (due := waiters.next_expiry(queue)) is None:
+        row.rows.put(row.key, None)
+    else:
+        row.rows.put(row.key, encode((queue, host.set_timer(due - offset, lock._expire_waiters, (), {}))))
