@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from quorate.files.fuse import wire
+from quorate.files.fuse import locks, wire
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import Call, encode_call
 from support.files.kernel import Kernel, opened_volume
@@ -105,6 +105,25 @@ def test_eight_busy_programs_take_turns(run, state_format):
     run(scenario())
     assert len(turns) == 24
     assert state_format == 3 or turns == [*range(1, 9)] * 3
+
+
+def test_a_waiting_program_renews_its_place(run, monkeypatch):
+    monkeypatch.setattr(locks, "RENEWAL_SECONDS", 0)
+
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        assert await kernel.flock(1, SHARED) == 0
+        waiting = kernel.flock(2, EXCLUSIVE)
+        for _ in range(3):
+            before = client.calls
+            while client.calls < before + 2:
+                await asyncio.sleep(0.001)
+            client.machine.wait(3)
+        assert client.machine.run(op.GetLock(kernel.inode, op.LockRange(3, SHARED, is_flock=True))).lock.owner == 2
+        assert (await kernel.flock(1, UNLOCK), await waiting) == (0, 0)
+
+    run(scenario())
 
 
 def test_interrupted_programs_leave_at_once(run):

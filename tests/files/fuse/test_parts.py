@@ -466,7 +466,9 @@ def test_the_second_try_to_create_opens_only_a_file_that_needs_no_check(run, fla
 
 
 @pytest.mark.parametrize("opcode", [wire.Opcode.SETLKW, wire.Opcode.SETLK])
-def test_the_holder_of_a_lock_does_not_queue_behind_all_who_want_it(run, opcode):
+def test_the_holder_of_a_lock_does_not_queue_behind_all_who_want_it(run, monkeypatch, opcode):
+    monkeypatch.setattr(locks, "RENEWAL_SECONDS", 3600)  # renewals hold up nobody, but would be counted
+
     async def work(kernel, client, owner):
         while await kernel.flock(owner, op.LockKind.EXCLUSIVE, opcode):
             await asyncio.sleep(0.001)

@@ -11,6 +11,7 @@ import errno
 import time
 from concurrent.futures import Future
 from contextlib import suppress
+from functools import partial
 from struct import Struct
 from typing import Final
 
@@ -116,14 +117,17 @@ async def _until_admitted(job: Job, admitted: Future[None]) -> None:
 async def _take_in_turn(job: Job, file: OpenFile, wanted: LockRange) -> bytes:
     """Keep a place in the queue, and poll: more often while the lock changes hands. Any signal ends the wait, as on a
     local disk."""
-    pause, renew_at, previous = _FIRST_PAUSE_SECONDS, time.monotonic(), None
+    keep_place = partial(job.lease.wait, job.inode, wanted, is_waiting=True)
+    async with file.locking:  # so that programs join in the order in which they asked
+        await job.wait_for(keep_place)
+    pause, renewed, previous = _FIRST_PAUSE_SECONDS, time.monotonic(), None
     while True:
+        if time.monotonic() >= renewed + RENEWAL_SECONDS:
+            renewed = time.monotonic()
+            await job.wait_for(keep_place)
         async with file.locking:
             if job.is_interrupted:
                 raise refusal(errno.EINTR)
-            if time.monotonic() >= renew_at:
-                renew_at = time.monotonic() + RENEWAL_SECONDS
-                await job.wait_for(lambda: job.lease.wait(job.inode, wanted, is_waiting=True))
             blocker = await job.wait_for(lambda: job.lease.blocker(job.inode, wanted))
             if blocker is None:
                 with suppress(BlockingIOError):
