@@ -70,9 +70,10 @@ def test_eight_busy_workers_take_turns(cluster, cls, lock):
 
     async def work(number):
         for _ in range(4):
-            async with lock:
-                turns.append(number)
-                await let_others_run()
+            grant = lock.acquire(30) or await lock.hold(renew=False).__aenter__()
+            turns.append(number)
+            await let_others_run()
+            lock.release(grant.token)  # and the next try comes before any waiter hears of it
 
     async def main():
         await asyncio.gather(*map(work, range(8)))
