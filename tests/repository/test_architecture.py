@@ -195,7 +195,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "files.engine": CORE_PORTS,
     "client": {*CORE_PORTS, "estimates"},
     "objects": CORE_PORTS,
-    "admin": CORE_PORTS,
+    "admin": {*CORE_PORTS, "agreed_time"},
     "cli": {*CORE_PORTS, "agreed_time"},
     "monitor": {*CORE_PORTS, "agreed_time"},
     "backup": {
