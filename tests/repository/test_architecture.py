@@ -196,7 +196,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "client": {*CORE_PORTS, "estimates"},
     "objects": CORE_PORTS,
     "admin": {*CORE_PORTS, "agreed_time"},
-    "cli": {*CORE_PORTS, "agreed_time"},
+    "cli": CORE_PORTS,
     "monitor": {*CORE_PORTS, "agreed_time"},
     "backup": {
         *CORE_PORTS,
