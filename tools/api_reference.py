@@ -73,14 +73,24 @@ INTERNAL: Final = {
     },
     "LocalCluster": {"ask", "ask_later", "clock"},
     "Map": {"attach"},
-    "TableService": {"checkpoint", "digest", "revert", "release", "fetch", "install", "record_changes"},
+    "TableService": {
+        "checkpoint",
+        "digest",
+        "revert",
+        "release",
+        "fetch",
+        "install",
+        "record_changes",
+        "disk_headroom",
+    },
     "StoreService": {
         *("stored_tree", "stored_checksums", "checkpoint", "digest", "revert", "release", "fetch", "install"),
+        "disk_headroom",
     },
     "Store": {"tree", "checksums", "is_asked"},
     "Table": {
         *("is_asked", "freeze", "is_hashed", "unhashed", "hash_some", "record_changes", "digest", "checkpoint"),
-        *("revert", "release", "fetch", "install", "damage_value", "damage_digest"),
+        *("revert", "release", "fetch", "install", "damage_value", "damage_digest", "count_growth"),
     },
 }
 """Members that only other parts of Quorate call."""

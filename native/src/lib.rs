@@ -8,6 +8,7 @@ mod codec;
 mod execution;
 mod failure;
 mod framing;
+mod headroom;
 mod journal;
 mod links;
 mod mailbox;
@@ -27,7 +28,7 @@ mod votes;
 mod wire;
 
 /// Changes whenever a function or a class of this module changes. `quorate.native.INTERFACE` has to be the same.
-const INTERFACE: u32 = 41;
+const INTERFACE: u32 = 42;
 
 #[pymodule]
 fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {

@@ -226,8 +226,8 @@ impl DirectCalls {
         }
         match outcome {
             Ok((Some(after), answer)) if after == row => Ok(Some(PyBytes::new(py, &answer).into_any())),
-            Ok((Some(after), answer)) if !plan.only_reads => {
-                self.table.bind(py).borrow_mut().put_bytes(address, key.as_bytes(), &after);
+            Ok((Some(after), answer)) if !plan.only_reads && self.table.borrow(py).has_headroom(py, after.len()) => {
+                self.table.bind(py).borrow_mut().put_bytes(py, address, key.as_bytes(), &after)?;
                 self.note_stored(py, key.as_bytes(), &after)?;
                 Ok(Some(PyBytes::new(py, &answer).into_any()))
             }

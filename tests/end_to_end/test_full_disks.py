@@ -189,6 +189,17 @@ def test_a_service_is_filled_read_emptied_and_written_again(rig, service, replic
     assert "storage-trouble" not in rig.log()
 
 
+def test_small_commands_in_one_request_cannot_fill_the_disk(rig):
+    client = rig.start("redis", 1, 100)
+    redis_calls(client)[0](b"a", b"b")
+    eventually(lambda: Helpers.status(rig.directory)["replicas"][0]["last_executed"] >= 3, "session, SET and report")
+    commands = b"".join(command("SETRANGE", number, 10_000_000, "x") for number in range(12))
+    reply = client.invoke(encode_operation(Pipeline(protocol=2, database=0, commands=commands)))
+    assert reply.startswith(b":10000001\r\n" * 2 + b"-OOM")
+    eventually(lambda: shutil.disk_usage(rig.disks[0]).used > 20_000_000, "a checkpoint is written")
+    assert "storage-trouble" not in rig.log()
+
+
 def test_the_alarm_survives_restarts_and_a_reconfiguration_and_ends_on_larger_disks(rig):
     put, get, _ = redis_calls(rig.start("redis", 4, 100))
     keys = fill(put)

@@ -1,13 +1,15 @@
-"""SPACE-1 to SPACE-5: replicas agree that their disks are nearly full."""
+"""SPACE-1 to SPACE-6: replicas agree that their disks are nearly full."""
 
 import pytest
 from msgspec.structs import replace
 
 from quorate.config import Settings
+from quorate.core import staging
 from quorate.core.disk_table import NEW_CLUSTER_BATCHES, DiskReport, DiskTable
 from quorate.core.reserve import Space, reserve_of
 from quorate.core.tables import decode_snapshot, encode_snapshot
-from quorate.messages.protocol import Outcome, Request
+from quorate.messages.protocol import Outcome, Request, StatePieces
+from quorate.services.store import StoreService
 from quorate.services.table import TableService
 from support.core.compiled import BOTH_RULES
 from support.core.group import Group
@@ -173,3 +175,110 @@ def test_space_5_an_upgraded_cluster_keeps_its_limits():
         group.core(replica).configuration = replace(group.configuration, state_format=3)
     measure(group, Space(900, RESERVE, promised=1000), *range(4))
     assert {service.table.get(b"capacity") for service in group.services} == {None}
+
+
+MIB = 1 << 20
+
+
+class Zeros(Notes):
+    """Each operation adds a MiB. Checkpoints write too, which must not count."""
+
+    def execute(self, operation, context):
+        self.table.put(operation, bytes(MIB - len(operation) - 5))
+        return b"ok"
+
+    def checkpoint(self, sequence_number):
+        self.table.put(b"checkpoint", bytes(sequence_number))
+        return super().checkpoint(sequence_number)
+
+
+def allow(group, headroom, *replicas):
+    for number in replicas:
+        grown = group.replicas[number].grown_on_disk()
+        measure(group, Space(3 * headroom, headroom, grown=grown), number)
+
+
+def headrooms(group):
+    return {service.disk_headroom[0] for service in group.services}
+
+
+@BOTH_RULES
+def test_space_6_the_alarm_begins_within_a_request_and_ends_after_a_checkpoint(rules):
+    group = Group(4, SETTINGS, rules=rules, service=Zeros)
+    session = group.open_session()
+    allow(group, 2 * MIB, 1, 2)
+    for timestamp, operations, reply in (
+        (1, (b"a", b"a"), (Outcome.EXECUTED, (b"ok", b"ok"))),
+        (2, (b"b", b"c", b"d"), (Outcome.EXECUTED, (b"ok", b"ok"))),
+        (3, (b"d",), (Outcome.DISK_FULL, (None,))),
+    ):
+        group.replies.clear()
+        group.submit(group.request(operations, session, timestamp))
+        assert {(one.outcome, one.results) for _, one in group.replies} == {reply}
+    allow(group, 2 * MIB, 1, 2)
+    assert (alarms(group), headrooms(group)) == ({True}, {-MIB})
+    allow(group, 2 * MIB, 0, 1, 2)
+    assert (alarms(group), headrooms(group)) == ({False}, {2 * MIB})
+    assert not any(replica.report().incidents for replica in group.replicas)
+
+
+def test_space_6_a_liar_neither_lowers_nor_lifts_the_limit():
+    group = Group(service=Zeros)
+    allow(group, 8 * MIB, 0, 1, 2)
+    for lie in (0, 1 << 62):
+        allow(group, lie, 3)
+        assert headrooms(group) == {8 * MIB}
+
+
+def test_space_6_growth_forces_a_checkpoint_which_passes_the_headroom_on():
+    group = Group(4, SETTINGS, service=Zeros)
+    group.reaches = lambda sender, receiver, message: 3 not in (sender, receiver)
+    session = group.open_session()
+    for timestamp in range(1, 7):
+        allow(group, 3 * MIB, 0, 1, 2)
+        group.submit(group.request((b"%da" % timestamp, b"%db" % timestamp), session, timestamp), 0)
+        group.advance(1000)
+    group.reaches = lambda sender, receiver, message: True
+    group.advance(3000)
+    assert [group.core(number).tables.disks.grown for number in range(4)] == [12 * MIB] * 4
+    assert headrooms(group) == {MIB}
+
+
+def test_space_6_ample_disks_are_reported_once_the_cluster_is_in_use(monkeypatch):
+    monkeypatch.setattr("quorate.core.disk_space.NEW_CLUSTER_GROWTH", MIB)
+    group = Group(service=Zeros)
+    allow(group, 1 << 40, *range(4))
+    assert group.core(0).last_executed == 0
+    group.submit(group.request((b"a",), group.open_session(), 1))
+    for headroom in (1 << 40, (1 << 40) - (1 << 30)):
+        allow(group, headroom, *range(4))
+        assert headrooms(group) == {1 << 40}
+
+
+class Blocks(StoreService):
+    def execute(self, operation, context):
+        self.store.write_block(0, operation)
+        return b""
+
+
+def test_st_8_the_old_state_is_given_up_only_for_a_later_certified_one(monkeypatch):
+    monkeypatch.setattr("quorate.store.tree.PRUNE_AFTER_BYTES", 0)
+    group = Group(4, Settings(checkpoint_interval=2), service=Blocks)
+    group.reaches = lambda sender, receiver, message: receiver != 3
+    session = group.open_session()
+    for timestamp in range(1, 16):
+        group.submit(group.request((b"%d" % timestamp,), session, timestamp), 0)
+    group.reaches = lambda sender, receiver, message: not (isinstance(message, StatePieces) and message.paths)
+    group.advance(1000)
+    core, store = group.core(3), group.services[3].store
+    for subject, name, value in ((core.transfer, "certificate", ()), (core, "last_executed", 16)):
+        with monkeypatch.context() as patch:
+            patch.setattr(subject, name, value)
+            staging.make_room(core)
+    measure(group, PLENTY, 3)
+    assert store.tree.damage is None
+    measure(group, LOW, 3)
+    assert store.tree.damage is not None
+    group.reaches = lambda sender, receiver, message: True
+    group.advance(3000)
+    assert (store.tree.damage, store.read_block(0)) == (None, b"15")

@@ -19,6 +19,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "errors": set(),
     "address": {"errors"},
     "features": set(),
+    "headroom": set(),
     "system": set(),
     "messages": {"errors"},
     "config": {"errors", "messages"},
@@ -180,7 +181,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
-COMMON = {"address", "features", "system", "waiters"}
+COMMON = {"address", "features", "headroom", "system", "waiters"}
 """Every part may import these."""
 
 COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")

@@ -1,6 +1,7 @@
 """What the built-in services refuse during the disk alarm."""
 
 import errno
+from datetime import timedelta
 
 import pytest
 
@@ -8,7 +9,7 @@ import quorate
 from quorate.files.protocol import operations as op
 from quorate.objects.opened import wait_call
 from quorate.redis.engine import Pipeline, RedisService, Transaction, encode_operation
-from quorate.redis.engine.memory import OUT_OF_DISK
+from quorate.redis.engine.errors import OUT_OF_DISK
 from support.files.machine import Machine
 from support.objects.replica import Replica
 from support.redis.subjects import AGREED_TIME, command
@@ -20,6 +21,13 @@ class Note:
 
     def write(self, text: str) -> None:
         self.text = text
+
+    def pad(self, count: int) -> int:
+        self.text += " " * count
+        return len(self.text)
+
+    def pad_later(self, count: int) -> None:
+        quorate.call_later(timedelta(seconds=1), self.pad, count)
 
 
 @quorate.replicated
@@ -115,3 +123,44 @@ def test_the_first_volume_fits_the_disks_until_an_administrator_sizes_it():
     machine.run(op.SetVolume(op.DEFAULT_VOLUME, 9000, 10))
     machine.service.fit_to_disks(4000)
     assert machine.run(op.GetSpace(op.ROOT)).bytes_max == 9000
+
+
+def test_a_call_beyond_the_headroom_is_refused_and_a_timer_waits():
+    replica = Replica(Note)
+    note, service = replica.open(Note, "a"), replica.service
+    note.pad(1000)
+    service.disk_headroom[0] = 10_000
+    note.pad(6000)
+    assert is_refused(note.pad, 6000)
+    assert service.disk_headroom[0] == 4000
+    note.pad_later(6000)
+    for headroom, length in ((4000, 7000), (8000, 13_000)):
+        service.disk_headroom[0] = headroom
+        service.tick(quorate.Context(b"", service.next_deadline(), bytes(32), 9))
+        assert note.pad(0) == length
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        *("SETBIT new 80000 1", "SETRANGE new 10000 x", "BITFIELD new SET u8 80000 1", "BITOP NOT new text"),
+        *("COPY text new", "COPY stream new", "SUNIONSTORE new set", "ZUNIONSTORE new 1 set"),
+        *("SORT set ALPHA STORE new", "PFADD new a", "PFMERGE new", "XREADGROUP GROUP g c STREAMS stream >"),
+        "EVAL redis.call('SET','new',1);redis.pcall('LPUSH','list',('x'):rep(10000)) 0",
+    ],
+)
+def test_redis_refuses_a_small_command_that_adds_more_than_the_headroom(line):
+    service = RedisService()
+
+    def run(*lines):
+        commands = b"".join(command(*each.split()) for each in lines)
+        operation = encode_operation(Pipeline(protocol=2, database=0, commands=commands))
+        return service.execute(operation, quorate.Context(b"c", AGREED_TIME, b"", 1))
+
+    run("SETBIT text 80000 1", "SADD set " + "x" * 10_000, *["XADD stream * a b"] * 300, "XGROUP CREATE stream g 0")
+    service.disk_headroom[0] = 5000
+    assert run(line) + run("EXISTS new", "SET a b") == b"-%b\r\n:0\r\n+OK\r\n" % OUT_OF_DISK.encode()
+    assert service.disk_headroom[0] == 5000
+    service.disk_headroom[0] = 15_000
+    assert not run(line).startswith(b"-")
+    assert 0 <= service.disk_headroom[0] < 10_000

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from quorate.headroom import NO_LIMIT, new_headroom
 from quorate.messages.tree import Path
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.values import Entry, EntryCodec, MemberSet
@@ -194,3 +195,15 @@ def test_long_values_are_more_work_to_hash() -> None:
     table.freeze(1)
 
     assert not table.hash_some(HASHED_A_CALL)
+
+
+def test_both_count_the_same_growth() -> None:
+    random = Random(0)
+    tables, headrooms = [Table(ImmutableCodec()), PythonTable(ImmutableCodec())], [new_headroom(), new_headroom()]
+    for table, headroom in zip(tables, headrooms, strict=True):
+        table.count_growth(headroom)
+    for _ in range(1000):
+        key, value = random.choice(KEYS), plain(random)
+        for table in tables:
+            table.put(key, value)
+        assert headrooms[0][0] == headrooms[1][0] < NO_LIMIT

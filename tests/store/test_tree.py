@@ -228,3 +228,43 @@ def test_damage_to_the_first_state_is_repaired_without_peers():
     assert store.get(b"first") == b"row"
     store.tree.scrub(0)
     assert (store.tree.damage, engine.values) == (None, whole)
+
+
+@pytest.mark.parametrize("changed_bytes_max", [0, 1 << 20])
+def test_a_changed_leaf_counts_as_growth_once_in_an_interval(monkeypatch, changed_bytes_max):
+    monkeypatch.setattr(tree, "CHANGED_BYTES_MAX", changed_bytes_max)
+    store = opened(MemoryEngine())
+    for begin in (store.tree.revert, store.tree.skip_checkpoint, lambda: store.tree.write_checkpoint(1)) * 2:
+        begin()
+        before = store.tree.headroom[0]
+        for size in (100, 300, 0, 200):
+            store.write_block(0, bytes(size))
+        assert before - store.tree.headroom[0] == 1024 + 300
+
+
+@pytest.mark.parametrize("interruption", [None, "restart", "newer tree"])
+def test_a_transfer_that_lacks_room_keeps_only_what_the_new_tree_has(monkeypatch, interruption):
+    monkeypatch.setattr(tree, "PRUNE_AFTER_BYTES", 0)
+    engine, source = MemoryEngine(), filled(MemoryEngine(), 50)
+    for number in range(5000, 5150):
+        source.write_block(number, b"new")
+    source.tree.write_checkpoint(1)
+    old = filled(engine).tree.root
+    store = opened(engine, 1, old)
+    store.tree.gather(source.tree.root)
+    store.tree.make_room()
+    if interruption:
+        transfer(source, store, most=5)
+    if interruption == "restart":
+        store = opened(engine, 1, old)
+        assert store.tree.damage
+        store.tree.gather(source.tree.root)
+        store.tree.make_room()
+    elif interruption:
+        source.write_block(60, b"60" * 100)  # as in the old tree
+        source.tree.write_checkpoint(1)
+    assert transfer(source, store) < 170
+    assert len(engine.values.keys() - keys_of(store, source.tree.root)) <= 5
+    for _ in range(10):
+        store.tree.collect_garbage()
+    assert (store.tree.damage, set(engine.values)) == (None, keys_of(store, source.tree.root))

@@ -18,6 +18,8 @@ use crate::redis::HotCommands;
 use crate::state::sha256;
 use crate::wire::{self, Digest, Writer, REPLY};
 
+pyo3::create_exception!(quorate_native, AlarmRaised, PyException, "The batch has used up the headroom.");
+
 /// `protocol.Outcome.EXECUTED`.
 const EXECUTED: u64 = 0;
 /// Of larger results a session's row has only the digest (`tables.KEPT_BYTES_MAX`).
@@ -185,6 +187,11 @@ impl Replica {
                 self.state.replay.note(py, number, &self.state.seed, &executions);
                 Ok(Some(executions))
             }
+            Err(error) if error.is_instance_of::<AlarmRaised>(py) => {
+                self.give_back(py)?;
+                self.python.known.go_back.bind(py).call1((&self.python.objects.core,))?;
+                Ok(None)
+            }
             Err(error) if error.is_instance(py, self.python.known.own_trouble.bind(py)) => {
                 self.give_back(py)?;
                 let batch = self.python.batch_in_python(py, &PyDict::new(py), batch)?;
@@ -198,6 +205,14 @@ impl Replica {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// SPACE-6. Only Python refuses operations, so a batch that raises the disk alarm is undone and left to it.
+    fn check_headroom(&self, py: Python<'_>) -> PyResult<()> {
+        if self.python.objects.headroom.left(py) < 0 {
+            return Err(AlarmRaised::new_err(()));
+        }
+        Ok(())
     }
 
     /// `execution.raise_if_skipped`.
@@ -254,6 +269,7 @@ impl Replica {
             let context = self.context(py, &[], number, None)?;
             set!(self.python.objects.core.bind(py), now, self.state.now); // a service that raises rests from now on
             self.python.known.tick.bind(py).call1((&self.python.objects.core, context))?;
+            self.check_headroom(py)?;
         }
         self.state.deadline = None;
         batch.requests.iter().map(|request| self.execute_request(py, number, request)).collect()
@@ -370,6 +386,7 @@ impl Replica {
                 Ok(result) => results.add(result.as_bytes()),
                 Err(_) => results.add_none(),
             }
+            self.check_headroom(py)?;
             place += 1;
         }
         Ok(results.end())

@@ -5,6 +5,7 @@ use pyo3::types::{PyBytes, PyList, PyTuple};
 
 use super::waiting::Limits;
 use crate::execution::Execution;
+use crate::headroom::Headroom;
 use crate::python::{dict, get, number, Object};
 use crate::redis::HotCommands;
 use crate::wire::Digest;
@@ -35,6 +36,7 @@ known! {
     execution: "quorate.core.state" Execution,
     fill_interval: "quorate.core.normal_case" fill_interval,
     give_up: "quorate.core.execution" give_up,
+    go_back: "quorate.core.execution" go_back,
     raise_if_skipped: "quorate.core.execution" raise_if_skipped,
     held_batch: "quorate.core.log" HeldBatch,
     hash_some: "quorate.core.checkpoints" hash_some,
@@ -125,6 +127,7 @@ pub struct Objects {
     pub commands: Option<Py<HotCommands>>,
     /// What notes an operation before it is executed, if it is compiled.
     pub execution: Option<Py<Execution>>,
+    pub headroom: Headroom,
     pub log: Py<PyAny>,
     pub waiting: Py<PyAny>,
     pub timers: Py<PyAny>,
@@ -210,6 +213,7 @@ impl Objects {
             commands: commands.and_then(|commands| commands.cast_into().ok()).map(Bound::unbind),
             execution: execution.and_then(|execution| execution.cast_into().ok()).map(Bound::unbind),
             service: service.unbind(),
+            headroom: Headroom::of(&get!(get!(tables, disks), headroom))?,
             waiting: get!(core, waiting).unbind(),
             timers: get!(core, timers).unbind(),
             pace: get!(core, pace).unbind(),

@@ -17,6 +17,7 @@ use super::sparse::Sparse;
 use super::tree::Tree;
 use super::unhashed::Unhashed;
 use super::values::{path_tuple, Values};
+use crate::headroom::Headroom;
 use crate::python::try_bytes;
 
 /// Hashing a leaf is as much work as hashing so many keys, besides those that it holds.
@@ -51,6 +52,7 @@ pub struct Table {
     unhashed: Unhashed,
     /// Where the contents of changed leaves are put.
     record: Option<Py<PyDict>>,
+    headroom: Option<Headroom>,
     /// The nodes that are being hashed, as their digests cover them.
     messages: Vec<Vec<u8>>,
 }
@@ -81,6 +83,7 @@ impl Table {
             interval: 0,
             unhashed: Unhashed::new(&shape, Vec::new()),
             record: None,
+            headroom: None,
             messages: Vec::new(),
             shape,
         })
@@ -112,7 +115,11 @@ impl Table {
         self.values.check(key, value)?;
         let key = key.cast::<PyBytes>().map_err(|_| PyTypeError::new_err("a table's keys are bytes"))?;
         let item = self.values.item(key.as_bytes(), value, self.interval)?;
-        self.set(&item);
+        self.put_at(key.py(), self.address_of(key.as_bytes()), &item)
+    }
+
+    fn count_growth(&mut self, headroom: &Bound<'_, PyAny>) -> PyResult<()> {
+        self.headroom = Some(Headroom::of(headroom)?);
         Ok(())
     }
 
@@ -350,9 +357,27 @@ impl Table {
         }
     }
 
+    /// `set_at` that counts the growth.
+    fn put_at(&mut self, py: Python<'_>, address: Address, item: &NewItem) -> PyResult<()> {
+        if let Some(headroom) = &self.headroom {
+            let (key, size) = (item.look().key(), self.values.size(py, item.look())?);
+            let growth = match self.find_at(address, key) {
+                Some(before) => size.saturating_sub(self.values.size(py, before)?),
+                None => size + key.len(),
+            };
+            headroom.subtract(py, growth);
+        }
+        self.set_at(address, item);
+        Ok(())
+    }
+
+    pub fn has_headroom(&self, py: Python<'_>, size: usize) -> bool {
+        self.headroom.as_ref().is_none_or(|headroom| size as i64 <= headroom.left(py))
+    }
+
     /// Sets the value of a key to bytes.
-    pub fn put_bytes(&mut self, address: Address, key: &[u8], value: &[u8]) {
-        self.set_at(address, &NewItem::written(key, value.len(), |into| msgpack::write_bytes(into, value)));
+    pub fn put_bytes(&mut self, py: Python<'_>, address: Address, key: &[u8], value: &[u8]) -> PyResult<()> {
+        self.put_at(py, address, &NewItem::written(key, value.len(), |into| msgpack::write_bytes(into, value)))
     }
 
     /// The value of a key, to be changed in place. None: there is no such key.

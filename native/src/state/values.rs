@@ -146,6 +146,14 @@ impl Values {
         }
     }
 
+    /// The bytes of an item's value in msgpack.
+    pub fn size(&self, py: Python<'_>, item: Item<'_>) -> PyResult<usize> {
+        match item.value() {
+            Value::Written(written) => Ok(written.len()),
+            Value::Object(object) => self.encode.bind(py).call1((&object.value,))?.len(),
+        }
+    }
+
     /// Appends the canonical contents of a leaf.
     pub fn write_leaf(&self, py: Python<'_>, leaf: &Leaf, into: &mut Vec<u8>) -> PyResult<()> {
         if let Some(items) = leaf.packed() {

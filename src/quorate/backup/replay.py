@@ -28,6 +28,7 @@ from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.tree import NodeKind, Path
 from quorate.runtime.service_exits import WithoutExits
 from quorate.services.emptying import emptied
+from quorate.services.store import tree_of
 from quorate.store.tree import Tree
 
 
@@ -84,13 +85,13 @@ class Executor:
         silent = ReplicaAuthenticator(0, KeyPair(bytes(SEED_BYTES)), configuration)  # nothing is sent
         self._core = Core(0, configuration, cast(Service, WithoutExits(service)), silent, tracing=False)
         self._core.replay = Replay(stored=stored_by(service))
-        self._core.tables.restore(state.tables)
         self._service_name = configuration.service
         self._number = state.sequence_number
         self._tree = state.tree
         if state.tree is None:
             emptied(service).install(self._number, state.leaves)
         state.leaves.clear()  # the service needs the memory now
+        self._core.tables.restore(state.tables)  # last, so that installing does not count as growth
 
     @property
     def time(self) -> int:
@@ -122,6 +123,8 @@ class Executor:
             agrees = [noted.note(number, seed, executions) is None for noted in notes if noted.has_note(number, seed)]
             if not all(agrees) and not agrees.count(False) <= self._core.quorums.faults < agrees.count(True):
                 different.append(Difference(number, any(agrees)))
+            if number % self._core.settings.checkpoint_interval == 0 and (tree := tree_of(self._core.service)):
+                tree.skip_checkpoint()
             self._core.outbox.clear()
             self._number = number
         return different

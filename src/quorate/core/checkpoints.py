@@ -30,6 +30,7 @@ def hold(core: Core, sequence_number: int, tables: TablesSnapshot) -> HeldCheckp
     service_digest = core.service.checkpoint(sequence_number)
     while service_digest is None:
         service_digest = core.service.digest(sequence_number)
+    core.tables.disks.restore(tables.disks)  # as in `freeze`
     return keep(core, sequence_number, Frozen(tables, tables.digest()), service_digest)
 
 
@@ -68,6 +69,8 @@ def freeze(core: Core, sequence_number: int) -> bool:
         guard.postpone_checkpoint(core, sequence_number, error)
         return False
     core.guard.unfrozen = None
+    # What a service writes in `checkpoint` must not count as growth: a replica that starts from here never sees it.
+    core.tables.disks.restore(newest(core)[1].disks)
     if service_digest is not None:
         vouch(core, service_digest)
     return service_digest is not None

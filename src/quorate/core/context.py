@@ -43,6 +43,7 @@ from quorate.core.tables import ReplicatedTables
 from quorate.core.vouchers import Target
 from quorate.core.waiting import WaitingReads, WaitingRequests
 from quorate.errors import AuthenticationFailed
+from quorate.headroom import headroom_of
 from quorate.messages.protocol import (
     BackupPieces,
     Commit,
@@ -99,7 +100,9 @@ class Core:
         access = AccessTable(configuration.grants(), frozenset(members.keys))
         recoveries = Recoveries(members.keys, self.settings.recovery_pause_ms * MILLISECOND, members.number)
         sessions, needed = self.settings.sessions_per_client, configuration.approvals
-        self.tables = ReplicatedTables(access, sessions, recoveries, configuration.state_format, members, needed)
+        self.tables = ReplicatedTables(
+            access, sessions, recoveries, configuration.state_format, members, needed, headroom_of(service)
+        )
         self.succession = Succession(Target(*configuration.first_checkpoint))
         self.log = MessageLog(self.settings.window, self.quorums)
         room = (

@@ -1,30 +1,43 @@
-"""What a replica does about the space on its disk (SPACE-1, SPACE-4). The runtime measures it."""
+"""What a replica does about the space on its disk (SPACE-1, SPACE-4, SPACE-6). The runtime measures it."""
 
 from __future__ import annotations
 
 from typing import Final
 
 from quorate import features
-from quorate.core import normal_case
+from quorate.core import normal_case, staging
 from quorate.core.context import Core
-from quorate.core.disk_table import DiskReport
+from quorate.core.disk_table import NEW_CLUSTER_BATCHES, DiskReport, decode_table
 from quorate.core.reserve import RESERVE_MAX, RESERVED_INTERVALS, Space
 from quorate.core.state import Mode
 
 SHORT_PAUSE: Final = 1_000_000
 LONG_PAUSE: Final = 10_000_000
 """Microseconds between forced checkpoints."""
+AMPLE_ROOM: Final = 4 << 30
+NEW_CLUSTER_GROWTH: Final = 64 << 20
+"""A new cluster with ample room orders no reports until it grows this much between two checkpoints."""
+_TOLERANCE_MIN: Final = 1 << 20
+
+
+def grown_on_disk(core: Core) -> int:
+    """`DiskTable.grown` at the newest checkpoint that is written."""
+    held = core.checkpoints.held
+    return decode_table(held[max(held)].tables.disks)[1] if held else 0
 
 
 def needs_action(core: Core, space: Space, last_executed: int) -> bool:
     """Whether `on_space` may have work. It reads nothing that the native core changes."""
     is_resized = core.checkpoint_bytes != _checkpoint_bytes(core, space)
-    return is_resized or _forces_checkpoints(core, space) or _due_report(core, space, last_executed) is not None
+    is_due = _due_report(core, space, last_executed) is not None
+    return is_resized or is_due or _forces_checkpoints(core, space) or (space.room < 0 and core.transfer is not None)
 
 
 def on_space(core: Core, space: Space) -> None:
     """SPACE-1: send a report if the table does not match the measurement. The next measurement retries it."""
     core.checkpoint_bytes = _checkpoint_bytes(core, space)
+    if space.room < 0:
+        staging.make_room(core)
     if core.mode is not Mode.NORMAL:
         return
     if (report := _due_report(core, space, core.last_executed)) is not None:
@@ -33,14 +46,14 @@ def on_space(core: Core, space: Space) -> None:
         core.broadcast_frame(request, frame)
         normal_case.on_request(core, core.auth.open(frame))
     if _forces_checkpoints(core, space):
-        force_checkpoint(core)
+        force_checkpoint(core, space)
 
 
-def force_checkpoint(core: Core) -> None:
+def force_checkpoint(core: Core, space: Space) -> None:
     """SPACE-4: deleted data leaves the disk only after a checkpoint, which an idle cluster would never reach. During
     the alarm even an unchanged state gets checkpoints, as they drive compaction."""
     alarm, has_changed = core.tables.disks.alarm, core.reads.changed_at > core.log.low_watermark
-    pause = SHORT_PAUSE if alarm and has_changed else LONG_PAUSE
+    pause = SHORT_PAUSE if has_changed and (alarm or _has_grown_much(core, space)) else LONG_PAUSE
     if core.next_sequence_number > core.log.low_watermark + core.settings.checkpoint_interval:
         core.checkpoint_seen_at = core.now
     elif (alarm or has_changed) and normal_case.has_room(core) and core.now >= core.checkpoint_seen_at + pause:
@@ -51,7 +64,13 @@ def force_checkpoint(core: Core) -> None:
 
 def _forces_checkpoints(core: Core, space: Space) -> bool:
     """Also near the alarm: it may end in the middle of a cleanup, whose rest has to show too."""
-    return core.is_primary and (core.tables.disks.alarm or space.room < space.reserve)
+    return core.is_primary and (core.tables.disks.alarm or space.room < space.reserve or _has_grown_much(core, space))
+
+
+def _has_grown_much(core: Core, space: Space) -> bool:
+    """Only a checkpoint shows what the growth really takes, and so renews the headroom."""
+    table = core.tables.disks
+    return space.grown is not None and table.grown - space.grown > table.headroom[0] // 3
 
 
 def _checkpoint_bytes(core: Core, space: Space) -> int:
@@ -67,5 +86,17 @@ def _due_report(core: Core, space: Space, last_executed: int) -> DiskReport | No
     hysteresis = space.reserve // RESERVED_INTERVALS if recorded.is_low else 0
     is_upgraded = core.configuration.state_format < features.DISK_ALARM  # its limits may be an administrator's choice
     capacity = space.room if not is_upgraded and 0 < space.room < space.promised else None
-    report = table.updated(key, DiskReport(space.room < hysteresis, capacity), last_executed + 1)
+    limit = _limit(core, space, recorded.limit, last_executed)
+    report = table.updated(key, DiskReport(space.room < hysteresis, capacity, limit), last_executed + 1)
     return None if report == recorded else report
+
+
+def _limit(core: Core, space: Space, recorded: int | None, last_executed: int) -> int | None:
+    """SPACE-6: the limit to report. Small changes are not worth a request."""
+    table = core.tables.disks
+    is_new = table.is_empty and last_executed <= NEW_CLUSTER_BATCHES and table.grown < NEW_CLUSTER_GROWTH
+    if space.grown is None or (is_new and space.room >= AMPLE_ROOM):
+        return None
+    limit = space.grown + space.headroom
+    is_close = recorded is not None and abs(limit - recorded) <= max(space.headroom // 8, _TOLERANCE_MIN)
+    return recorded if is_close or core.transfer is not None else limit

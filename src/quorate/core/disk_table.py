@@ -1,4 +1,4 @@
-"""The replicated table of what the replicas have reported about their disks (SPACE-1, SPACE-2)."""
+"""The replicated table of what the replicas have reported about their disks (SPACE-1, SPACE-2, SPACE-6)."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from quorate.core.quorum import quorums_of
 from quorate.errors import MalformedMessage
+from quorate.headroom import NO_LIMIT, Headroom, new_headroom
 from quorate.messages.protocol import Natural, Request
 
 NEW_CLUSTER_BATCHES: Final = 1024
@@ -23,6 +24,8 @@ class DiskReport(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
     is_low: bool = False
     capacity: Natural | None = None
     """The bytes available to a new cluster's state, if the service's initial limits need more."""
+    limit: Natural | None = None
+    """The value of `DiskTable.grown` up to which this disk can hold the state."""
 
 
 class DiskRow(Struct, frozen=True, array_like=True):
@@ -30,6 +33,9 @@ class DiskRow(Struct, frozen=True, array_like=True):
 
     number: Natural = 0
     report: DiskReport = DiskReport()
+
+
+_decode_table: Final = msgspec.msgpack.Decoder(tuple[dict[bytes, DiskRow], Natural]).decode
 
 
 def report_in(request: Request) -> DiskReport | None:
@@ -42,17 +48,41 @@ def report_in(request: Request) -> DiskReport | None:
         return None
 
 
+def decode_table(encoded: bytes) -> tuple[dict[bytes, DiskRow], int]:
+    """The rows of an encoded table, and its `grown`. Raises MalformedMessage."""
+    try:
+        return _decode_table(encoded) if encoded else ({}, 0)
+    except msgspec.DecodeError as error:
+        raise MalformedMessage(f"not a table of disk reports: {error}") from None
+
+
 class DiskTable:
     """Rows are kept by public key, so the alarm survives a reconfiguration. Only those of present members count."""
 
-    def __init__(self, members: Sequence[bytes]) -> None:
+    def __init__(self, members: Sequence[bytes], headroom: Headroom | None = None) -> None:
         self._members: Final = tuple(members)
         self._faults: Final = quorums_of(len(members)).faults if members else 0
         self._rows: dict[bytes, DiskRow] = {}
-        self.alarm = False
-        """Whether f + 1 members are low on space."""
+        self.headroom: Final = headroom or new_headroom()
+        self._is_low = False
+        self._limit = NO_LIMIT
         self.capacity: int | None = None
         """The (f + 1)-th smallest capacity: some correct member has no more."""
+
+    @property
+    def alarm(self) -> bool:
+        """Whether f + 1 members are low on space, or the state has outgrown their limits."""
+        return self._is_low or self.headroom[0] < 0
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether no member has reported yet."""
+        return not self._rows
+
+    @property
+    def grown(self) -> int:
+        """All bytes that the service has added since the first report. Before that it is not replicated."""
+        return self._limit - self.headroom[0]
 
     def row(self, key: bytes) -> DiskRow:
         """A member that has never reported has enough space."""
@@ -70,28 +100,33 @@ class DiskTable:
         """What a member's row would hold after this report. Its capacity is set at most once."""
         capacity = self.row(key).report.capacity
         is_settled = capacity is not None or sequence_number > NEW_CLUSTER_BATCHES
-        return DiskReport(report.is_low, capacity) if is_settled else report
+        return DiskReport(report.is_low, capacity, report.limit) if is_settled else report
 
     def execute(self, request: Request, report: DiskReport, sequence_number: int) -> None:
         """Record a member's report unless it is out of turn, and drop the rows of former members."""
         if self.is_next(request):
             row = DiskRow(request.timestamp, self.updated(request.client, report, sequence_number))
-            self._set({key: self.row(key) for key in self._members} | {request.client: row})
+            rows = {key: self.row(key) for key in self._members} | {request.client: row}
+            self._set(rows, 0 if self.is_empty else self.grown)
 
     def encode(self) -> bytes:
         """The table in a checkpoint; empty until the first report."""
-        return msgspec.msgpack.encode(self._rows) if self._rows else b""
+        return msgspec.msgpack.encode((self._rows, self.grown)) if self._rows else b""
 
     def restore(self, encoded: bytes) -> None:
         """Load what `encode` returned. Raises MalformedMessage."""
-        try:
-            self._set(msgspec.msgpack.decode(encoded, type=dict[bytes, DiskRow]) if encoded else {})
-        except msgspec.DecodeError as error:
-            raise MalformedMessage(f"not a table of disk reports: {error}") from None
+        self._set(*decode_table(encoded))
 
-    def _set(self, rows: dict[bytes, DiskRow]) -> None:
+    def _set(self, rows: dict[bytes, DiskRow], grown: int) -> None:
         self._rows = rows
         reports = [self.row(key).report for key in self._members]
-        capacities = sorted(report.capacity for report in reports if report.capacity is not None)
-        self.alarm = sum(report.is_low for report in reports) > self._faults
-        self.capacity = capacities[self._faults] if len(capacities) > self._faults else None
+        self._is_low = sum(report.is_low for report in reports) > self._faults
+        self.capacity = self._agreed([report.capacity for report in reports])
+        limit = self._agreed([report.limit for report in reports])
+        self._limit = NO_LIMIT if limit is None else min(limit, NO_LIMIT)
+        self.headroom[0] = self._limit - grown
+
+    def _agreed(self, values: list[int | None]) -> int | None:
+        """The (f + 1)-th smallest, which lies between those of two correct members. None counts as infinite."""
+        known = sorted(value for value in values if value is not None)
+        return known[self._faults] if len(known) > self._faults else None

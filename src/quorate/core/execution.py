@@ -312,6 +312,8 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
             outcome = Outcome.READ_ONLY
             results.append(None)
             continue
+        if tables.disks.headroom[0] < 0:  # SPACE-6: an earlier operation may have raised the alarm
+            context = context._replace(is_disk_full=True)
         is_refused = context.is_disk_full and not runs_on_full_disk(core, operation)
         if results and is_refused != (outcome == Outcome.DISK_FULL):
             break

@@ -116,6 +116,9 @@ class StoredTree(Protocol):
     def gather(self, root: bytes) -> None:
         """The tree with this digest is fetched from now on, instead of any earlier one."""
 
+    def make_room(self) -> None:
+        """The disk is short of space, and nothing is needed but the tree that is being fetched."""
+
     def find_lacking(self) -> Mapping[Path, bytes] | None:
         """Do a little work, and return further nodes that have to be fetched, with their digests. None: there is
         nothing to do until nodes come, or the disk catches up."""

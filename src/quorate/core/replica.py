@@ -186,6 +186,10 @@ class Replica:
         core.now, core.wall = now, wall
         hand_over.step_down(core)
 
+    def grown_on_disk(self) -> int:
+        """The `Space.grown` of the next measurement. Asking does not interrupt the native core."""
+        return disk_space.grown_on_disk(self._core)
+
     def must_note_space(self, space: Space) -> bool:
         """Whether a measurement of the disk is worth a turn. Asking does not interrupt the native core."""
         return disk_space.needs_action(self._core, space, self.last_executed)

@@ -12,6 +12,8 @@ restart rewrites it; as state they take up to twice their size. That makes eight
 the reports are ordered, and for the checkpoints of deletions."""
 RESERVED_PERCENT_MAX: Final = 40
 RESERVE_MAX: Final = 2 << 30
+GROWTH_FACTOR: Final = 4
+"""The free bytes for each byte of headroom. It may take three on disk; the rest is for the log and for late reports."""
 
 
 class Space(NamedTuple):
@@ -22,6 +24,13 @@ class Space(NamedTuple):
     reserve: int
     promised: int = 0
     """What the state would still take if the service's own limits were reached."""
+    grown: int | None = None
+    """`DiskTable.grown` at a checkpoint that was on disk before the measurement. None: report no limit."""
+
+    @property
+    def headroom(self) -> int:
+        """How much the state may grow beyond that checkpoint."""
+        return max(0, self.room + self.reserve) // GROWTH_FACTOR
 
 
 def reserve_of(disk_bytes: int, settings: Settings) -> int:

@@ -59,3 +59,14 @@ def is_staged(core: Core, transfer: Transfer, tree: StoredTree) -> bool:
         transfer.wanted.update(lacking)
         transfer.note_answer(core.now, core.status_interval)  # nobody is late while the own disk is searched
     return tree.is_gathered()
+
+
+def make_room(core: Core) -> None:
+    """ST-8: the old and the fetched state may not both fit. The old one is given up only for a later one that a quorum
+    has signed, so f + 1 correct replicas have that on their disks."""
+    tree, transfer = stored_tree_of(core.service), core.transfer
+    if tree is None or transfer is None or transfer.tables is None or transfer.sequence_number <= core.last_executed:
+        return
+    is_in_transition = (transfer.sequence_number, transfer.digest) == core.succession.first
+    if is_in_transition or len(transfer.certificate) >= core.quorums.quorum:
+        tree.make_room()

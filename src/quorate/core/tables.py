@@ -23,6 +23,7 @@ from quorate.core.disk_table import DiskReport, DiskTable, report_in
 from quorate.core.members import Members
 from quorate.core.recoveries import Recoveries
 from quorate.errors import MalformedMessage, UnknownStateFormat
+from quorate.headroom import Headroom
 from quorate.messages.access import (
     STATE_FORMAT,
     Refused,
@@ -115,13 +116,14 @@ class ReplicatedTables:
         state_format: int = STATE_FORMAT,
         members: Members | None = None,
         approvals_needed: int = 1,
+        headroom: Headroom | None = None,
     ) -> None:
         """Without *members* the tables can be read, but no change is executed."""
         self._members = members
         self.approvals: Final = Approvals(approvals_needed)
         self.access: Final = access
         self.recoveries: Final = recoveries or Recoveries()
-        self.disks: Final = DiskTable(() if members is None else members.keys)
+        self.disks: Final = DiskTable(() if members is None else members.keys, headroom)
         self.state_format = state_format
         """The format of the replicated state (FORMAT-1): how operations are executed, and what a checkpoint holds."""
         self._sessions_max = sessions_max

@@ -81,31 +81,29 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     found.problems.extend(describe_links(dead))
     for describe in (describe_lag, hanging_disks, full_disks, bad_certificates, refused_client):
         found.problems.extend(describe(replicas))
-    restart_blockers = found.problems.copy()
-    found.problems.extend(disk_alarm(replicas))
+    problems = [*found.problems, *disk_alarm(replicas)]
     found.notes.extend(seen_by_others(replicas, quorums.weak, settings.status_interval_ms))
-    found.notes.extend(nearly_full_disks(replicas))
-    found.notes.extend(oversized_volumes(replicas))
+    found.notes.extend([*nearly_full_disks(replicas), *oversized_volumes(replicas)])
     silent = sum(1 for replica in replicas if replica.status in (LOST_VOTES, RECOVERING) or replica.votes_lost)
     return Health(
         n=quorums.replica_count,
         f=quorums.faults,
         configuration=configuration.number,
         view=_view_of_cluster(quorums, replicas),
-        healthy=not any(map(why_not_voting, replicas)) and len(voting) == len(replicas) and not found.problems,
+        healthy=not any(map(why_not_voting, replicas)) and len(voting) == len(replicas) and not problems,
         faults_left=_faults_left([replicas[replica_id] for replica_id in voting], dead, quorums),
         voting=voting,
         dead_links=dead,
         stalled_seconds=stalled_seconds(replicas, terms),
         is_refused=sum(replica.reason_code in _NOT_ADMITTED for replica in replicas) >= quorums.weak,
-        problems=found.problems,
+        problems=problems,
         notes=found.notes,
         has_lost_its_votes=quorums.replica_count - silent < quorums.quorum,
         state_format=format_in_use(replicas, quorums),
         service=configuration.service,
         durability=configuration.settings.durability,
         replicas=replicas,
-        restart_blockers=restart_blockers,
+        restart_blockers=found.problems,
     )
 
 

@@ -1,8 +1,9 @@
-"""Which operations on replicated objects are refused while the disks are nearly full (SPACE-3)."""
+"""Which operations on replicated objects are refused while the disks are nearly full (SPACE-3, SPACE-6)."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import starmap
 from typing import Final
 
 from quorate.objects.calls import Call
@@ -21,13 +22,22 @@ _DISCARD_BYTES: Final = 128
 """Clearing a container first adds up to this much. Later ticks remove its entries."""
 
 
-def refuse_growth(served: Served, calls: Sequence[Call], before: Rows, after: ChangedRows, state_format: int) -> None:
-    """Raise OSError if the calls would leave more bytes than they found."""
-    growth = sum(_size(key, row) - _size(key, before.get(key)) for key, row in after.changed.items())
-    discarded = (after.get(GARBAGE) or 0) - (before.get(GARBAGE) or 0)
-    are_exempt = (_is_exempt(served, call, before, state_format) for call in calls)
-    if growth > discarded * _DISCARD_BYTES and not all(are_exempt):
+def refuse_growth(
+    served: Served, calls: Sequence[Call], before: Rows, after: ChangedRows, allowed: int, state_format: int
+) -> None:
+    """Raise OSError if the calls would add more than *allowed* bytes."""
+    if outgrows(before, after, allowed) and not all(_is_exempt(served, call, before, state_format) for call in calls):
         raise OSError(_ENOSPC, _NO_SPACE)
+
+
+def outgrows(before: Rows, after: ChangedRows, allowed: int) -> bool:
+    """Whether the changes add bytes, and more than *allowed*."""
+    written = sum(starmap(_size, after.changed.items()))
+    if written <= allowed:
+        return False
+    growth = written - sum(_size(key, before.get(key)) for key in after.changed)
+    discarded = (after.get(GARBAGE) or 0) - (before.get(GARBAGE) or 0)
+    return growth > max(allowed, 0) + discarded * _DISCARD_BYTES
 
 
 def _size(key: bytes, row: object) -> int:

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple, ParamSpec, TypeVar
 
 from quorate import native
 from quorate.core.ports import Context, Service, stored_tree_of
+from quorate.headroom import headroom_of
 from quorate.messages.tree import Path
 from quorate.runtime.disk.attempts import note_operation, show_operation
 from quorate.runtime.service_exits import raise_as_exception
@@ -108,6 +109,7 @@ class WatchedService:
         self.execute = self.execution.execute
         self.only_reads_in = getattr(service, "only_reads_in", None)
         self.fit_to_disks = getattr(service, "fit_to_disks", None)
+        self.disk_headroom = headroom_of(service)
         self.compiled = getattr(service, "compiled", None)
         self.stored_tree = stored_tree_of(service)
 

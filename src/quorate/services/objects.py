@@ -42,7 +42,7 @@ from quorate.objects.exceptions import write_exception
 from quorate.objects.execution import Execution, method_of
 from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
-from quorate.objects.growth import refuse_growth
+from quorate.objects.growth import outgrows, refuse_growth
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
 from quorate.objects.served import Served
 from quorate.objects.surroundings import Surroundings, surround
@@ -143,8 +143,9 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 else:
                     value = execution.call(call, has_types=has_types)
                 values.append(msgspec.Raw(value))
-            if context.is_disk_full and served is not None:
-                refuse_growth(served, calls[has_types:], self.table, rows, context.state_format)
+            if served is not None and rows.changed:
+                allowed = 0 if context.is_disk_full else self.disk_headroom[0]
+                refuse_growth(served, calls[has_types:], self.table, rows, allowed, context.state_format)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
             return self._raised(error, index, has_types, is_older=execution is None)
@@ -250,7 +251,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 self._put_off(number, timer, context)
             self.on_timer_failure(f"{timer.kind}.{timer.method} of {timer.name!r}", error)
         else:
-            self._write(rows)
+            if outgrows(self.table, rows, self.disk_headroom[0]) and not served.classes[timer.kind].kind.is_built_in:
+                self._put_off(number, timer, context)
+            else:
+                self._write(rows)
         finally:
             surround(before)
 

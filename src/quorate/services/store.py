@@ -8,6 +8,7 @@ from functools import wraps
 from typing import ParamSpec, Self, TypeVar
 
 from quorate.core.ports import Context, Service, stored_tree_of
+from quorate.headroom import Headroom
 from quorate.messages.tree import Path
 from quorate.services.table import _NeedsOrder, _QueryContext
 from quorate.store import Store
@@ -84,6 +85,11 @@ class StoreService:
     def stored_checksums(self) -> array[int]:
         """A checksum of the writes, with which a replica checks its replay."""
         return self.store.checksums
+
+    @property
+    def disk_headroom(self) -> Headroom:
+        """See `quorate.headroom`."""
+        return self.store.tree.headroom
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the store under *sequence_number*. Returns its digest, or None if it is not on disk yet."""

@@ -21,6 +21,7 @@ from collections.abc import Collection, Mapping
 from typing import Any, Final, Self
 
 from quorate.core.ports import Context
+from quorate.headroom import Headroom, new_headroom
 from quorate.messages.tree import Path
 from quorate.state import HASHED_A_CALL, ImmutableCodec, Shape, Table
 
@@ -67,10 +68,14 @@ class TableService:
 
     Its values are bytes, text, numbers, and tuples of these."""
 
+    disk_headroom: Headroom
+
     def __new__(cls, *arguments: object, **named: object) -> Self:
         """Make the table here, so that a subclass may have an `__init__` that does not call this class's."""
         service = super().__new__(cls)
         service.table = Table(ImmutableCodec(), cls.shape)
+        service.disk_headroom = new_headroom()
+        service.table.count_growth(service.disk_headroom)
         return service
 
     # What a service writes

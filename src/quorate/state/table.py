@@ -15,6 +15,7 @@ got its table by `install`. A value with an order of its own has that order in i
 from __future__ import annotations
 
 import sys
+from array import array
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final, Generic
@@ -77,6 +78,7 @@ class Table(Generic[Value]):
         """The way to the tree of the newest checkpoint, once all its leaves are hashed."""
         self._record: dict[Path, bytes] | None = None
         """Where the contents of changed leaves are put."""
+        self._headroom: array[int] | None = None
         self.is_asked = False
         """Whether a service answers a query. Then nothing can be changed: a change outside the order would make this
         replica's state differ from the others'."""
@@ -96,7 +98,16 @@ class Table(Generic[Value]):
         self._refuse_if_asked(key)
         if self._check is not None:
             self._check(key, value)
+        if self._headroom is not None:
+            before = self._values.get(key)
+            growth = len(self._encode(value)) + (len(key) if before is None else -len(self._encode(before)))
+            if growth > 0:
+                self._headroom[0] -= growth
         self._set(key, value)
+
+    def count_growth(self, headroom: array[int]) -> None:
+        """From now on `put` subtracts the bytes that it adds from *headroom* (`quorate.headroom`)."""
+        self._headroom = headroom
 
     def _set(self, key: bytes, value: Value) -> None:
         before = self._changes.before

@@ -11,6 +11,8 @@ from quorate.store.nodes import NODE_COST, Nodes
 
 _LEAF_BYTES: Final = 256
 """What a changed leaf takes of memory besides its contents."""
+_DISK_OVERHEAD: Final = 1024
+"""What it takes on disk besides, mostly for the inner nodes above it."""
 
 
 class ChangedLeaves:
@@ -22,6 +24,8 @@ class ChangedLeaves:
         """The memory that these take."""
         self.digests: dict[Path, bytes] = {}
         """The leaves that are among the nodes already."""
+        self.charged: dict[Path, int] = {}
+        """By leaf, the growth that was counted for it."""
 
     def __len__(self) -> int:
         return len(self.contents) + len(self.digests)
@@ -32,6 +36,14 @@ class ChangedLeaves:
         self.size += len(data) + (_LEAF_BYTES if before is None else -len(before))
         self.contents[path] = data
         return self.digests.pop(path, None)
+
+    def charge(self, path: Path, data: bytes) -> int:
+        """The growth that a write causes. A changed leaf counts in full, because checkpoints keep its old version."""
+        size, before = len(data) + _DISK_OVERHEAD, self.charged.get(path, 0)
+        if not data or size <= before:
+            return 0
+        self.charged[path] = size
+        return size - before
 
     def add_one_to(self, nodes: Nodes) -> int:
         """Hash a leaf, and keep only its digest. Returns what that has cost."""

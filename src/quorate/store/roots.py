@@ -28,6 +28,10 @@ class Roots:
         """The roots whose trees have to stay whole."""
         return {root for _, root in self._kept}
 
+    def forget(self, lost: Collection[bytes]) -> None:
+        """These trees are no longer on the disk."""
+        self._kept = {(number, root) for number, root in self._kept if root not in lost}
+
     def drop(self) -> list[bytes]:
         """Forget the checkpoints that nobody needs any more, and return their roots."""
         stable = self.stable

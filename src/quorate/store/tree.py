@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
+from quorate.headroom import new_headroom
 from quorate.messages.tree import EMPTY, Path, leaf_digest
 from quorate.store.changes import ChangedLeaves, rebuild
 from quorate.store.engine import Engine, MemoryEngine
@@ -13,6 +14,7 @@ from quorate.store.garbage import Garbage
 from quorate.store.gathering import Gathering, Whole
 from quorate.store.layout import END, is_in_tree, is_leaf
 from quorate.store.nodes import NODE_COST, Nodes, StoreDamaged
+from quorate.store.pruning import Pruning
 from quorate.store.roots import Roots
 
 CHANGED_BYTES_MAX: Final = 16 << 20
@@ -21,6 +23,8 @@ COST_A_CALL: Final = 512 << 10
 """One call of `digest` does so much work. That takes about a millisecond."""
 SCRUBBED_A_ROUND: Final = 4 << 20
 COLLECTED_A_ROUND: Final = 256
+PRUNE_AFTER_BYTES: Final = 4 << 20
+"""A smaller transfer fits into the reserve, and is not worth giving up the old state."""
 _WAIT_SECONDS: Final = 0.0002
 """So long `digest` waits for the disk. Its caller asks again at once, and would keep a processor busy."""
 _MARK: Final = (END, leaf_digest(END, b"repair"), b"repair")
@@ -36,6 +40,7 @@ class Tree:
     def __init__(self) -> None:
         self._changed = ChangedLeaves()
         self._has_disk = False
+        self.headroom: Final = new_headroom()
         self._begin(MemoryEngine(), None)
 
     def _begin(self, engine: Engine, stable: int | None) -> None:
@@ -47,6 +52,7 @@ class Tree:
         self._work: Iterator[int] | None = None
         self._gathering: Gathering | None = None
         self._is_trusted = True
+        self._staged_bytes, self._prune_after = 0, PRUNE_AFTER_BYTES
         self._scrubbed: Path = ()
         self._opened_at = stable
 
@@ -116,12 +122,17 @@ class Tree:
     def write(self, path: Path, data: bytes) -> None:
         """Change the contents of a leaf."""
         changed = self._changed
+        self.headroom[0] -= changed.charge(path, data)
         if (before := changed.put(path, data)) is not None:
             self._garbage.suspect(path, before)
         if changed.size > CHANGED_BYTES_MAX and self._has_disk:
             while changed.contents:
                 changed.add_one_to(self.nodes)
             self.nodes.wait_for_room()
+
+    def skip_checkpoint(self) -> None:
+        """Count further growth as if a checkpoint had been taken."""
+        self._changed.charged.clear()
 
     def revert(self) -> None:
         """Go back to the newest checkpoint."""
@@ -271,10 +282,27 @@ class Tree:
 
     def gather(self, root: bytes) -> None:
         """Begin to bring this tree onto the disk. No garbage is removed until it is adopted."""
+        if isinstance(self._gathering, Pruning):
+            self._gathering = Pruning(self.nodes, root, self._gathering.after)
+            return
         known = [Whole(END, self._root)] if self._is_trusted else []
         self._gathering = Gathering(self.nodes, root, known if self._gathering is None else self._gathering.known())
         if self.damage is not None:
             self.nodes.add(*_MARK)
+
+    def make_room(self) -> None:
+        """Give up all checkpoints, and keep only the nodes of the tree that is being gathered. Until that is adopted,
+        the store counts as damaged, also after a restart."""
+        if self._gathering is None or isinstance(self._gathering, Pruning) or self._staged_bytes < self._prune_after:
+            return
+        self._prune_after = 2 * self._staged_bytes  # each time costs a pass over the disk, and the transfer has to end
+        self.nodes.damage = self.damage or "the old state was removed to make room for the fetched one"
+        self.nodes.spares.clear()
+        self.nodes.add(*_MARK)
+        for old in self._roots.kept() - {self._gathering.root}:
+            self.nodes.remove((), old)  # first, so that no restart takes such a tree for whole
+        self.nodes.flush()
+        self._gathering = Pruning(self.nodes, self._gathering.root)
 
     def find_lacking(self) -> dict[Path, bytes] | None:
         """Do a little of the work. Returns further nodes that have to be fetched, with their digests; None: there was
@@ -282,6 +310,10 @@ class Tree:
         assert self._gathering is not None
         if self.nodes.is_unreadable and not self._renew(self._gathering.root):
             return None
+        if isinstance(self._gathering, Pruning):
+            if not self._gathering.is_done:
+                return self._gathering.step()
+            self._gathering = Gathering(self.nodes, self._gathering.root, [])
         return self._gathering.look() if self.nodes.has_room() and self._gathering.may_look else None
 
     def _renew(self, root: bytes) -> bool:
@@ -299,10 +331,11 @@ class Tree:
         """A node has come, and has this digest. It goes straight to its final place."""
         assert self._gathering is not None
         self._gathering.add(path, digest, data)
+        self._staged_bytes += len(data)
 
     def is_gathered(self) -> bool:
         """Whether the whole tree is on disk."""
-        if self._gathering is None or not self._gathering.is_complete:
+        if self._gathering is None or isinstance(self._gathering, Pruning) or not self._gathering.is_complete:
             return False
         if self.nodes.find(*_MARK[:2]):
             self.nodes.remove(*_MARK[:2])
@@ -314,6 +347,8 @@ class Tree:
         assert self._gathering is not None
         root, self._gathering = self._gathering.root, None
         self._start_from(sequence_number, root)
+        self._roots.forget([old for old in self._roots.kept() - {root} if self.nodes.find((), old) is None])
+        self._staged_bytes, self._prune_after = 0, PRUNE_AFTER_BYTES
         self.nodes.repaired()
         self.nodes.spares.clear()
         self._is_trusted, self._opened_at = True, None

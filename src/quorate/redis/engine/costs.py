@@ -22,6 +22,7 @@ from quorate.redis.engine.paged.large_records import LargeHash
 from quorate.redis.engine.paged.large_stream import LargeGroup
 from quorate.redis.engine.paged.large_string import LargeString, Text
 from quorate.redis.engine.permission import keys_of
+from quorate.redis.engine.sizes import bytes_in
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.splitting import MOST_WHOLE
 from quorate.redis.engine.stream import Group, Stream
@@ -71,27 +72,6 @@ def _length(value: Any) -> int:
     return len(value) if isinstance(value, Text) else 0
 
 
-def _bytes_in(value: Any) -> int:
-    match value:
-        case bytes() | LargeString():
-            return len(value)
-        case dict() | LargeHash():
-            return sum(map(len, value)) + sum(map(len, value.values()))
-        case MemberSet():
-            return sum(map(len, value.members))
-        case SortedSet():
-            return sum(map(len, value.scores))
-        case Stream():
-            names = sum(map(len, value.groups)) + sum(map(_names_in, value.groups.values()))
-            return names + sum(map(len, chain.from_iterable(value.entries.values())))
-    return sum(map(len, value))
-
-
-def _names_in(group: Group) -> int:
-    """Each pending entry is stored with the name of its consumer."""
-    return sum(map(len, group.consumers)) + sum(len(name) * count for name, count in group.pending_counts().items())
-
-
 def _number(arguments: list[bytes], place: int) -> int:
     return (parse_integer(arguments[place]) or 0) if place < len(arguments) else 0
 
@@ -101,7 +81,7 @@ def _everything(an_element: int) -> Amounts:
         a_byte = A_NEW_BYTE if Kind.WRITE in command_for(arguments).kind else 1
         for value in _values(call, arguments):
             yield an_element * _parts(value)
-            yield a_byte * _bytes_in(value)
+            yield a_byte * bytes_in(value)
 
     return amounts
 
@@ -234,7 +214,7 @@ def _inputs(arguments: list[bytes]) -> list[bytes]:
 
 def _looked_up(members: Any, arguments: list[bytes]) -> Iterator[int]:
     yield _count(members) * (1200 + 100 * len(arguments))
-    yield _bytes_in(members) * (A_NEW_BYTE + len(arguments) // 8)
+    yield bytes_in(members) * (A_NEW_BYTE + len(arguments) // 8)
 
 
 def _groups(call: Call, key: bytes) -> dict[bytes, Any]:
@@ -314,7 +294,7 @@ def _all_databases(call: Call, arguments: list[bytes]) -> Iterator[int]:
 def _first_key(an_element: int, a_byte: int) -> Amounts:
     def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
         value = _value(call, arguments[1])
-        yield 30_000 + an_element * _parts(value) + a_byte * _bytes_in(value)
+        yield 30_000 + an_element * _parts(value) + a_byte * bytes_in(value)
 
     return amounts
 
@@ -326,7 +306,7 @@ def _payload(call: Call, arguments: list[bytes]) -> Iterator[int]:
     if isinstance(value, Stream):
         yield 4000 * len(value)
         yield 500 * sum(map(len, value.entries.values()))
-    yield _A_BYTE_OF_A_PAYLOAD * _bytes_in(value)
+    yield _A_BYTE_OF_A_PAYLOAD * bytes_in(value)
 
 
 def _rows(names: str, cost: Cost) -> dict[str, Cost]:

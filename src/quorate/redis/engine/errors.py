@@ -27,6 +27,13 @@ class NoSpace(CommandError):
     """A command is refused because `maxmemory` is reached, or the disks are nearly full."""
 
 
+class OutOfHeadroom(NoSpace):
+    """A command would add more than the disks can take. It ends a script, which is undone."""
+
+    def __init__(self) -> None:
+        super().__init__(OUT_OF_DISK)
+
+
 class NeedsOrder(Exception):
     """A query has found that its answer depends on the time, so the command has to be ordered."""
 
@@ -44,6 +51,7 @@ NAN_OR_INFINITY = "ERR increment would produce NaN or Infinity"
 SAME_OBJECT = "ERR source and destination objects are the same"
 DATABASE_OUT_OF_RANGE = "ERR DB index is out of range"
 STRING_TOO_LONG = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
+OUT_OF_DISK = "OOM command not allowed when the replicas' disks are nearly full: delete keys, or enlarge the disks"
 PROTOCOL_ERROR = "ERR Protocol error: an operation holds RESP arrays of bulk strings, whole ones, and nothing else"
 REPLY_TOO_LARGE = "ERR the replies of one operation exceed the limit of this service, ask for less at once"
 REPLY_HAS_NO_ROOM = "ERR the command was executed, but its reply exceeds the limit of this service"

@@ -27,6 +27,7 @@ from quorate.redis.engine.removals import Removals
 from quorate.redis.engine.script_access import DeniedClients
 from quorate.redis.engine.script_cache import ScriptCache
 from quorate.redis.engine.settings import EVENTS, LONGEST, SharedSettings
+from quorate.redis.engine.sizes import stored_size
 from quorate.redis.engine.splitting import A_SPLIT_ELEMENT, LARGE, MOST_WHOLE, LargeKeys, elements_in, has_outgrown
 from quorate.redis.engine.values import Entry, EntryCodec
 from quorate.redis.engine.watcher import Watcher, wanted_events
@@ -125,6 +126,7 @@ class Database:
         """Put bytes at offsets into the string that `read_text` has given, which grows by zeros where it has to. If
         there is no such key, *present* is empty."""
         length = max(len(present), *(offset + len(part) for offset, part in parts))
+        self._work.grow(length - len(present))
         if isinstance(present, LargeString):
             self._own(key)
         elif length > MOST_WHOLE[bytes] and self._clock.state_format >= features.PAGED_VALUES:
@@ -176,6 +178,14 @@ class Database:
             self._clock.watcher.note(self, key)
         self.large.assign(key, value)
         self.table.put(key, Entry(value, self._clock.version, deadline))
+
+    def put_computed(self, key: bytes, value: object, deadline: int = 0) -> None:
+        """`put` for a value that may be much larger than its command. Raises OutOfHeadroom."""
+        present = self._get(key)
+        # A replaced container is not subtracted: measuring it would be work that the command has not paid for.
+        replaced = len(present.value) if present is not None and isinstance(present.value, Text) else 0
+        self._work.grow(stored_size(value) - replaced)
+        self.put(key, value, deadline)
 
     def replace(self, key: bytes, value: object) -> None:
         """Set the value of a key. If it has a deadline, that stays."""
@@ -491,10 +501,11 @@ class Keyspace:
             memory, noted = self.memory.plain, (watcher.keys, watcher.are_all_changed, watcher.is_full)
             watcher.keys = set()
         self._pages.limit_steps()
-        level, steps = self.journal.open(), len(self._pages.steps)
+        level, steps, headroom = self.journal.open(), len(self._pages.steps), self.work.headroom[0]
         try:
             result = run(*arguments)
         except BaseException:
+            self.work.headroom[0] = headroom
             self._pages.undo(steps)
             self.journal.undo(level)
             self._learn_settings(memory)

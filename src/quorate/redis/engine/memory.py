@@ -33,9 +33,6 @@ if TYPE_CHECKING:
     from quorate.redis.engine.keyspace import Database
 
 OUT_OF_MEMORY: Final = "OOM command not allowed when used memory > 'maxmemory'."
-OUT_OF_DISK: Final = (
-    "OOM command not allowed when the replicas' disks are nearly full: delete keys, or enlarge the disks"
-)
 GROWING: Final = frozenset(
     {
         *("append", "bitfield", "bitop", "blmove", "brpoplpush", "copy", "decr", "decrby", "function|load"),

@@ -15,6 +15,7 @@ from quorate.messages.tree import Path
 from quorate.redis.engine.catalogue import command_for, command_named
 from quorate.redis.engine.command import Call, Kind
 from quorate.redis.engine.errors import (
+    OUT_OF_DISK,
     CommandError,
     NeedsOrder,
     string_too_long,
@@ -30,7 +31,6 @@ from quorate.redis.engine.limits import (
     Limits,
     limits_for,
 )
-from quorate.redis.engine.memory import OUT_OF_DISK
 from quorate.redis.engine.operation import (
     Changes,
     Leave,
@@ -98,6 +98,7 @@ class RedisService:
             self.execute = self.compiled.execute  # type: ignore[method-assign]
         self._looked_at: tuple[bytes, Operation, list[list[bytes]]] | None = None
         """The operation that `only_reads` has decoded. Usually `query` gets the same one next."""
+        self.disk_headroom = self._keyspace.work.headroom
         self.release = self._keyspace.release
         self.fetch = self._keyspace.fetch
         self.record_changes = self._keyspace.record_changes

@@ -11,9 +11,9 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from quorate import features
-from quorate.redis.engine.errors import CommandError, NoSpace
+from quorate.redis.engine.errors import OUT_OF_DISK, CommandError, NoSpace
 from quorate.redis.engine.events import CLASS_OF, Change, Event, events_of
-from quorate.redis.engine.memory import GROWING, OUT_OF_DISK, OUT_OF_MEMORY
+from quorate.redis.engine.memory import GROWING, OUT_OF_MEMORY
 
 if TYPE_CHECKING:
     from quorate.redis.engine.command import Call, Command

@@ -8,6 +8,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate.headroom import new_headroom
+from quorate.redis.engine.errors import OutOfHeadroom
+
 A_MILLISECOND: Final = 1_000_000
 A_COMMAND: Final = 1500
 AN_ARGUMENT: Final = 300
@@ -56,12 +59,13 @@ def cost_of_compiled(arguments: list[bytes]) -> int:
 class Work:
     """What the present operation may still do."""
 
-    __slots__ = ("largest_split", "left", "looked_at", "paid_for")
+    __slots__ = ("headroom", "largest_split", "left", "looked_at", "paid_for")
 
     def __init__(self) -> None:
         self.paid_for: set[bytes] = set()
         """The digests of the scripts whose compilation the operation has paid for."""
         self.left = UNLIMITED
+        self.headroom: Final = new_headroom()
         self.looked_at = 0
         """The bytes of the long strings that the present command has looked at."""
         self.largest_split = 0
@@ -76,6 +80,14 @@ class Work:
         self.left -= work
         if self.left < 0:
             raise OutOfWork
+
+    def grow(self, size: int) -> None:
+        """Count bytes that no client has sent, before the command changes anything. Raises OutOfHeadroom. The reserve
+        covers the bytes of requests, so the native commands count nothing."""
+        if size > 0:
+            if size > self.headroom[0]:
+                raise OutOfHeadroom
+            self.headroom[0] -= size
 
     def owe_for_split(self, work: int) -> None:
         """Pay for splitting a key into pages. The largest one of an operation is free: else a script could never write

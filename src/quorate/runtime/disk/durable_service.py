@@ -9,6 +9,7 @@ from typing import Final
 
 from quorate.core.ports import Service
 from quorate.errors import require
+from quorate.headroom import headroom_of
 from quorate.messages.tree import DIGEST_SIZE, EMPTY, NodeKind, Path, kind_of_node
 from quorate.runtime.disk.changed_leaves import changed_leaves_of
 from quorate.services.emptying import emptied
@@ -31,6 +32,7 @@ class KeptService:
         self.only_reads = inner.only_reads
         self.only_reads_in = getattr(inner, "only_reads_in", None)
         self.runs_on_full_disk = getattr(inner, "runs_on_full_disk", None)
+        self.disk_headroom = headroom_of(inner)
         self.compiled = getattr(inner, "compiled", None)
         self.execution = getattr(inner, "execution", None)
         self.stored_checksums = getattr(inner, "stored_checksums", None)

@@ -8,13 +8,15 @@ import time
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
+from queue import SimpleQueue
 from threading import Thread
 from typing import Final
 
 from quorate.core.replica import Replica
-from quorate.core.reserve import Space, reserve_of
+from quorate.core.reserve import RESERVE_MAX, Space, reserve_of
 from quorate.errors import NotReady
 from quorate.folders.folder import ReplicaFolder
+from quorate.runtime.disk.disk_writer import Keeper
 from quorate.runtime.disk.durability import Found, storage_of
 from quorate.runtime.node import Node
 from quorate.services.store import tree_of
@@ -24,6 +26,8 @@ SHORT_INTERVAL_SECONDS: Final = 0.1
 _SCARCE_BYTES: Final = 1 << 30
 """With less room, a fast writer could use it up within the longer interval."""
 _CONNECT_SECONDS: Final = 1.0
+_WITHOUT_DISK: Final = Space(RESERVE_MAX, RESERVE_MAX)
+"""Withdraws what a replica has reported while it had a disk."""
 
 
 def measure(folder: ReplicaFolder, spare_bytes: int) -> Space | None:
@@ -49,37 +53,60 @@ class SpaceWatch:
         self._found = found
         self._replica = replica
         self._unconnected_at = 0.0
+        self._jobs: SimpleQueue[tuple[int, Future[Space | None]] | None] = SimpleQueue()
         self.space: Space | None = None
         """The latest measurement. Any thread may read it."""
 
     async def run(self, node: Node) -> None:
         """Measure until cancelled."""
-        keeper, tree = self._found.keeper, tree_of(self._found.service)
-        while keeper is not None:
+        while self._found.keeper is None:
+            self._report(node, _WITHOUT_DISK)
+            await asyncio.sleep(INTERVAL_SECONDS)
+        Thread(target=self._work, name="space-watch", daemon=True).start()
+        try:
+            await self._watch(node, self._found.keeper)
+        finally:
+            self._jobs.put(None)
+
+    async def _watch(self, node: Node, keeper: Keeper) -> None:
+        tree = tree_of(self._found.service)
+        while True:
+            grown = self._replica.grown_on_disk()
             space = await self._measure(keeper.spare_bytes)
             if space is not None:
-                space = self.space = space._replace(promised=self._promised(node))
-                if self._replica.must_note_space(space):
-                    node.with_next_time("space", partial(self._replica.note_space, space))
+                if not self._is_connecting(node):
+                    space = space._replace(promised=self._promised(), grown=grown)
+                self.space = space
+                self._report(node, space)
             is_scarce = space is not None and space.room < _SCARCE_BYTES
             if is_scarce and tree is not None:
                 tree.collect_garbage()  # the scrubber does that too, but may be turned off
             await asyncio.sleep(SHORT_INTERVAL_SECONDS if is_scarce else INTERVAL_SECONDS)
 
+    def _report(self, node: Node, space: Space) -> None:
+        if self._replica.must_note_space(space):
+            node.with_next_time("space", partial(self._replica.note_space, space))
+
     async def _measure(self, spare_bytes: int) -> Space | None:
-        """In a daemon thread: a disk that hangs must block neither the event loop nor the exit."""
         result: Future[Space | None] = Future()
-        result.set_running_or_notify_cancel()
-        Thread(target=lambda: result.set_result(measure(self._folder, spare_bytes)), daemon=True).start()
+        self._jobs.put((spare_bytes, result))
         return await asyncio.wrap_future(result)
 
-    def _promised(self, node: Node) -> int:
-        """0 while a new cluster connects: a report of its capacity would make it look used to its last replica."""
+    def _work(self) -> None:
+        """In a daemon thread: a disk that hangs must block neither the event loop nor the exit."""
+        for spare_bytes, result in iter(self._jobs.get, None):
+            if result.set_running_or_notify_cancel():
+                result.set_result(measure(self._folder, spare_bytes))
+
+    def _is_connecting(self, node: Node) -> bool:
+        """Whether a new cluster still connects. A report would make it look used to its last replica."""
         if len(node.first_heard()) < self._folder.configuration.replica_count - 1:
             self._unconnected_at = time.monotonic()
-        is_connecting = not self._replica.last_executed and time.monotonic() < self._unconnected_at + _CONNECT_SECONDS
+        return not self._replica.last_executed and time.monotonic() < self._unconnected_at + _CONNECT_SECONDS
+
+    def _promised(self) -> int:
         promised_bytes = getattr(self._found.service, "promised_disk_bytes", None)
         try:
-            return 0 if is_connecting or promised_bytes is None else int(promised_bytes())
+            return 0 if promised_bytes is None else int(promised_bytes())
         except NotReady:
             return 0

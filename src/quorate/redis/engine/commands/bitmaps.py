@@ -92,7 +92,7 @@ def bitop(call: Call, arguments: list[bytes]) -> bytes:
     for other in numbers:
         result = _COMBINE[operation](result, other)
     combined = result.to_bytes(length)
-    call.database.put(target, combined.translate(_INVERSE) if operation == b"NOT" else combined)
+    call.database.put_computed(target, combined.translate(_INVERSE) if operation == b"NOT" else combined)
     return integer(length)
 
 

@@ -126,7 +126,7 @@ def restore(call: Call, arguments: list[bytes]) -> bytes:
         raise CommandError("ERR invalid expire time in 'restore' command")
     value = _value_in(payload, call)
     if not deadline or deadline > now:
-        call.database.put(key, value, deadline)
+        call.database.put_computed(key, value, deadline)
     elif present is not None:
         call.database.delete(key)
     return OK

@@ -206,7 +206,7 @@ def pfadd(call: Call, arguments: list[bytes]) -> bytes:
     if not is_changed:
         return ZERO
     is_marked = call.keyspace.clock.state_format >= features.COMPATIBLE_HYPERLOGLOGS
-    call.database.replace(key, _outdated(bytes(value)) if is_marked else bytes(value))
+    _store(call, key, _outdated(bytes(value)) if is_marked else bytes(value))
     return ONE
 
 
@@ -224,9 +224,15 @@ def pfcount(call: Call, arguments: list[bytes]) -> bytes:
     return integer(_estimate(registers))
 
 
+def _store(call: Call, key: bytes, value: bytes) -> None:
+    present = call.database.table.get(key)
+    call.work.grow(len(value) - (0 if present is None else len(present.value)))
+    call.database.replace(key, value)
+
+
 def pfmerge(call: Call, arguments: list[bytes]) -> bytes:
     """PFMERGE destkey [sourcekey [sourcekey ...]]"""
-    call.database.replace(arguments[1], _packed(_union(call, arguments[1:])))
+    _store(call, arguments[1], _packed(_union(call, arguments[1:])))
     return OK
 
 

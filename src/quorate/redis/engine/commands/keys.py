@@ -131,7 +131,7 @@ def copy(call: Call, arguments: list[bytes]) -> bytes:
     entry = call.database.find(source)
     if entry is None or (database.find(target) is not None and not replace):
         return ZERO
-    database.put(target, entry.value if type(entry.value) is bytes else entry.value.copy(), entry.deadline)
+    database.put_computed(target, entry.value if type(entry.value) is bytes else entry.value.copy(), entry.deadline)
     return ONE
 
 

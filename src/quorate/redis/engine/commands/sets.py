@@ -141,7 +141,7 @@ def _store(algebra: Algebra) -> Handler:
         """Combine sets and store the members under the first key."""
         members = algebra([_read(call, key) for key in arguments[2:]])
         if members:
-            call.database.put(arguments[1], MemberSet(members))
+            call.database.put_computed(arguments[1], MemberSet(members))
         elif call.database.find(arguments[1]) is not None:
             call.database.delete(arguments[1])
         return integer(len(members))

@@ -188,7 +188,7 @@ def zrangestore(call: Call, arguments: list[bytes]) -> bytes:
 def store(call: Call, key: bytes, members: list[tuple[bytes, float]]) -> None:
     """Store members under a key. If there are none, remove the key."""
     if members:
-        call.database.put(key, SortedSet(members))
+        call.database.put_computed(key, SortedSet(members))
     elif call.database.find(key) is not None:
         call.database.delete(key)
 

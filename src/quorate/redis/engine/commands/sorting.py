@@ -157,7 +157,7 @@ def _sort(may_store: bool) -> Handler:
             return array(call.dialect.null if value is None else bulk(value) for value in found)
         stored = _to_store(call, found)
         if stored:
-            call.database.put(request.target, stored)
+            call.database.put_computed(request.target, stored)
         elif call.database.find(request.target) is not None:
             call.database.delete(request.target)
         return integer(len(stored))

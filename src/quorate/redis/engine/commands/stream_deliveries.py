@@ -25,6 +25,7 @@ from quorate.redis.engine.errors import SYNTAX, CommandError
 from quorate.redis.engine.numbers import parse_integer
 from quorate.redis.engine.reply import ZERO as NONE
 from quorate.redis.engine.reply import array, bulk, bulks, check_room, integer
+from quorate.redis.engine.sizes import PENDING_BYTES
 from quorate.redis.engine.stream import LAST, ZERO, Group, Identity, Pending, Stream, following, text_of
 from quorate.redis.engine.work import A_NEW_BYTE
 
@@ -40,6 +41,10 @@ _A_DELIVERY: Final = 4000
 def _delivery_to(consumer: bytes) -> int:
     """Each pending entry is stored with the name of its consumer."""
     return _A_DELIVERY + A_NEW_BYTE * len(consumer)
+
+
+def _count_pending(call: Call, consumer: bytes, count: int) -> None:
+    call.work.grow(count * (PENDING_BYTES + len(consumer)))
 
 
 def xreadgroup(call: Call, arguments: list[bytes]) -> bytes:
@@ -116,6 +121,8 @@ class _Plan:
     def carry_out(self) -> None:
         """Note what was delivered."""
         self._call.work.spend(_delivery_to(self._consumer) * sum(len(each.ids) for each in self._deliveries))
+        if not self._reading.needs_no_acknowledgement:
+            _count_pending(self._call, self._consumer, sum(len(each.ids) for each in self._deliveries if each.are_new))
         now = now_of(self._call)
         for key, ids, are_new in self._deliveries:
             stream = change_stream(self._call, key)
@@ -202,6 +209,7 @@ def xclaim(call: Call, arguments: list[bytes]) -> bytes:
     claimed, replies = _claims(call, stream, group, consumer, ids, idle, options)
     reply = array(replies)
     call.check_room(reply)
+    _count_pending(call, consumer, len(claimed))
     group = change_stream(call, key).groups[name]
     group.last = max(group.last, options.last)
     for identity, entry in claimed.items():
@@ -299,6 +307,7 @@ def xautoclaim(call: Call, arguments: list[bytes]) -> bytes:
     reply = array((bulk(text_of(next_id)), entries, bulks(list(map(text_of, gone)))))
     call.check_room(reply)
     call.work.spend(_delivery_to(consumer) * (len(claimed) + len(gone)))
+    _count_pending(call, consumer, len(claimed))
     group = change_stream(call, key).groups[name]
     for identity in gone:
         del group.pending[identity]

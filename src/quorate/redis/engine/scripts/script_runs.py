@@ -11,9 +11,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.redis.engine.command import Call, Command, Kind
 from quorate.redis.engine.commands.streams import reading_of
-from quorate.redis.engine.errors import CommandError, NoSpace, ReplyTooLarge
+from quorate.redis.engine.errors import CommandError, NoSpace, OutOfHeadroom, ReplyTooLarge
 from quorate.redis.engine.limits import LONGEST_NUMBER, SCRIPT_MEMORY, SCRIPT_STEPS_A_START, SCRIPT_STEPS_AN_OPERATION
+from quorate.redis.engine.memory import GROWING
 from quorate.redis.engine.reply import RESP2, RESP3
+from quorate.redis.engine.sizes import ELEMENT_BYTES
 from quorate.redis.engine.work import OutOfMemory
 
 if TYPE_CHECKING:
@@ -25,6 +27,8 @@ NOT_IN_SCRIPTS = frozenset(
         *("config", "eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro", "function", "script"),
     }
 )
+_STORING = GROWING | {"rename", "renamenx", "smove", "xgroup", "xreadgroup"}
+"""The commands that may store their arguments, which a script can make much larger than its request."""
 _AN_ERROR = 5000
 """The work of a command that fails, also before it has run."""
 _LONGEST_SUBCOMMAND = 32
@@ -122,9 +126,11 @@ class _Inside:
             is_write = Kind.WRITE in command.kind
             if is_write and not self._may_write:
                 raise CommandError("ERR Write commands are not allowed from read-only scripts.")
+            if command.name in _STORING:
+                call.work.grow(sum(map(len, words)) + ELEMENT_BYTES * len(words))
             reply = call.interpreter.run(call, command, words)
         except CommandError as error:
-            if call.is_counted and isinstance(error, ReplyTooLarge):
+            if call.is_counted and isinstance(error, ReplyTooLarge | OutOfHeadroom):
                 raise  # the limit is Quorate's, so the script is ended and undone
             call.work.owe(_AN_ERROR)
             reply = error.reply

@@ -1,0 +1,24 @@
+"""The headroom: how many bytes a service's state may still grow (SPACE-6).
+
+A service has it as `disk_headroom`, and subtracts what its operations add, by the same rule at every replica. Deleting
+adds nothing back, because the disk is freed only later. The disk table sets it, and keeps it in checkpoints.
+"""
+
+from __future__ import annotations
+
+from array import array
+from typing import Final, TypeAlias
+
+Headroom: TypeAlias = "array[int]"
+"""An array of one number, so that native code can share it."""
+NO_LIMIT: Final = 1 << 62
+
+
+def new_headroom() -> Headroom:
+    """A headroom without a limit."""
+    return array("q", [NO_LIMIT])
+
+
+def headroom_of(service: object) -> Headroom | None:
+    """None: the service does not count its growth."""
+    return getattr(service, "disk_headroom", None)
