@@ -20,6 +20,7 @@ const CODES = [
   ["the new primary's NEW-VIEW was wrong: ", "bad-new-view"],
   ["the primary proposes late", "slow-primary"],
   ["the primary told others something else", "equivocation"],
+  ["the primary left the view", "primary-left"],
   ["f + 1 others left the view", "joined"],
 ];
 

@@ -5,7 +5,8 @@ import { duration, quoted, replicas, versionsOf } from "./words.js";
 const SECOND = 1e6;
 const LATE = 5; // times as long as usual
 const IDLE = 10000; // microseconds in which any primary that is free to propose does so
-const IMPATIENT = ["request-timeout", "slow-primary", "new-view-timeout"];
+// A primary times requests too. If its timer expires first, the backups follow it out of the view.
+const IMPATIENT = ["request-timeout", "slow-primary", "new-view-timeout", "primary-left"];
 
 const proposalsOf = ({ mine }) => mine.filter(({ m, as }) => m === "PRE-PREPARE" && as === undefined);
 const roundsOf = ({ run, who }) => run.rounds.filter(({ view }) => run.views.primaryOf(view) === who);
