@@ -9,10 +9,10 @@ from typing import NamedTuple
 
 from mutants.catalogue import MUTANTS
 from mutants.mutation import Hunt, Mutant
+from support.protocol_page import RULES
 
 ROOT = Path(__file__).parents[2]
 PAGE = Path(__file__).parent / "README.md"
-PROTOCOL = ROOT / "docs" / "internals" / "protocol.md"
 
 TEXT = """\
 # Mutants
@@ -166,11 +166,9 @@ def world_of(mutant: Mutant) -> str:
 def rules_of_functions() -> dict[str, list[str]]:
     """The ids of docs/internals/protocol.md by the function that carries them."""
     rules: dict[str, list[str]] = {}
-    for line in PROTOCOL.read_text().splitlines():
-        cells = [cell.strip() for cell in line.strip("| ").split(" | ")]
-        if len(cells) == 5 and re.fullmatch(r"[A-Z]+-\w+", cells[0]):
-            for function in re.findall(r"`([\w.]+)`", cells[3]):
-                rules.setdefault(function, []).append(cells[0])
+    for rule, _, _, functions, _ in RULES:
+        for function in re.findall(r"`([\w.]+)`", functions):
+            rules.setdefault(function, []).append(rule)
     return rules
 
 

@@ -18,7 +18,7 @@ from quorate.core.replica import DISPATCH
 from quorate.core.state import Mode
 from quorate.messages.protocol import Message
 from support.core.broken_states import BROKEN
-from support.protocol_page import ROOT, RULES, rows
+from support.protocol_page import PAGE, ROOT, RULES, rows
 
 ID = re.compile(
     r"\b(?:ACCESS|BACKUP|COM|CP|DEC|DIG|DISK|EPOCH|EXEC|FETCH|FRAME|GC|GUARD|INV|KEY|LINK|MEMBER|NV|PP|PREP|REC|REQ|RO|SEP"
@@ -64,9 +64,8 @@ def ids_in_source() -> set[str]:
     return {found for path in (ROOT / "src/quorate/core").rglob("*.py") for found in ID.findall(path.read_text())}
 
 
-def test_no_rule_lacks_a_column() -> None:
-    """Id, rule, source, function, Rust function or a dash."""
-    assert [row[0] for row in rows(4) + rows(6)] == []
+def test_no_rule_lacks_its_source_or_function() -> None:
+    assert re.findall(r"^- \*\*([A-Z]+-\w+)", PAGE, re.M) == [row[0] for row in RULES]
 
 
 def test_every_rule_stands_in_source_and_page() -> None:

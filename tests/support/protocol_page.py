@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
@@ -13,9 +14,9 @@ def rows(columns: int) -> list[list[str]]:
     cells = [
         [cell.strip() for cell in line.strip("| \n").split(" | ")] for line in PAGE.splitlines() if line[:1] == "|"
     ]
-    return [
-        row for row in cells if len(row) == columns and row[0] not in ("id", "message") and not row[0].startswith("-")
-    ]
+    return [row for row in cells if len(row) == columns and row[0] != "message" and not row[0].startswith("-")]
 
 
-RULES = rows(5)
+_RULE = re.compile(r"^- \*\*([A-Z]+-\w+)\.\*\* (.+)\n  - Source: (.+)\. Python: (.+?)\.(?: Rust: (.+)\.)?$", re.M)
+RULES = [list(rule.groups("-")) for rule in _RULE.finditer(PAGE)]
+"""Id, rule, source, Python function, and Rust functions or a dash."""
