@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from quorate.core.admission import ORDINARY
 from quorate.core.context import Core
 from quorate.core.ports import Context
+from quorate.headroom import NO_LIMIT
 from quorate.lab.sim.linearizability import END_OF_TIME, Call, is_linearizable, unexplained_prefix
 from quorate.lab.sim.register import key_of
 from quorate.lab.sim.revocations import Revocations
@@ -42,6 +43,9 @@ class Execution(NamedTuple):
     seed: bytes
     result: bytes | None
     """The result. None: the service raised."""
+    is_disk_full: bool = False
+    headroom: int = NO_LIMIT
+    """The service's headroom before the operation."""
 
     @property
     def is_tick(self) -> bool:
@@ -199,9 +203,19 @@ class Judge:
         if sender in self._replicas:
             self.accuse("size of frames", f"replica {sender} sent a frame of {size} bytes, more than a link takes")
 
-    def see_execution(self, replica: int, index: int, operation: bytes, context: Context, result: bytes | None) -> None:
+    def see_execution(
+        self,
+        replica: int,
+        index: int,
+        operation: bytes,
+        context: Context,
+        result: bytes | None,
+        headroom: int = NO_LIMIT,
+    ) -> None:
         """The service of a correct replica has executed an operation, which is the *index*-th of its batch."""
-        execution = Execution(context.client, operation, context.time, context.seed, result)
+        execution = Execution(
+            context.client, operation, context.time, context.seed, result, context.is_disk_full, headroom
+        )
         number = context.sequence_number
         known = self._executions[number]
         if index == len(known):

@@ -17,9 +17,10 @@ from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.clock import Clock
 from quorate.lab.sim.disk import BitRotFound, Disk
 from quorate.lab.sim.observed_service import Witness
-from quorate.lab.sim.plan import ClockPlan
+from quorate.lab.sim.plan import ClockPlan, Plan
 from quorate.lab.sim.rules import STATE_EVERY, Rules
 from quorate.lab.sim.signature_cache import Remembering
+from quorate.lab.sim.space import SpaceWatch
 from quorate.lab.sim.stored import open_on
 from quorate.lab.sim.trace import NoteKind
 from quorate.messages.records import Record, RecoveryRecord, StableRecord
@@ -46,6 +47,7 @@ class Surroundings(Protocol):
     """What a node can use of its world."""
 
     now: int
+    plan: Plan
     rules: Rules
 
     def schedule(self, time: int, action: Callable[[], None]) -> None:
@@ -135,6 +137,7 @@ class ReplicaNode:
         self._make = make
         self._machine = machine
         self.disk = machine.disk
+        self._space_watch = SpaceWatch(world.plan)
         self._turns = 0
         self._inbox: list[tuple[bytes, Link]] = []
         self._turn_at: int | None = None
@@ -325,6 +328,8 @@ class ReplicaNode:
                     self.unauthentic += 1
                     continue
                 self.behaviour.receive(opened, now, wall)
+            if honest is not None:
+                self._space_watch.measure(honest, self._world.now, now, wall)
             effects = self.behaviour.settle(now, wall)
             if honest is not None:
                 self._world.rules.see_turn(honest, effects)

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from quorate.core.ports import Context, Service
 from quorate.errors import NotReady
+from quorate.headroom import NO_LIMIT, headroom_of, new_headroom
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.disk import Disk, leaves_of
 from quorate.lab.sim.plan import RotKind
@@ -26,6 +27,7 @@ class Seen(NamedTuple):
     context: Context
     result: bytes | None
     """The result. None: the service raised."""
+    headroom: int
 
 
 class Witness:
@@ -52,6 +54,7 @@ class Witness:
         """The newest checkpoint."""
         self._is_damaged = False
         self._newest_when_it_rotted = 0
+        self.disk_headroom = headroom_of(service) or new_headroom()
         self.tree = tree_of(service)
         self.stored_tree = None if self.tree is None else WatchedTree(self.tree, self._go_on_from)
 
@@ -68,7 +71,7 @@ class Witness:
 
     def _tell(self, seen: Seen) -> None:
         operation, context = seen.operation, seen.context
-        self._judge.see_execution(self._replica, seen.place, operation, context, seen.result)
+        self._judge.see_execution(self._replica, seen.place, operation, context, seen.result, seen.headroom)
         if self._judge.is_said_once(context.client, operation):
             number = self._changes.setdefault((context.client, operation), context.sequence_number)
             if number != context.sequence_number:
@@ -106,31 +109,34 @@ class Witness:
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Execute one operation, and note it."""
+        headroom = self.disk_headroom[0]
         try:
             result = self.service.execute(operation, context)
         except (MemoryError, NotReady):
             raise  # the replica undoes the batch and tries it again (GUARD-2)
         except Exception as error:
-            self._see(operation, context, None)
+            self._see(operation, context, None, headroom)
             self._judge.see_raised(self._replica, operation, error)
             raise
-        self._see(operation, context, result)
+        self._see(operation, context, result, headroom)
         return result
 
     def tick(self, context: Context) -> None:
         """The deadline of the service has come."""
+        headroom = self.disk_headroom[0]
         try:
             self.service.tick(context)
         finally:
             if self.tree is None or self.tree.damage is None:
-                self._see(b"", context, b"")
+                self._see(b"", context, b"", headroom)
 
-    def _see(self, operation: bytes, context: Context, result: bytes | None) -> None:
+    def _see(self, operation: bytes, context: Context, result: bytes | None, headroom: int) -> None:
         number, index = self._position
         index = index + 1 if number == context.sequence_number else 0
         self._position = (context.sequence_number, index)
         if not self._is_damaged:
-            self._unseen.append(Seen(index, operation, context, result))
+            is_reported = headroom < NO_LIMIT // 2  # before that, the count is not replicated
+            self._unseen.append(Seen(index, operation, context, result, headroom if is_reported else NO_LIMIT))
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the contents, also for the disk."""
@@ -179,6 +185,10 @@ class Witness:
     def only_reads(self, operation: bytes) -> bool:
         """Whether it changes nothing."""
         return self.service.only_reads(operation)
+
+    def runs_on_full_disk(self, operation: bytes) -> bool:
+        """Always, as in the built-in services: the judge expects that every answered operation was executed."""
+        return True
 
     def next_deadline(self) -> int | None:
         """When the service wants a tick."""

@@ -355,6 +355,8 @@ class Plan(Struct, frozen=True):
     """Whether correct replicas run the rules in Python or the compiled ones. The world runs the same either way."""
     changes: tuple[MemberChange, ...] = ()
     """What the first client, who is an administrator then, changes of the members, one change after the other."""
+    rooms: tuple[int, ...] = ()
+    """The bytes of room on every disk, each for an equal part of `safety`. The last stays. Empty: nobody measures."""
 
 
 def time_to_heal(settings: Settings, replicas: int) -> int:

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from quorate.core.ports import Context, Service
+from quorate.headroom import headroom_of, new_headroom
 from quorate.lab.sim.checkers import Attempt, Details, Execution, Judge
 
 
@@ -113,10 +114,12 @@ class ServiceJudge(Judge):
     def _check_alone(self) -> None:
         """Check that a fresh instance gives the same answers when it runs the agreed order by itself."""
         service = self._make()
+        headroom = headroom_of(service) or new_headroom()
         for number, executions in sorted(self._executions.items()):
             for index, execution in enumerate(executions):
                 context = Context(execution.client, execution.time, execution.seed, number)
-                result = _run(service, execution, context)
+                headroom[0] = execution.headroom
+                result = _run(service, execution, context._replace(is_disk_full=execution.is_disk_full))
                 if result != execution.result:
                     self.accuse(
                         "determinism",

@@ -1,0 +1,37 @@
+"""The free space of simulated disks (`Plan.rooms`)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from quorate.core.replica import Replica
+from quorate.core.reserve import RESERVE_MAX, Space
+from quorate.lab.sim.plan import Plan
+
+MEASUREMENTS_PER_ROOM: Final = 4
+
+
+class _SimulatedSpace(Space):
+    @property
+    def headroom(self) -> int:
+        """All of the room and none of the reserve, so that a world's few bytes can use it up."""
+        return max(0, self.room)
+
+
+class SpaceWatch:
+    """Tells one replica its room, as `runtime.disk.space_watch` does."""
+
+    def __init__(self, plan: Plan) -> None:
+        self._rooms = plan.rooms
+        self._period = max(1, plan.safety // max(1, len(plan.rooms)))
+        self._due = 0
+
+    def measure(self, replica: Replica, time: int, now: int, wall: int) -> None:
+        """Measure if that is due at the world's *time*. *now* and *wall* are the replica's clocks."""
+        if not self._rooms or time < self._due:
+            return
+        self._due = time + self._period // MEASUREMENTS_PER_ROOM
+        room = self._rooms[min(time // self._period, len(self._rooms) - 1)]
+        space = _SimulatedSpace(room, RESERVE_MAX, grown=replica.grown_on_disk())
+        if replica.must_note_space(space):
+            replica.note_space(space, now, wall)
