@@ -22,8 +22,8 @@ impl Headroom {
         unsafe { self.0.buf_ptr().cast::<i64>().read() }
     }
 
-    pub fn subtract(&self, py: Python<'_>, growth: usize) {
+    pub fn subtract(&self, py: Python<'_>, growth: i64) {
         // SAFETY: as in `left`.
-        unsafe { self.0.buf_ptr().cast::<i64>().write(self.left(py) - growth as i64) }
+        unsafe { self.0.buf_ptr().cast::<i64>().write(self.left(py) - growth) }
     }
 }

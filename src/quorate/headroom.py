@@ -1,7 +1,8 @@
 """The headroom: how many bytes a service's state may still grow (SPACE-6).
 
-A service has it as `disk_headroom`, and subtracts what its operations add, by the same rule at every replica. Deleting
-adds nothing back, because the disk is freed only later. The disk table sets it, and keeps it in checkpoints.
+A service has it as `disk_headroom`, and subtracts what its operations add. The disk table sets it, and keeps it in
+checkpoints, so all replicas must count alike. Tables and stores therefore count net sizes: a user's service may reach
+the same state by writes in a different order.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ from __future__ import annotations
 import os
 from typing import Final
 
-INTERFACE: Final = 42
+INTERFACE: Final = 43
 """What this version of Quorate expects of the extension. One that was built for it has the same number."""
 
 

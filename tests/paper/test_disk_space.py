@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from quorate.config import Settings
 from quorate.core import staging
 from quorate.core.disk_table import NEW_CLUSTER_BATCHES, DiskReport, DiskTable
+from quorate.core.replica import Replica
 from quorate.core.reserve import Space, reserve_of
 from quorate.core.tables import decode_snapshot, encode_snapshot
 from quorate.messages.protocol import Outcome, Request, StatePieces
@@ -195,7 +196,7 @@ class Zeros(Notes):
 def allow(group, headroom, *replicas):
     for number in replicas:
         grown = group.replicas[number].grown_on_disk()
-        measure(group, Space(3 * headroom, headroom, grown=grown), number)
+        measure(group, Space(headroom, 4 * headroom, grown=grown), number)
 
 
 def headrooms(group):
@@ -253,6 +254,40 @@ def test_space_6_ample_disks_are_reported_once_the_cluster_is_in_use(monkeypatch
     for headroom in (1 << 40, (1 << 40) - (1 << 30)):
         allow(group, headroom, *range(4))
         assert headrooms(group) == {1 << 40}
+
+
+def test_space_6_the_last_quarter_of_the_reserve_gives_no_headroom():
+    assert [Space(-used * MIB, 16 * MIB).headroom for used in (0, 8, 12, 16)] == [3 * MIB, MIB, 0, 0]
+
+
+class Clears(Zeros):
+    def __init__(self):
+        self.table.put(b"old", bytes(9 * MIB))
+
+    def execute(self, operation, context):
+        self.table.clear()
+        return b"ok"
+
+
+def test_space_6_the_state_may_shrink_below_its_size_at_the_first_report():
+    group = Group(4, SETTINGS, service=Clears)
+    session = group.open_session()
+    allow(group, MIB, 1, 2)
+    for timestamp in range(1, 6):
+        group.submit(group.request((b"clear",), session, timestamp))
+    allow(group, MIB, 1, 2)
+    assert group.replicas[0].grown_on_disk() < -9 * MIB
+    assert headrooms(group) == {MIB}
+
+
+def test_space_6_a_retried_reconfiguration_keeps_the_count():
+    group = Group(service=Zeros)
+    allow(group, 8 * MIB, 0, 3)
+    group.submit(group.request((b"a",), group.open_session(), 1))
+    other_members = Group(7).configuration
+    for _ in range(2):
+        successor = Replica(0, other_members, group.services[0], group.authenticators[0], predecessor=group.replicas[0])
+        assert successor.core.tables.disks.grown == MIB
 
 
 class Blocks(StoreService):

@@ -164,3 +164,53 @@ def test_redis_refuses_a_small_command_that_adds_more_than_the_headroom(line):
     service.disk_headroom[0] = 15_000
     assert not run(line).startswith(b"-")
     assert 0 <= service.disk_headroom[0] < 10_000
+
+
+def test_new_leases_end_at_the_headroom_and_holders_can_finish():
+    replica = Replica(quorate.Lock, quorate.Queue, quorate.Election)
+    lock, queue = replica.open(quorate.Lock, "a"), replica.open(quorate.Queue[str], "a")
+    election, headroom = replica.open(quorate.Election, "a"), replica.service.disk_headroom
+    token = lock.acquire(5).token
+    election.stand("me", 5)
+    queue.put("job")
+    replica.is_disk_full, headroom[0] = True, 2000
+    replica.open(quorate.Lock, "b").acquire(3600)
+    assert is_refused(lambda: [replica.open(quorate.Lock, str(name)).acquire(3600) for name in range(100)])
+    headroom[0] = -10_000
+    assert is_refused(replica.together, wait_call(lock, 1, is_waiting=True))
+    assert all(lock.renew(token, 5) for _ in range(300))
+    assert headroom[0] > -10_100
+    assert lock.release(token)
+    assert election.resign("me")
+    assert is_refused(election.stand, "me", 5)
+    assert queue.done(queue.take(5).number)
+
+
+@pytest.mark.parametrize(
+    ("line", "grows"),
+    [
+        ("RENAME set longer", True),
+        ("RENAMENX set longer", True),
+        ("SMOVE set new a", True),
+        ("XREADGROUP GROUP g new STREAMS stream 0", True),
+        ("RENAME set new", False),
+        ("XREADGROUP GROUP g c NOACK STREAMS stream >", False),
+        ("XGROUP DESTROY stream g", False),
+        ("SPOP set", False),
+    ],
+)
+@pytest.mark.parametrize("script", [(), ("EVAL", "#!lua flags=allow-oom\nreturn redis.call(unpack(ARGV))", 0)])
+def test_what_redis_allows_during_the_alarm_ends_at_the_headroom_if_it_grows(line, grows, script):
+    service = RedisService()
+
+    def run(*words, is_full=True):
+        operation = encode_operation(Pipeline(protocol=2, database=0, commands=command(*words)))
+        return service.execute(operation, quorate.Context(b"c", AGREED_TIME, b"", 1, is_disk_full=is_full))
+
+    for each in ("SADD set a b", "XADD stream * a b", "XGROUP CREATE stream g 0", "XGROUP CREATECONSUMER stream g c"):
+        run(*each.split(), is_full=False)
+    service.disk_headroom[0] = 0
+    if grows:
+        assert run(*script, *line.split()).startswith(b"-OOM")
+        service.disk_headroom[0] = 100
+    assert not run(*script, *line.split()).startswith(b"-")

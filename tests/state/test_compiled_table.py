@@ -197,13 +197,14 @@ def test_long_values_are_more_work_to_hash() -> None:
     assert not table.hash_some(HASHED_A_CALL)
 
 
-def test_both_count_the_same_growth() -> None:
+def test_both_count_the_size_of_the_contents_however_they_were_written() -> None:
     random = Random(0)
     tables, headrooms = [Table(ImmutableCodec()), PythonTable(ImmutableCodec())], [new_headroom(), new_headroom()]
     for table, headroom in zip(tables, headrooms, strict=True):
         table.count_growth(headroom)
     for _ in range(1000):
         key, value = random.choice(KEYS), plain(random)
-        for table in tables:
-            table.put(key, value)
-        assert headrooms[0][0] == headrooms[1][0] < NO_LIMIT
+        method, *arguments = random.choices([("put", key, value), ("delete", key), ("clear",)], [30, 10, 1])[0]
+        for table, headroom in zip(tables, headrooms, strict=True):
+            getattr(table, method)(*arguments)
+            assert NO_LIMIT - headroom[0] == sum(len(each + msgspec.msgpack.encode(table.get(each))) for each in table)

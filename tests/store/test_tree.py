@@ -239,7 +239,7 @@ def test_a_changed_leaf_counts_as_growth_once_in_an_interval(monkeypatch, change
         before = store.tree.headroom[0]
         for size in (100, 300, 0, 200):
             store.write_block(0, bytes(size))
-        assert before - store.tree.headroom[0] == 1024 + 300
+        assert before - store.tree.headroom[0] == 1024 + 200
 
 
 @pytest.mark.parametrize("interruption", [None, "restart", "newer tree"])

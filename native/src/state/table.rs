@@ -133,11 +133,17 @@ impl Table {
         self.refuse_if_asked(key)?;
         let Ok(key) = key.cast::<PyBytes>() else { return Ok(false) };
         let is_none = self.find(key.as_bytes()).is_some_and(|item| is_none(key.py(), item));
+        if let Some(headroom) = &self.headroom {
+            headroom.subtract(key.py(), -self.size_of(key.py(), self.find(key.as_bytes()))?);
+        }
         Ok(self.remove(key.as_bytes()) && !is_none)
     }
 
     fn clear(&mut self, py: Python<'_>) -> PyResult<()> {
         self.refuse_if_asked(PyBytes::new(py, b"").as_any())?;
+        if let Some(headroom) = &self.headroom {
+            headroom.subtract(py, -self.size_of(py, self.leaves.from(0).flat_map(|(_, leaf)| leaf.iter()))?);
+        }
         for (number, leaf) in std::mem::replace(&mut self.leaves, Sparse::new(self.shape.leaves())).take_all() {
             self.changed.keep_leaf(number, leaf);
         }
@@ -357,15 +363,16 @@ impl Table {
         }
     }
 
+    /// The bytes of these keys, and of their values in msgpack.
+    fn size_of<'a>(&self, py: Python<'_>, items: impl IntoIterator<Item = Item<'a>>) -> PyResult<i64> {
+        items.into_iter().map(|item| Ok((item.key().len() + self.values.size(py, item)?) as i64)).sum()
+    }
+
     /// `set_at` that counts the growth.
     fn put_at(&mut self, py: Python<'_>, address: Address, item: &NewItem) -> PyResult<()> {
         if let Some(headroom) = &self.headroom {
-            let (key, size) = (item.look().key(), self.values.size(py, item.look())?);
-            let growth = match self.find_at(address, key) {
-                Some(before) => size.saturating_sub(self.values.size(py, before)?),
-                None => size + key.len(),
-            };
-            headroom.subtract(py, growth);
+            let before = self.find_at(address, item.look().key());
+            headroom.subtract(py, self.size_of(py, [item.look()])? - self.size_of(py, before)?);
         }
         self.set_at(address, item);
         Ok(())

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
-from msgspec import Struct
+from msgspec import Meta, Struct
 
 from quorate.core.quorum import quorums_of
 from quorate.errors import MalformedMessage
@@ -24,7 +24,7 @@ class DiskReport(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
     is_low: bool = False
     capacity: Natural | None = None
     """The bytes available to a new cluster's state, if the service's initial limits need more."""
-    limit: Natural | None = None
+    limit: Annotated[int, Meta(ge=-NO_LIMIT)] | None = None
     """The value of `DiskTable.grown` up to which this disk can hold the state."""
 
 
@@ -35,7 +35,7 @@ class DiskRow(Struct, frozen=True, array_like=True):
     report: DiskReport = DiskReport()
 
 
-_decode_table: Final = msgspec.msgpack.Decoder(tuple[dict[bytes, DiskRow], Natural]).decode
+_decode_table: Final = msgspec.msgpack.Decoder(tuple[dict[bytes, DiskRow], int]).decode
 
 
 def report_in(request: Request) -> DiskReport | None:
@@ -63,7 +63,7 @@ class DiskTable:
         self._members: Final = tuple(members)
         self._faults: Final = quorums_of(len(members)).faults if members else 0
         self._rows: dict[bytes, DiskRow] = {}
-        self.headroom: Final = headroom or new_headroom()
+        self.headroom = headroom or new_headroom()
         self._is_low = False
         self._limit = NO_LIMIT
         self.capacity: int | None = None
@@ -81,7 +81,7 @@ class DiskTable:
 
     @property
     def grown(self) -> int:
-        """All bytes that the service has added since the first report. Before that it is not replicated."""
+        """The service's growth since the first report, which may be negative. Before that it is not replicated."""
         return self._limit - self.headroom[0]
 
     def row(self, key: bytes) -> DiskRow:
@@ -116,6 +116,10 @@ class DiskTable:
     def restore(self, encoded: bytes) -> None:
         """Load what `encode` returned. Raises MalformedMessage."""
         self._set(*decode_table(encoded))
+
+    def detach(self) -> None:
+        """Keep the present count, and leave the service's headroom to another table."""
+        self.headroom = self.headroom[:]
 
     def _set(self, rows: dict[bytes, DiskRow], grown: int) -> None:
         self._rows = rows

@@ -90,6 +90,7 @@ def inherit(core: Core, old: Core) -> None:
     """MEMBER-8: give a fresh core the state of one that has ended: the service's checkpoints, the tables, and results
     that clients may still ask for. Its votes, views and what waited stay behind."""
     assert old.tentative is None
+    old.tables.disks.detach()  # the new members have another limit, and a full disk makes the runtime retry this
     core.tables.restore(old.tables.snapshot())
     core.checkpoints.held, core.checkpoints.hashing = old.checkpoints.held, old.checkpoints.hashing
     core.guard.unfrozen, core.diverged_at, core.scrub.damaged = old.guard.unfrozen, old.diverged_at, old.scrub.damaged

@@ -14,6 +14,8 @@ RESERVED_PERCENT_MAX: Final = 40
 RESERVE_MAX: Final = 2 << 30
 GROWTH_FACTOR: Final = 4
 """The free bytes for each byte of headroom. It may take three on disk; the rest is for the log and for late reports."""
+_KEPT_PERCENT: Final = 25
+"""The part of the reserve that gives no headroom. Growth that the alarm allows ends there, so deletions still fit."""
 
 
 class Space(NamedTuple):
@@ -30,7 +32,7 @@ class Space(NamedTuple):
     @property
     def headroom(self) -> int:
         """How much the state may grow beyond that checkpoint."""
-        return max(0, self.room + self.reserve) // GROWTH_FACTOR
+        return max(0, self.room + self.reserve - self.reserve * _KEPT_PERCENT // 100) // GROWTH_FACTOR
 
 
 def reserve_of(disk_bytes: int, settings: Settings) -> int:

@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from itertools import starmap
 from typing import Final
 
+from quorate.core.ports import Context
+from quorate.headroom import NO_LIMIT
 from quorate.objects.calls import Call
 from quorate.objects.classes import DELETE
 from quorate.objects.execution import method_of
@@ -16,17 +18,21 @@ from quorate.objects.served import Served
 
 _ENOSPC: Final = 28
 _NO_SPACE: Final = "the replicas' disks are nearly full: delete data, or enlarge the disks"
-_BOUNDED_METHODS: Final = frozenset({"acquire", "renew", "release", "stand", "resign", "take", "done", WAIT.name})
-"""Methods of the built-in classes that add at most a lease. Locks must keep working, and queues must drain."""
+_ALWAYS_ALLOWED: Final = frozenset({"renew", "release", "resign", "take", "done"})
+"""Methods of the built-in classes with which holders finish their work, and queues drain."""
+_ALLOWED_DURING_ALARM: Final = frozenset({"acquire", "stand", WAIT.name})
+"""A cleanup may need a lock. But there can be any number of leases, so the headroom limits them."""
 _DISCARD_BYTES: Final = 128
 """Clearing a container first adds up to this much. Later ticks remove its entries."""
 
 
 def refuse_growth(
-    served: Served, calls: Sequence[Call], before: Rows, after: ChangedRows, allowed: int, state_format: int
+    served: Served, calls: Sequence[Call], before: Rows, after: ChangedRows, headroom: int, context: Context
 ) -> None:
-    """Raise OSError if the calls would add more than *allowed* bytes."""
-    if outgrows(before, after, allowed) and not all(_is_exempt(served, call, before, state_format) for call in calls):
+    """Raise OSError if the calls would add more bytes than one of them is allowed to."""
+    if not outgrows(before, after, 0 if context.is_disk_full else headroom):
+        return
+    if outgrows(before, after, min(_allowance(served, call, before, headroom, context) for call in calls)):
         raise OSError(_ENOSPC, _NO_SPACE)
 
 
@@ -46,12 +52,15 @@ def _size(key: bytes, row: object) -> int:
     return len(key) + (len(row) if isinstance(row, bytes) else 0)
 
 
-def _is_exempt(served: Served, call: Call, rows: Rows, state_format: int) -> bool:
+def _allowance(served: Served, call: Call, rows: Rows, headroom: int, context: Context) -> int:
     if call.method in OF_SERVICE or call.method == DELETE:
-        return True
-    stored, method = method_of(served, call, state_format)
+        return NO_LIMIT
+    stored, method = method_of(served, call, context.state_format)
     if method.only_reads:  # it may have migrated the object
-        return True
-    # A free lock has no row, so it cannot be told from a new one.
-    exists = has_queue(stored.kind, state_format) or rows.get(stored.key_of(call.name)) is not None
-    return exists and stored.kind.is_built_in and call.method in _BOUNDED_METHODS
+        return NO_LIMIT
+    if stored.kind.is_built_in and call.method in _ALWAYS_ALLOWED | _ALLOWED_DURING_ALARM:
+        if rows.get(stored.key_of(call.name)) is not None:
+            return NO_LIMIT if call.method in _ALWAYS_ALLOWED else headroom
+        if has_queue(stored.kind, context.state_format):  # a free lock has no row, so it cannot be told from a new one
+            return headroom
+    return 0 if context.is_disk_full else headroom

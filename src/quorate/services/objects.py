@@ -144,8 +144,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                     value = execution.call(call, has_types=has_types)
                 values.append(msgspec.Raw(value))
             if served is not None and rows.changed:
-                allowed = 0 if context.is_disk_full else self.disk_headroom[0]
-                refuse_growth(served, calls[has_types:], self.table, rows, allowed, context.state_format)
+                refuse_growth(served, calls[has_types:], self.table, rows, self.disk_headroom[0], context)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
             return self._raised(error, index, has_types, is_older=execution is None)

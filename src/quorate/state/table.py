@@ -99,15 +99,15 @@ class Table(Generic[Value]):
         if self._check is not None:
             self._check(key, value)
         if self._headroom is not None:
-            before = self._values.get(key)
-            growth = len(self._encode(value)) + (len(key) if before is None else -len(self._encode(before)))
-            if growth > 0:
-                self._headroom[0] -= growth
+            self._headroom[0] -= self._size_of(key, value) - self._size_of(key, self._values.get(key))
         self._set(key, value)
 
     def count_growth(self, headroom: array[int]) -> None:
-        """From now on `put` subtracts the bytes that it adds from *headroom* (`quorate.headroom`)."""
+        """From now on subtract added bytes from *headroom*, and give removed ones back (`quorate.headroom`)."""
         self._headroom = headroom
+
+    def _size_of(self, key: bytes, value: Value | None) -> int:
+        return 0 if value is None else len(key) + len(self._encode(value))
 
     def _set(self, key: bytes, value: Value) -> None:
         before = self._changes.before
@@ -131,6 +131,8 @@ class Table(Generic[Value]):
     def delete(self, key: bytes) -> bool:
         """Remove a key. Returns whether it was there."""
         self._refuse_if_asked(key)
+        if self._headroom is not None:
+            self._headroom[0] += self._size_of(key, self._values.get(key))
         value = self._values.pop(key, None)
         if value is None:
             return False
@@ -140,6 +142,8 @@ class Table(Generic[Value]):
     def clear(self) -> None:
         """Remove all keys."""
         self._refuse_if_asked(b"")
+        if self._headroom is not None:
+            self._headroom[0] += sum(map(self._size_of, self._values, self._values.values()))
         before = self._changes.before
         if len(before) > len(self._values):  # else each further `clear` would cost as much as the first
             for key, value in self._values.items():

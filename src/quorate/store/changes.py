@@ -39,9 +39,7 @@ class ChangedLeaves:
 
     def charge(self, path: Path, data: bytes) -> int:
         """The growth that a write causes. A changed leaf counts in full, because checkpoints keep its old version."""
-        size, before = len(data) + _DISK_OVERHEAD, self.charged.get(path, 0)
-        if not data or size <= before:
-            return 0
+        size, before = len(data) + _DISK_OVERHEAD if data else 0, self.charged.get(path, 0)
         self.charged[path] = size
         return size - before
 

@@ -137,7 +137,6 @@ class ReplicaNode:
         self._make = make
         self._machine = machine
         self.disk = machine.disk
-        self._space_watch = SpaceWatch(world.plan)
         self._turns = 0
         self._inbox: list[tuple[bytes, Link]] = []
         self._turn_at: int | None = None
@@ -163,6 +162,7 @@ class ReplicaNode:
         kind = NoteKind.RESTART if self.incarnation > 1 else None
         self._world.tell(self.address, "starts again" if kind else "starts", kind)
         self._judge.see_start(self.address)
+        self._space_watch = SpaceWatch(self._world.plan)
         self.service = Witness(self._machine.service(), self.disk, self.address, self._judge)
         try:
             records = self._read_disk()

@@ -82,8 +82,8 @@ class Work:
             raise OutOfWork
 
     def grow(self, size: int) -> None:
-        """Count bytes that no client has sent, before the command changes anything. Raises OutOfHeadroom. The reserve
-        covers the bytes of requests, so the native commands count nothing."""
+        """Count bytes that no client has sent or that the alarm allows, before the command changes anything. Raises
+        OutOfHeadroom. The reserve covers the other bytes, so the native commands count nothing."""
         if size > 0:
             if size > self.headroom[0]:
                 raise OutOfHeadroom

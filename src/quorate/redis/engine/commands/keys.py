@@ -53,6 +53,7 @@ def rename(call: Call, arguments: list[bytes]) -> bytes:
     if call.database.find(source) is None:
         raise CommandError(NO_SUCH_KEY)
     if source != target:
+        call.work.grow(len(target) - len(source))
         _move(call.database, source, call.database, target)
     return OK
 
@@ -64,6 +65,7 @@ def renamenx(call: Call, arguments: list[bytes]) -> bytes:
         raise CommandError(NO_SUCH_KEY)
     if call.database.find(target) is not None:
         return ZERO
+    call.work.grow(len(target) - len(source))
     _move(call.database, source, call.database, target)
     return ONE
 

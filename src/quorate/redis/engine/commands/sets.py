@@ -10,6 +10,7 @@ from quorate.redis.engine.command import ALL_KEYS, TWO_KEYS, Call, Command, Hand
 from quorate.redis.engine.errors import SYNTAX, CommandError
 from quorate.redis.engine.numbers import INTEGER_MAX, parse_integer
 from quorate.redis.engine.reply import EMPTY_ARRAY, ONE, ZERO, bulk, bulks, integer, integers
+from quorate.redis.engine.sizes import ELEMENT_BYTES
 from quorate.redis.engine.values import MemberSet
 
 _EMPTY = MemberSet()
@@ -72,6 +73,8 @@ def smove(call: Call, arguments: list[bytes]) -> bytes:
     there = _read(call, target)
     if source == target or member not in present:
         return ONE if member in present else ZERO
+    if not there:
+        call.work.grow(len(target) + ELEMENT_BYTES)
     if member not in there:
         call.database.change_or_create(target, MemberSet).add(member)
     srem(call, [b"", source, member])

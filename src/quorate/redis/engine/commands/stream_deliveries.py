@@ -92,6 +92,8 @@ class _Plan:
         self._deliveries: list[_Delivery] = []
         self.replies: list[tuple[bytes, bytes]] = []
         self._reply_bytes = 0
+        self._additions = 0
+        """How many consumers and pending entries it creates."""
 
     def ask(self, key: bytes, stream: Stream, known: Identity | None) -> None:
         """Entries that nobody has got yet, or those after *known* that the consumer has got before."""
@@ -108,6 +110,9 @@ class _Plan:
                 waiting = iter(sorted({*waiting, *new}))
             ids = list(islice((identity for identity in waiting if identity > known), self._reading.most))
         self._deliveries.append(_Delivery(key, ids, known is None))
+        self._additions += self._consumer not in group.consumers
+        if known is None and not self._reading.needs_no_acknowledgement:
+            self._additions += len(ids)
         entries = array(self._entry(stream, identity) for identity in ids)
         self._reply_bytes += len(entries)
         check_room(0, self._reply_bytes)
@@ -121,8 +126,7 @@ class _Plan:
     def carry_out(self) -> None:
         """Note what was delivered."""
         self._call.work.spend(_delivery_to(self._consumer) * sum(len(each.ids) for each in self._deliveries))
-        if not self._reading.needs_no_acknowledgement:
-            _count_pending(self._call, self._consumer, sum(len(each.ids) for each in self._deliveries if each.are_new))
+        _count_pending(self._call, self._consumer, self._additions)
         now = now_of(self._call)
         for key, ids, are_new in self._deliveries:
             stream = change_stream(self._call, key)

@@ -17,6 +17,7 @@ from quorate.redis.engine.errors import CommandError, NoSpace
 from quorate.redis.engine.numbers import INTEGER_MIN
 from quorate.redis.engine.reply import OK, ONE, integer, lines
 from quorate.redis.engine.reply import ZERO as NONE
+from quorate.redis.engine.sizes import PENDING_BYTES
 from quorate.redis.engine.stream import ZERO, Group, Stream
 
 _ARITIES: Final = {b"create": -5, b"createconsumer": 5, b"delconsumer": 5, b"destroy": 4, b"help": 2, b"setid": -5}
@@ -84,8 +85,10 @@ def xgroup(call: Call, arguments: list[bytes]) -> bytes:
     if subcommand == b"help":
         return lines(_HELP)
     watcher = call.keyspace.clock.watcher
-    if watcher is not None and watcher.is_full and call.is_counted and subcommand.startswith(b"create"):
-        raise NoSpace(watcher.why_full)
+    if subcommand.startswith(b"create"):
+        if watcher is not None and watcher.is_full and call.is_counted:
+            raise NoSpace(watcher.why_full)
+        call.work.grow(PENDING_BYTES + sum(map(len, arguments)))
     key, name = arguments[2:4]
     may_create, read = _group_options(arguments, subcommand) if _ARITIES[subcommand] < 0 else (False, None)
     stream = read_stream(call, key)

@@ -27,8 +27,6 @@ NOT_IN_SCRIPTS = frozenset(
         *("config", "eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro", "function", "script"),
     }
 )
-_STORING = GROWING | {"rename", "renamenx", "smove", "xgroup", "xreadgroup"}
-"""The commands that may store their arguments, which a script can make much larger than its request."""
 _AN_ERROR = 5000
 """The work of a command that fails, also before it has run."""
 _LONGEST_SUBCOMMAND = 32
@@ -126,7 +124,7 @@ class _Inside:
             is_write = Kind.WRITE in command.kind
             if is_write and not self._may_write:
                 raise CommandError("ERR Write commands are not allowed from read-only scripts.")
-            if command.name in _STORING:
+            if command.name in GROWING:  # a script can make arguments that are much larger than its request
                 call.work.grow(sum(map(len, words)) + ELEMENT_BYTES * len(words))
             reply = call.interpreter.run(call, command, words)
         except CommandError as error:
