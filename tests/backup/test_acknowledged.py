@@ -220,7 +220,7 @@ def test_one_claim_is_enough_and_one_folder_is_not(without_replica_3: tuple[Grou
     assert (total_in(state), summary.may_be_missing, summary.is_certified) == (3, None, False)
     summary, state = restored_from(folders[3:])
     assert total_in(state) == 1
-    assert "takes the whole folders of 2 replicas, and this backup has 1" in (summary.may_be_missing or "")
+    assert "needs the intact folders of 2 replicas, and this backup has 1" in (summary.may_be_missing or "")
 
 
 @pytest.mark.parametrize("trouble", ["gone", "rotten", "recovering"])

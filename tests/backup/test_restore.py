@@ -192,7 +192,7 @@ def test_new_machines_with_tls_believe_the_old_authority_too(tmp_path: Path) -> 
 
 def test_a_running_cluster_is_left_alone(own: ClusterFolder, own_file: Path) -> None:
     before = contents(own.path)
-    with hold_folder(own.replica(2)), pytest.raises(AlreadyRunning, match="replica-2 runs already"):
+    with hold_folder(own.replica(2)), pytest.raises(AlreadyRunning, match="replica-2 is already running"):
         restore_into(own_file, own.path, own.path, may_replace=True)
     assert contents(own.path) == before
 

@@ -171,7 +171,7 @@ def test_init_renews_nothing_that_runs(cluster_folder: ClusterFolder) -> None:
             result = quorate("init", str(cluster_folder.path), "--renew")
 
         assert result.exit_code == 2
-        assert f"{folder} runs already (pid {os.getpid()}); stop that process first" in result.output
+        assert f"{folder} is already running (pid {os.getpid()}); stop that process first" in result.output
         assert load_cluster(cluster_folder.path) == cluster_folder
 
 
@@ -237,7 +237,7 @@ def test_up_says_that_the_cluster_runs_before_it_looks_at_ports(cluster_folder: 
         result = quorate("up", "--dir", str(cluster_folder.path), "--redis", address)
 
     assert result.exit_code == 2
-    assert f"{cluster_folder.path} runs already (pid " in result.output
+    assert f"{cluster_folder.path} is already running (pid " in result.output
 
 
 def test_up_starts_nothing_without_the_clients_key(cluster_folder: ClusterFolder) -> None:

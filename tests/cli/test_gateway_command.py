@@ -62,7 +62,7 @@ def test_a_cluster_of_another_service(tmp_path: Path) -> None:
     result = gateway(str(cluster.client()))
 
     assert result.exit_code == 2
-    assert "replicates counter; a Redis gateway needs one that replicates redis" in result.output
+    assert "replicates counter; a Redis gateway needs the service redis" in result.output
 
 
 def test_a_folder_that_is_none(tmp_path: Path) -> None:

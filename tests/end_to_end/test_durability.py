@@ -236,7 +236,7 @@ def test_a_replica_recovers_on_command(
     folder = str(directory / "replica-2")
     refused = helpers.quorate("recover", folder)
     assert refused.returncode == 2
-    assert "runs already" in refused.stderr
+    assert "is already running" in refused.stderr
     kill(replicas[2])
 
     told = helpers.quorate("recover", folder, *options)

@@ -125,8 +125,8 @@ def test_a_second_start_of_the_same_folder_is_refused(shared_cluster: Any, helpe
     replica = helpers.quorate("replica", str(shared_cluster.directory / "replica-1"), seconds=300)
 
     assert (again.returncode, replica.returncode) == (2, 2)
-    assert "runs already" in again.stderr
-    assert f"runs already (pid {shared_cluster.pids()[1]}); stop that process first" in replica.stderr
+    assert "is already running" in again.stderr
+    assert f"is already running (pid {shared_cluster.pids()[1]}); stop that process first" in replica.stderr
     helpers.eventually(lambda: shared_cluster.status()["healthy"], "a cluster that is well")
 
 

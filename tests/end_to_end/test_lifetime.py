@@ -126,7 +126,7 @@ def test_a_cluster_that_was_started_by_its_replicas_is_renewed_where_its_folder_
     assert "run `quorate init DIR --renew`" in told.stdout
     refused = helpers.quorate("init", str(cluster.directory), "--renew")
     assert refused.returncode == 2
-    assert "replica-0 runs already (pid" in refused.stderr
+    assert "replica-0 is already running (pid" in refused.stderr
     for process in again:
         process.terminate()
         assert process.wait(20) == 0

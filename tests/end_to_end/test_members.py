@@ -331,7 +331,7 @@ def test_a_version_of_the_classes_needs_its_approvals(start_cluster, tmp_path, m
     with pytest.raises(quorate.PermissionDenied, match="too few administrators have approved"):
         asyncio.run(alone(version))
     assert version in done("proposal", "approve", second, 1)
-    assert "in force already" in done("upgrade", directory, "tally")
+    assert "already active" in done("upgrade", directory, "tally")
     last = json.loads(done("audit", second, "--json"))[-1]
     assert (last["action"], last["subject"], last["by"]) == ("permit-version", version, ["client", "second"])
 

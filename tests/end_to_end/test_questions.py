@@ -36,7 +36,7 @@ CASES = {
     "a change": "would stop",
     "a change that is overtaken": "another change",
     "an approval of a change": "would stop",
-    "an approval of a version": "replica 3 cannot be asked",
+    "an approval of a version": "replica 3 did not answer",
     "an approval that is withdrawn": "withdrawn",
 }
 

@@ -113,7 +113,7 @@ def test_a_view_that_is_only_asked_for_is_not_entered(cluster_folder: ClusterFol
     [
         (1, "1 replica, which tolerates no faults: four tolerate one"),
         (2, "2 replicas, which tolerate no faults: four tolerate one"),
-        (3, "3 replicas, of which 1 may crash but none may lie: of four, one may"),
+        (3, "3 replicas, of which 1 may crash but none may lie: that needs four replicas"),
         (4, "4 replicas, of which 1 may crash or lie"),
         (7, "7 replicas, of which 2 may crash or lie"),
     ],

@@ -16,7 +16,10 @@ def test_a_folder_is_held_once(tmp_path: Path) -> None:
 
     with hold_folder(tmp_path):
         assert is_running(tmp_path)
-        with pytest.raises(ConfigurationError, match=rf"runs already \(pid {os.getpid()}\)"), hold_folder(tmp_path):
+        with (
+            pytest.raises(ConfigurationError, match=rf"is already running \(pid {os.getpid()}\)"),
+            hold_folder(tmp_path),
+        ):
             pass
 
     assert not is_running(tmp_path)

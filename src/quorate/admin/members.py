@@ -103,7 +103,7 @@ def checked_setting(name: str, value: bool | int | str) -> bool | int | str:
     """The value, converted to the type of the setting. Raises ConfigurationError."""
     if name not in Settings.__struct_fields__:
         alike = get_close_matches(name, Settings.__struct_fields__, n=1)
-        hint = f"is {alike[0]} meant?" if alike else "`quorate settings DIRECTORY` lists them"
+        hint = f"did you mean {alike[0]}?" if alike else "`quorate settings DIRECTORY` lists them"
         raise ConfigurationError(f"there is no setting {name}: {hint}")
     try:
         converted: bool | int | str = getattr(msgspec.convert({name: value}, Settings, strict=False), name)

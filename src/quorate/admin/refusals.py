@@ -77,7 +77,7 @@ def _refuse_end_of_recovery(standing: Standing, step: Membership) -> None:
         return
     down = {member.public_key for member in standing.configuration.replicas} - set(standing.working)
     if names := [member.name for member in step.replicas if member.public_key in down]:
-        raise ConfigurationError(f"below four replicas none can recover: first repair or remove {', '.join(names)}")
+        raise ConfigurationError(f"recovery needs at least four replicas: first repair or remove {', '.join(names)}")
 
 
 def refuse_dead_links(standing: Standing, step: Membership) -> None:

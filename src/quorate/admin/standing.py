@@ -192,5 +192,5 @@ def describe_group(replicas: int) -> str:
     if quorums.faults:
         return f"{counted}, of which {quorums.faults} may crash or lie"
     if replicas > quorums.quorum:
-        return f"{counted}, of which {replicas - quorums.quorum} may crash but none may lie: of four, one may"
+        return f"{counted}, of which {replicas - quorums.quorum} may crash but none may lie: that needs four replicas"
     return f"{counted}, which {verb} no faults: four tolerate one"

@@ -91,8 +91,8 @@ async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float
     ]
     if lacking:
         raise RequestFailed(
-            f"nothing was changed: {' and '.join(lacking)} cannot be asked, or has no version {version} of "
-            f"{module}: put the new file there, and run `quorate stage {module}` beside it"
+            f"nothing was changed: {', '.join(lacking)} did not answer, or did not have version {version} of "
+            f"{module}: copy the new file to each replica's working directory, and run `quorate stage {module}` there"
         )
 
 

@@ -307,7 +307,7 @@ def _refuse_former_members(cluster: ClusterFolder, chain: tuple[bytes, ...]) -> 
 def _refuse_unfit(cluster: ClusterFolder, service: str, may_replace: bool) -> None:
     if not may_replace and any(map(_has_run, cluster.replicas())):
         raise ConfigurationError(
-            f"{cluster.path} holds a cluster that has run: what it holds would be gone. Back it up first; if its "
+            f"{cluster.path} holds a cluster that has run: its data would be lost. Back it up first; if its "
             "replicas ran on other machines, back up the copies that ran there. Then --replace it, or choose another "
             "folder"
         )

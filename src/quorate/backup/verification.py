@@ -118,7 +118,7 @@ class Summary(NamedTuple):
             return "it is complete if its maker is to be believed, who read copies of folders that could not sign"
         known = f", and the cluster had come to {self.tail.highest:,}" if self.tail.highest > self.last else ""
         return (
-            f"acknowledged operations may be missing: to be sure of all takes the whole folders of {needed} replicas, "
+            f"acknowledged operations may be missing: completeness needs the intact folders of {needed} replicas, "
             f"and this backup has {len(self.tail.witnesses)}. It ends at sequence number {self.last:,}{known}"
         )
 

@@ -126,7 +126,7 @@ def add(
     that is in the folder. With --key the client has made its own, by `quorate client prepare`.
 
     \b
-    Example:  quorate client add quorate-data shop --out shop --prefix cart: --prefix stock:
+    Example:  quorate client add quorate-data web --out web --prefix cart: --prefix stock:
 
     Exit codes: 0 it may use the cluster; 1 it was refused, or the request timed out; 2 an option or a folder is wrong;
     5 the change awaits approvals.

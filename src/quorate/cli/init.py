@@ -162,7 +162,9 @@ def _refuse_options(context: click.Context, flag: str, renewed: str, *own: str) 
 def addresses_of(replicas: int, hosts: tuple[str, ...], port_base: int) -> list[tuple[str, int]]:
     """The address of each replica."""
     if len(hosts) not in (1, replicas):
-        raise ConfigurationError(f"--host was given {len(hosts)} times: give it once, or once for each of {replicas}")
+        raise ConfigurationError(
+            f"--host was given {len(hosts)} times: give it once, or once for each of {replicas} replicas"
+        )
     if not 1 <= port_base <= PORT_MAX - replicas + 1:
         raise ConfigurationError(
             f"--port-base {port_base} leaves no {replicas} ports: choose 1 to {PORT_MAX - replicas + 1}"
@@ -194,7 +196,7 @@ def _explain(cluster: ClusterFolder) -> None:
     for replica_id, (folder, member) in enumerate(zip(cluster.replicas(), cluster.configuration.replicas, strict=True)):
         say(f"  {folder}  replica {replica_id} at {member.address}; start it: quorate replica {folder}")
     say(f"  {cluster.client()}  a client that is an administrator; for example: quorate status {cluster.client()}")
-    say(f"  {cluster.clients()[-1]}  a client that is none: give this one to applications and gateways")
+    say(f"  {cluster.clients()[-1]}  a client without admin rights: give it to applications and gateways")
     if cluster.configuration.settings.transport == "tls":
         say(f"  {cluster.authority()}  signs certificates: no member needs it; keep it where no replica runs")
     say("Every private.key is a secret of its folder's owner: copy the folders over a safe channel.")

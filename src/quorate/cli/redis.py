@@ -197,8 +197,8 @@ async def _refuse_data(place: Place, may_replace: bool) -> None:
     keys, libraries = sum((await sizes(place)).values()), len(await libraries_of(place))
     if keys or libraries:
         raise ConfigurationError(
-            f"{place.name} has {counted(keys, 'key')} and {_libraries(libraries)} already. With --replace, what has "
-            "the same name is replaced, and all else stays"
+            f"{place.name} has {counted(keys, 'key')} and {_libraries(libraries)} already. With --replace, keys "
+            "and libraries of the same name are overwritten, and all others stay"
         )
 
 

@@ -34,4 +34,4 @@ def stage(module: str, as_json: bool) -> None:
         print_json({"module": module, "version": version})
     else:
         name = path_below_root(path)
-        say(f"{name} is kept as version {version}; `quorate upgrade DIRECTORY {module}` puts it into force")
+        say(f"{name} is staged as version {version}; `quorate upgrade DIRECTORY {module}` activates it")

@@ -284,7 +284,7 @@ def _need_stopped(cluster: ClusterFolder, here: dict[int, Path]) -> None:
     for replica_id, folder in here.items():
         if is_running(folder):
             raise ConfigurationError(
-                f"replica {replica_id} of {cluster.path} runs already: stop it, or choose another --dir"
+                f"replica {replica_id} of {cluster.path} is already running: stop it, or choose another --dir"
             )
 
 

@@ -62,7 +62,7 @@ def upgrade(directory: Path, module: str | None, timeout: float, as_json: bool) 
     if as_json:
         print_json({"state_format": STATE_FORMAT, "sequence_number": number})
     elif number is None:
-        say(f"the state has format {STATE_FORMAT} already: there is nothing to do")
+        say(f"the state has format {STATE_FORMAT} already: there is nothing to do. To upgrade classes, name MODULE")
     else:
         say(f"the state has format {STATE_FORMAT} since sequence number {number}")
 
@@ -80,7 +80,7 @@ def _switch(directory: Path, module: str, timeout: float, as_json: bool) -> None
     elif switched.taken_back:
         say(f"the approval of version {switched.taken_back} is taken back; version {switched.version} stays in force")
     else:
-        say(f"version {switched.version} of {module} is in force already: there is nothing to do")
+        say(f"version {switched.version} of {module} is already active: there is nothing to do")
 
 
 async def _upgrade(directory: Path, timeout: float) -> int | None:

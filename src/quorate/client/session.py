@@ -538,7 +538,7 @@ class Session:
 
     def _on_no_administrator(self, ballot: Ballot, now: int) -> None:
         self._operations = None
-        self._effects.append(Failed(PermissionDenied(f"the client {self._name()} is no administrator of the cluster")))
+        self._effects.append(Failed(PermissionDenied(f"the client {self._name()} has no administrator rights")))
 
     def _on_closed(self, ballot: Ballot, now: int) -> None:
         """The session is closed. Whether an earlier copy was executed cannot be known (see above)."""

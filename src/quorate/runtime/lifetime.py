@@ -44,7 +44,7 @@ def hold_folder(folder: Path) -> Iterator[None]:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             holder = file.read().strip() or "unknown"
-            raise AlreadyRunning(f"{folder} runs already (pid {holder}); stop that process first") from None
+            raise AlreadyRunning(f"{folder} is already running (pid {holder}); stop that process first") from None
         before = os.stat(descriptor)
         file.truncate()
         file.write(f"{os.getpid()}\n")

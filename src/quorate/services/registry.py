@@ -128,6 +128,6 @@ def need_service(folder: object, found: str, wanted: str, user: str) -> None:
     if found != wanted:
         name = wanted.removeprefix("quorate.")
         raise ConfigurationError(
-            f"{folder} is of a cluster that replicates {found}; {user} needs one that replicates {name}: "
+            f"{folder} belongs to a cluster that replicates {found}; {user} needs the service {name}: "
             f"quorate init DIR --service {name}"
         )

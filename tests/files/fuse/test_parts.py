@@ -581,7 +581,7 @@ def test_only_a_cluster_of_files_is_mounted(cluster_folder, tmp_path, monkeypatc
     monkeypatch.setattr("quorate.cli.mount.configure_logging", lambda *_: None)
     done = CliRunner().invoke(cli, ["mount", str(cluster_folder.path / "client"), str(tmp_path / "shared")])
     assert done.exit_code == 2
-    assert "replicates redis; a mount needs one that replicates files" in done.stderr
+    assert "replicates redis; a mount needs the service files" in done.stderr
 
 
 @pytest.mark.parametrize("flags", [0, os.O_DSYNC])

@@ -120,4 +120,4 @@ def test_stage_refuses_what_would_fail_at_a_running_replica(tmp_path, name, file
 
 def test_stage_keeps_a_package(tmp_path):
     code, output = command(tmp_path, package("from .tools import add"), "stage", "shop")
-    assert (code, output.startswith("shop/__init__.py is kept as version")) == (0, True), output
+    assert (code, output.startswith("shop/__init__.py is staged as version")) == (0, True), output
