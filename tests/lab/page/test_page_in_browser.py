@@ -75,7 +75,7 @@ def test_the_exported_tour_opens_from_disk_and_is_walked_by_keyboard(page: Page,
     expect(page.locator("#board .verdict")).to_contain_text("too many traitors")
     expect(page.locator("#notice")).to_be_hidden()
     page.goto((tmp_path / "protocol.html").as_uri() + "#PREP-1")
-    expect(page.locator("tr.meant")).to_contain_text("prepared(m, v, n, i)")
+    expect(page.locator("li.meant")).to_contain_text("prepared(m, v, n, i)")
 
 
 def test_the_overlap_holds_an_honest_replica_from_3f_plus_1_on(page: Page, link: str) -> None:
@@ -161,8 +161,8 @@ def test_anything_can_be_clicked_and_leads_to_its_rule(page: Page, link: str) ->
     page.keyboard.press("Escape")
     expect(page.locator("#card")).to_be_hidden()
     page.goto(re.sub("/#.*", f"/{target}", link))
-    expect(page.locator("tr.meant")).to_contain_text(target.partition("#")[2])
-    assert page.locator("tr.meant td").nth(1).bounding_box()["width"] > 600, "the rule has the width"
+    expect(page.locator("li.meant")).to_contain_text(target.partition("#")[2])
+    assert page.locator("li.meant").bounding_box()["width"] > 600, "the rule has the width"
     open_at(page, link, "/tour/9")
 
 

@@ -1,4 +1,4 @@
-// Shows the protocol's page, whose text is Markdown: headings, paragraphs and tables. A rule's id is its address.
+// Shows the protocol's page, whose text is Markdown: headings, paragraphs, lists and tables. A rule's id is its address.
 
 import { readRules } from "./api.js";
 
@@ -20,9 +20,18 @@ function write(element, text) {
   }
 }
 
+function addItem(block) {
+  const [text, ...details] = block.slice(2).split("\n  - ");
+  const list = article.querySelector(":scope > ul:last-child") ?? add(article, "ul");
+  const item = add(list, "li", text);
+  const [, rule] = text.match(/^\*\*([A-Z]+-\w+)\./) ?? [];
+  if (rule) item.id = rule;
+  for (const detail of details) add(add(item, "p"), "small", detail);
+}
+
 function show(text) {
   let table = null;
-  for (const block of text.split(/\n(?=#|\|)|\n\n+/)) {
+  for (const block of text.split(/\n(?=#|\||- )|\n\n+/)) {
     const line = block.replace(/\n/g, " ").trim();
     if (line.startsWith("|")) {
       const cells = line
@@ -34,13 +43,12 @@ function show(text) {
       table ??= add(add(article, "div"), "table");
       const row = add(table, "tr");
       for (const cell of cells) add(row, isHead ? "th" : "td", cell);
-      if (/^[A-Z]+-\w+$/.test(cells[0])) row.id = cells[0];
-      if (isHead && cells[0] === "id") table.className = "rules";
       continue;
     }
     table = null;
     const [, marks, title] = line.match(/^(#+) (.*)/) ?? [];
     if (marks) add(article, `h${marks.length}`, title);
+    else if (line.startsWith("- ")) addItem(block);
     else if (line) add(article, "p", line);
   }
 }
