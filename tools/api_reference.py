@@ -273,8 +273,9 @@ def list_of_members(name: str) -> Iterator[str]:
 def section_of_errors() -> Iterator[str]:
     """The blocks that say what each error means for a retry."""
     yield from ("## Errors", "### Which errors are safe to retry", RETRIES.strip())
-    rows = [f"| [`{name}`](#{name.lower()}) | {' | '.join(explain(name)[1])} |" for name in errors()]
-    yield "\n".join([f"| Error | {' | '.join(QUESTIONS)} |", "|---" * (1 + len(QUESTIONS)) + "|", *rows])
+    for name in errors():
+        answers = (f"  - {question}: {answer}" for question, answer in zip(QUESTIONS, explain(name)[1], strict=True))
+        yield "\n".join([f"- [`{name}`](#{name.lower()})", *answers])
     for name in errors():
         yield f"### {name}"
         yield f"```python\nclass {name}({', '.join(map(ast.unparse, public(name).node.bases))})\n```"

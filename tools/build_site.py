@@ -40,6 +40,8 @@ SETTINGS: Final = {
     "myst_heading_anchors": 6,  # the anchors that GitHub and GitLab make
     "suppress_warnings": ["misc.highlighting_failure", "myst.header"],  # a page is readable with these
 }
+RANKING: Final = 'Scorer.score = ([, , , , score, , kind]) => score + (kind === "title" ? Scorer.title : 0);\n'
+"""Ranks a heading that matches the whole query first. Sphinx ties it with any page that has one word in a heading."""
 SECTIONS: Final = {
     "docs": "Getting started",
     "examples": "Getting started",
@@ -153,6 +155,8 @@ def main(root: Path) -> None:
         Sphinx(folder, None, site, trees, "html", confoverrides=dict(SETTINGS), status=None, warning=complaints).build()
     if complaints.getvalue():
         raise click.ClickException("the manual has faults:\n" + complaints.getvalue().replace(f"{folder}/", ""))
+    with (site / "_static" / "searchtools.js").open("a") as script:
+        script.write(RANKING)
     shutil.copy(site / FIRST_PAGE.with_suffix(".html"), site / "index.html")
     click.echo(f"the manual is in {site / 'index.html'}")
 

@@ -40,6 +40,7 @@ its name and meaning in later releases, so match on it. The other fields and the
 `--log-level` hides the events of lower levels. A *condition* is logged when it begins, and every ten
 minutes while it lasts. Its end is a warning with `-ended` after its code, as `disk-hangs-ended`, and needs no action.
 The steps of the protocol need `--log-level debug`, though their lines say `info`.
+An event that lists no action needs none.
 """
 
 
@@ -104,10 +105,10 @@ def page() -> str:
         raise ValueError(f"describe {sorted(new)} in tools/log_events.toml, and run tools/log_events.py")
     lines = [_HEAD]
     for title, events in groups.items():
-        lines += [f"## {title}\n", "| code | level | what it means | what to do |", "|---|---|---|---|"]
+        lines.append(f"## {title}\n")
         for code, (meaning, *remedy) in events.items():
-            cells = (f"`{code}`", " or ".join(sorted(levels[code])), meaning, *(remedy or ["Nothing."]))
-            lines.append(f"| {' | '.join(cells)} |")
+            lines.append(f"- `{code}` ({' or '.join(sorted(levels[code]))}): {meaning}")
+            lines += [f"  - Action: {text}" for text in remedy]
         lines.append("")
     return "\n".join(lines)
 

@@ -153,7 +153,7 @@ def test_the_way_out_keeps_all_data_and_needs_more_than_f_members(members, absen
                 assert "endorsed by 1 of the old replicas, and needs 2" in said
             assert "has endorsed a successor" in members.run("oslo", "quorate replica replica", code=2)
 
-    members.follow("Disaster recovery", with_one_signature)
+    members.follow("Joint disaster recovery", with_one_signature)
     assert members.run("riga", "quorate invoke shop -- INCR orders").strip() == "4"
     assert re.search("clock_skew_ms +7000", members.run("riga", "quorate settings shop"))
     assert "restored already" in members.run("riga", "quorate restore own.backup replica --cluster next.toml", code=2)

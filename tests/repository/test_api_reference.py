@@ -48,7 +48,7 @@ def test_every_error_that_a_client_makes_is_in_the_table_of_retries() -> None:
     }
     assert "RequestTimeout" in made
     assert made <= exported
-    assert set(re.findall(r"^\| \[`(\w+)`\]", section("Which errors are safe to retry"), re.MULTILINE)) == exported
+    assert set(re.findall(r"^- \[`(\w+)`\]", section("Which errors are safe to retry"), re.MULTILINE)) == exported
 
 
 @pytest.mark.parametrize(

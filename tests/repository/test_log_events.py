@@ -18,7 +18,7 @@ def test_the_native_core_has_no_codes_of_its_own() -> None:
     source = "".join(path.read_text() for path in (ROOT / "native" / "src").rglob("*.rs"))
     codes = set(re.findall(r'\.trace\("([^"]+)"', source))
     assert codes
-    assert codes <= set(re.findall(r"(?m)^\| `(.+?)`", TOOL["PAGE"].read_text()))
+    assert codes <= set(re.findall(r"(?m)^- `(.+?)`", TOOL["PAGE"].read_text()))
 
 
 @pytest.mark.parametrize(
