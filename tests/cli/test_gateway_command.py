@@ -142,7 +142,7 @@ def test_users_without_a_password_for_who_is_none_of_them(cluster_folder: Cluste
         (client / "redis.password").chmod(0o600)
         silent = gateway(*options)
 
-    assert f"can do all that the client in {client} may do" in warned.output
+    assert f"has all rights of the client in {client}" in warned.output
     assert f"> {client / 'redis.password'})" in warned.output
     assert "warning" not in silent.output
 

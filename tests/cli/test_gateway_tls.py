@@ -174,7 +174,7 @@ def test_options_that_do_not_go_together(tmp_path: Path) -> None:
             certificate_of(*options)
     for options, complaint in (
         ((tmp_path / "absent", key, None), "--tls-cert .*absent: there is no such file"),
-        ((certificate, certificate, None), "open to others"),
+        ((certificate, certificate, None), "accessible to other users"),
         ((key, key, None), "do not hold a certificate"),
         ((certificate, key, key), "--tls-ca .* holds no certificates"),
     ):

@@ -44,5 +44,5 @@ def test_a_host_from_a_file_forges_no_output_and_no_option(cluster_folder, tmp_p
     configuration = replace(cluster_folder.configuration, replicas=(replace(first, host=host), *others))
     founding.show(configuration, as_json=False)
     assert capsys.readouterr().out.count("\n  approvals") == 1
-    with pytest.raises(ConfigurationError, match="no name or address"):
+    with pytest.raises(ConfigurationError, match="not a valid name or address"):
         rolling._check(configuration, ["ssh", "{host}", "restart", "{n}"], [])

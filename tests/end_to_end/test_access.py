@@ -42,7 +42,7 @@ def test_a_client_from_its_folder_to_its_end(shared_cluster: Any, helpers: Any, 
         ("client", True, False),
         ("reports", False, True),
     ]
-    assert "is shut out since" in quorate("client", "revoke", cluster, rows[1]["public_key"][:16])
+    assert "was revoked at" in quorate("client", "revoke", cluster, rows[1]["public_key"][:16])
     assert "was revoked: an administrator" in quorate("invoke", str(folder), "--", "GET", "access", code=1)
     assert "nothing: revoked at sequence number" in quorate("client", "list", cluster)
     assert "last administrator" in quorate("client", "revoke", cluster, "client", code=1)

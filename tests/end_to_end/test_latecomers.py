@@ -48,7 +48,7 @@ def founded(helpers, tmp_path, monkeypatch):
     done("member", "move", "admin", "riga", f"127.0.0.1:{(port := free_ports(1)[0])}")
 
     Path("edited.toml").write_text(Path("oslo/cluster.toml").read_text().replace("ms = 6000 ", "ms = 7000 "))
-    assert "ask why" in done("join", "riga", "edited.toml", "--fingerprint", fingerprint, code=2)
+    assert "compare both" in done("join", "riga", "edited.toml", "--fingerprint", fingerprint, code=2)
     done("join", "riga", "oslo/cluster.toml", "--fingerprint", fingerprint)
     assert load_configuration(Path("riga")).replicas[3].port == port
     replicas.append(helpers.quorate_in_background("replica", "riga"))

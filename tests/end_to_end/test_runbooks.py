@@ -163,7 +163,7 @@ def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> N
     operator.wait_for("shop")
     operator.run("quorate client add shop app --out app && quorate client add shop gone --out gone")
     count_on(20)
-    assert "whole; signed by replicas" in operator.follow("backup.md", "Backup and restore")
+    assert "intact; signed by replicas" in operator.follow("backup.md", "Backup and restore")
     operator.run("mv shop.backup older.backup && quorate verify older.backup --keys shop --certified")
 
     operator.kill("replica-2")
@@ -189,7 +189,7 @@ def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> N
     operator.kill()
     assert "WARNING: acknowledged operations may be missing" in operator.run("quorate backup replica-[01] few.backup")
 
-    printed = operator.follow("trouble.md", "Two machines are lost: disaster recovery")
+    printed = operator.follow("trouble.md", "Disaster recovery")
     assert "by the folders of replicas 1, 2: all that was acknowledged" in printed
     assert "WARNING" not in printed
     operator.wait_for("app")
@@ -298,7 +298,7 @@ def test_a_version_that_only_the_batches_name(operator: Operator, tmp_path: Path
     ("page", "heading"),
     [
         ("../reference/reconfiguration.md", "Changing a fixed setting"),
-        ("trouble.md", "Two machines are lost: disaster recovery"),
+        ("trouble.md", "Disaster recovery"),
     ],
 )
 def test_a_runbook_that_is_pasted_again_restores_no_old_file(operator: Operator, tmp_path: Path, page, heading) -> None:
@@ -320,7 +320,7 @@ def test_a_rescued_folder_outlasts_the_restore_if_its_storage_is_a_link(operator
     operator.start("shop/")
     operator.redis("shop/client", "INCR n")
     operator.kill()
-    for line in commands_of("trouble.md", "Two machines are lost: disaster recovery")[:3]:
+    for line in commands_of("trouble.md", "Disaster recovery")[:3]:
         operator.run(line.replace(" replica-*", " shop/replica-*"))
     assert "all that was acknowledged" in operator.run("quorate backup rescued/replica-* again.backup")
 

@@ -178,7 +178,7 @@ def test_certificates_are_renewed_under_a_running_cluster(
 
     completed = helpers.quorate("init", str(folder.path), "--renew-certificates")
     assert completed.returncode == 0, completed.stderr
-    assert "need not be stopped" in completed.stdout
+    assert "without a restart" in completed.stdout
 
     assert all(
         old != (each / CERTIFICATE_FILE).read_bytes() for old, each in zip(before, folder.replicas(), strict=True)

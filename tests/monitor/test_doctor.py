@@ -212,3 +212,10 @@ def test_key_rotation_excuses_no_forgery(tmp_path, message, authentication, is_a
         assembly.node._reception.open(link, encode_envelope(Envelope(encode(message), bytes(64))))
     report = json.loads(msgspec.json.encode(assembly.inspector.report()))
     assert ("refusals" in denied(cluster, [report, report, SILENT, SILENT])[1]) == is_accused
+
+
+@pytest.mark.parametrize("lost", range(5))
+def test_disaster_recovery_is_suggested_only_without_a_quorum(cluster_folder: ClusterFolder, lost: int) -> None:
+    checks = examine(evidence_of(cluster_folder, [*answers_of(4)[: 4 - lost], *[SILENT] * lost]))
+
+    assert any("disaster recovery" in finding.text for check in checks for finding in check.findings) == (lost > 1)

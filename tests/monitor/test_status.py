@@ -45,6 +45,7 @@ def test_it_imports_neither_the_replica_nor_any_service(tmp_path):
     assert "quorate.monitor.health" in imported
     assert not imported & NOT_NEEDED
     assert "start the cluster" in json.loads(done.stdout)["notes"][0]
+    assert "disaster recovery" in json.loads(done.stdout)["notes"][1]
 
 
 def test_it_names_a_folder_to_start_only_if_that_has_run(cluster_folder):

@@ -397,7 +397,7 @@ def show_authority(party: Party, authority: Authority) -> None:
         (issue_foreign, r"tls.pem: the certificate is signed by none of .*authority.pem; `quorate init DIR --renew"),
         (issue_for_another, r"tls.pem does not hold a certificate and its private key, readable for this member"),
         (remove_certificate, "tls.pem does not exist, and the cluster's transport is tls; `quorate init DIR --renew"),
-        (open_certificate, "tls.pem is open to others than its owner; run: chmod 600"),
+        (open_certificate, "tls.pem is accessible to other users; run: chmod 600"),
         (empty_certificate, "tls.pem does not hold a certificate and its private key"),
         (show_authority, "tls.pem does not hold a certificate and its private key"),
     ],

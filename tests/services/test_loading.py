@@ -40,3 +40,11 @@ def test_an_own_service_is_found_in_the_current_folder(tmp_path: Path, monkeypat
 def test_what_is_no_service_is_refused_with_the_remedy(name: str, message: str) -> None:
     with pytest.raises(ConfigurationError, match=message):
         load_service(name)
+
+
+def test_a_module_with_a_service_of_bytes_suggests_its_class(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "own_stock.py").write_text("from quorate import TableService\nclass Stock(TableService): ...")
+    monkeypatch.syspath_prepend(tmp_path)
+
+    with pytest.raises(ConfigurationError, match="Did you mean --service own_stock:Stock"):
+        load_service("own_stock")

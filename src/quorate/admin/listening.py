@@ -64,5 +64,5 @@ def _probe_former(cluster: ClusterFolder, folder: Path, member: Member) -> Obsta
         has_moved = known.public_key == member.public_key and known.address != member.address
         if has_moved and (obstacle := _probe(folder, known, None, None)):
             command = f"{own_name()} join {folder} {cluster.client() / CLUSTER_FILE}"
-            return Obstacle(obstacle.reason, f"`{command}` tells it of its move")
+            return Obstacle(obstacle.reason, f"`{command}` updates its address")
     return None

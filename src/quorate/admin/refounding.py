@@ -63,7 +63,9 @@ def read_cluster_file(path: Path, wanted: str | None) -> ClusterConfiguration:
         return configuration
     first = founding.as_founded(configuration) or configuration
     if wanted.strip().lower() not in (fingerprint(configuration), fingerprint(first)):
-        raise ConfigurationError(f"{path} has the fingerprint {fingerprint(configuration)}, not {wanted}: ask why")
+        raise ConfigurationError(
+            f"{path} has the fingerprint {fingerprint(configuration)}, not {wanted}: compare both with its sender"
+        )
     return configuration
 
 
@@ -136,7 +138,7 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
         raise ConfigurationError(f"{file} does not name the key of {folder} as a replica's")
     old = load_configuration(folder) if (folder / CLUSTER_FILE).exists() else None
     if old is not None and old.domain() == new.domain():
-        raise ConfigurationError(f"{folder} is restored already: start it. A second time it would forget its votes")
+        raise ConfigurationError(f"{folder} is restored already: start it. Restoring it again would erase its votes")
     with hold_folder(folder), open_backup(backup) as reader:
         # If this folder does not know the backup's members, the endorsers vouch for them.
         knows_them = old is not None and vouches_for(old, reader.configuration)

@@ -80,7 +80,7 @@ def _explain(cluster: ClusterFolder, ui: UI) -> None:
     for replica_id, (folder, member) in enumerate(zip(cluster.replicas(), cluster.configuration.replicas, strict=True)):
         ui.tell(f"  {folder / CLUSTER_FILE}  to {member.host}, into the folder of replica {replica_id}")
     ui.tell(f"  {cluster.client() / CLUSTER_FILE}  to wherever a client or a gateway runs, into the client's folder")
-    ui.tell("and start them. Who still has the old file is refused by the others.")
+    ui.tell("and start them. Members with the old file are refused.")
 
 
 def renew_certificates(directory: Path, clients: Sequence[Path], ui: UI) -> None:
@@ -116,7 +116,7 @@ def renew_certificates(directory: Path, clients: Sequence[Path], ui: UI) -> None
         ui.tell(f"  {path}  {name}" + ("" if path.name == CERTIFICATE_FILE else f"; name it {CERTIFICATE_FILE} there"))
     ui.tell(f"If `quorate member list {directory}` shows other replicas, give this command again after it.")
     ui.tell("If `quorate client list` shows other clients, give their folders with --client.")
-    ui.tell("A member that runs takes it for its next connections; it need not be stopped.")
+    ui.tell("Running members use it for new connections, without a restart.")
 
 
 def _issue_for_replicas_elsewhere(cluster: ClusterFolder, authority: Authority) -> list[tuple[Path, str]]:
@@ -140,4 +140,4 @@ def _renew_own_certificate(folder: Path, configuration: ClusterConfiguration, ui
         certify_self(folder, load_key(folder / KEY_FILE, ui.passphrase), configuration, "member")
     except OSError as error:
         raise ConfigurationError(f"{folder}: a certificate cannot be written: {error.strerror}") from error
-    ui.tell(f"{folder} has a new certificate. If it runs, it takes that for its next connections.")
+    ui.tell(f"{folder} has a new certificate. New connections use it, without a restart.")

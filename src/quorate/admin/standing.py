@@ -153,7 +153,7 @@ async def in_time(asked: Awaitable[_Answer], timeout: float) -> _Answer:
             return await asked
     except TimeoutError:
         raise RequestTimeout(
-            f"no answer that enough replicas vouch for came within {timeout:g} seconds; repeat the command to continue"
+            f"no quorum of replicas answered within {timeout:g} seconds; repeat the command to continue"
         ) from None
 
 

@@ -257,7 +257,7 @@ class Supervisor:
                     return
             if now >= said + PROGRESS_SECONDS:
                 said = now
-                self._emit("notice", f"waiting for {self._describe_waiting(waiting)} since {now - began:.0f} seconds")
+                self._emit("notice", f"waiting for {self._describe_waiting(waiting)} ({now - began:.0f} s so far)")
             await asyncio.sleep(_POLL_SECONDS)
 
     def _report_up(self, replica_id: int, name: str, answer: Answer) -> None:
@@ -380,7 +380,7 @@ class Supervisor:
     def _describe_running(self, plan: StartPlan) -> str:
         running = f"{len(plan.runnable)} of {self._quorums.replica_count} run"
         if len(self._own_members()) < self._quorums.replica_count:
-            return f"{running} here; `{own_name()} status` says how those elsewhere are"
+            return f"{running} here; `{own_name()} status` also shows those on other machines"
         if plan.spare >= 0:
             return f"{running}; the cluster tolerates {plan.spare} more"
         return f"{running}; it needs {self._quorums.quorum} and answers nothing until it is started anew"
@@ -410,7 +410,7 @@ def describe_failed_switch(report: Health, error: QuorateError) -> str:
         trouble = next(filter(None, (replica.service_trouble for replica in report.replicas)), error)
         return f"the cluster has stopped, and answers no client: {printable(str(trouble))}"
     if isinstance(error, RequestTimeout):
-        return f"the cluster has not said which version of {service} it uses: `{own_name()} status` tells how it is"
+        return f"the cluster has not said which version of {service} it uses: `{own_name()} status` shows its health"
     return f"the cluster continues with the version of {service} that it used before: {error}"
 
 
@@ -424,9 +424,9 @@ def _stored_bytes(folder: Path) -> int:
 
 def _role(answer: Answer) -> str:
     if answer.status == LOST_VOTES:
-        return f"silent, for it has lost its votes ({answer.votes_lost})"
+        return f"silent after losing its votes ({answer.votes_lost})"
     if answer.status == RECOVERING or answer.votes_lost:
-        return f"recovering, for it has lost its votes ({answer.votes_lost})"
+        return f"recovering after losing its votes ({answer.votes_lost})"
     if answer.status == CHANGING_VIEW:
         return f"waiting for view {answer.view}"
     return "primary" if answer.is_primary else "backup"

@@ -68,7 +68,7 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
             await carry_out(client, version)
     except TimeoutError:
         raise RequestTimeout(
-            f"no answer that enough replicas vouch for came within {timeout:g} seconds; repeating the command does no "
+            f"no quorum of replicas answered within {timeout:g} seconds; repeating the command does no "
             "harm, and tells which version is in force"
         ) from None
     return Switched(module, version, is_new=True)

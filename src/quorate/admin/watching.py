@@ -25,8 +25,6 @@ from quorate.own_command import own_name
 
 WAIT_SECONDS: Final = 3600.0
 LOOK_SECONDS: Final = 0.2
-REPEAT_SECONDS: Final = 5.0
-"""So often a line of progress is repeated."""
 
 
 class Options(NamedTuple):
@@ -50,7 +48,7 @@ class Watcher:
         self._options = options
         self._after_timeout = after_timeout
         self._key_pair, _ = load_requester(options.directory, options.ui.passphrase)
-        self._said = ("", 0.0)
+        self._said = ""
         self._progress = "the change is under way"
         self._until = time.monotonic() + options.wait
 
@@ -87,7 +85,7 @@ class Watcher:
             if standing.configuration.number < step.number and standing.has_given_up(since):
                 raise RequestFailed("the change was cancelled")
             is_fixed = standing.change is not None and standing.change.border
-            cancelling = "" if is_fixed else f", and `{own_name()} member cancel` gives the change up"
+            cancelling = "" if is_fixed else f", and `{own_name()} member cancel` cancels the change"
             await self._wait(_progress(standing.change), cancelling)
         if not any(is_same_step(one, step) for one in client.configuration.memberships()):
             raise RequestFailed("the change was cancelled, and another one was made")
@@ -127,9 +125,9 @@ class Watcher:
         return was_asked
 
     def tell(self, line: str) -> None:
-        """Report a line, unless it was reported a moment ago."""
-        if line != self._said[0] or time.monotonic() >= self._said[1] + REPEAT_SECONDS:
-            self._said = (line, time.monotonic())
+        """Report a line, unless it repeats the last one."""
+        if line != self._said:
+            self._said = line
             self._options.ui.tell(line)
 
 

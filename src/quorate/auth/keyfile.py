@@ -106,7 +106,7 @@ def refuse_open_file(path: Path) -> None:
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror}; restore its copy") from error
     if stat.S_ISREG(mode) and mode & 0o077:
-        raise ConfigurationError(f"{path} is open to others than its owner; run: chmod 600 {path}")
+        raise ConfigurationError(f"{path} is accessible to other users; run: chmod 600 {path}")
 
 
 def given_passphrase() -> str | None:

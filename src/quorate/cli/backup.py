@@ -155,7 +155,7 @@ def _print_backup(file: Path, summary: Summary, anchor: Anchor, liars: list[int]
     _print_summary(summary, anchor, not summary.lacking_versions)
     say("Note the fingerprint down: it verifies this backup if all folders of the cluster are lost.")
     if liars:
-        say(f"  {_replicas(liars)} sent something else than what was signed: see `quorate status`")
+        say(f"  {_replicas(liars)} sent data that does not match the signed checkpoint: see `quorate status`")
     for remark in remarks:
         say(f"note: {remark}")
     _warn(summary, lacks_classes=True)
@@ -220,7 +220,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     if as_json:
         print_json(_summary_as_object(file, summary))
         return
-    say(f"{file}: whole; {_vouchers(summary)}")
+    say(f"{file}: intact; {_vouchers(summary)}")
     _print_summary(summary, anchor, not summary.lacking_versions)
     _warn(summary, lacks_classes=True)
 
@@ -438,11 +438,11 @@ def _print_summary(summary: Summary, anchor: Anchor, is_all_used: bool) -> None:
 
 def _print_restored(file: Path, restored: Restored, anchor: Anchor, is_new: bool) -> None:
     cluster = restored.cluster
-    say(f"{cluster.path}: begins with {file}, which is whole; {_vouchers(restored.summary)}")
+    say(f"{cluster.path}: restored from {file}, which is intact; {_vouchers(restored.summary)}")
     _print_summary(restored.summary, anchor, not restored.skipped and not restored.different)
     say(f"  begins with      digest {restored.digest.hex()[:16]}…, equal at all replicas")
     if restored.administrator is not None:
-        say(f"{cluster.client()} was let in as the administrator {restored.administrator}; one approval is enough")
+        say(f"{cluster.client()} was added as the administrator {restored.administrator}; one approval is enough")
     for name in restored.left_out:
         say(f"client {name} may use the cluster, but cannot be written into cluster.toml: its prefixes do not fit")
     if restored.module is not None:

@@ -313,7 +313,7 @@ def revoke(directory: Path, name_or_key: str, as_json: bool, timeout: float) -> 
 
     row, number = administer(directory, timeout, find_and_revoke)
     name, key = row.grant.name, row.grant.public_key.hex()
-    line = f"{name}, key {key[:KEY_DIGITS]}…, is shut out since sequence number {number}"
+    line = f"{name}, key {key[:KEY_DIGITS]}…, was revoked at sequence number {number}"
     _ChangedClient(name, key, number, [line]).show(as_json)
 
 
@@ -373,8 +373,6 @@ def administer(directory: Path, timeout: float, ask: Callable[[Administration], 
                 async with asyncio.timeout(timeout):
                     return await ask(client.access)
             except TimeoutError:
-                raise RequestTimeout(
-                    f"no answer that enough replicas vouch for came within {timeout:g} seconds"
-                ) from None
+                raise RequestTimeout(f"no quorum of replicas answered within {timeout:g} seconds") from None
 
     return asyncio.run(connected())

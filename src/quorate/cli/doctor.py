@@ -134,7 +134,7 @@ async def _ask(
 
 async def _try_if_possible(directory: Path, report: Health, is_administrator: bool, timeout: float) -> Trial:
     if report.faults_left < 0:
-        return Trial(False, [Finding("note", "not tried, as no quorum is in sight")])
+        return Trial(False, [Finding("note", "not tried, as no quorum is reachable")])
     if not is_administrator:
         return Trial(False, [Finding("note", "not tried: that takes an administrator's folder")])
     # Backups send no replies by a link that has only asked how they are, so the first client would have to repeat.
@@ -170,7 +170,7 @@ def _try_backup(file: Path | None, directory: Path) -> Trial:
     if summary.may_be_missing is not None:
         return Trial(True, [Finding("soon", f"{file}: {summary.may_be_missing}; make a new one with `quorate backup`")])
     age = max(0.0, time.time() - summary.time / 1_000_000)
-    text = f"{file} is whole, and its checkpoint is {age / 3600:.0f} hours old"
+    text = f"{file} is intact, and its checkpoint is {age / 3600:.0f} hours old"
     if age > _BACKUP_DAYS * DAY:
         return Trial(True, [Finding("soon", f"{text}: make a new one with `quorate backup`")])
     return Trial(True, [Finding("note", text)])

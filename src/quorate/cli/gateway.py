@@ -209,7 +209,7 @@ def warn_of_open_default(directory: Path, listen: str) -> None:
     """Warn if --client is used to separate users, but `default` has no password, so that anybody can use it."""
     path = password_path(directory)
     click.echo(
-        f"warning: who connects to {listen} and gives no password can do all that the client in {directory} may do. "
+        f"warning: whoever connects to {listen} and gives no password has all rights of the client in {directory}. "
         f"To ask everybody for a password, run: (umask 077; openssl rand -hex 16 > {path})",
         err=True,
     )
@@ -225,7 +225,7 @@ def read_password(folder: Path) -> bytes | None:
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror}") from error
     if path.stat().st_mode & 0o077:
-        raise ConfigurationError(f"{path} is open to others than its owner; run: chmod 600 {path}")
+        raise ConfigurationError(f"{path} is accessible to other users; run: chmod 600 {path}")
     password = content.partition(b"\n")[0].rstrip(b"\r")
     if not password:
         raise ConfigurationError(f"{path} has an empty first line: write the password there, or remove the file")

@@ -95,7 +95,7 @@ def _run(
     try:
         grants, denied = asyncio.run(asyncio.wait_for(_change(kind, directory, deny, allow), timeout))
     except TimeoutError:
-        raise RequestTimeout(f"no answer that enough replicas vouch for came within {timeout:g} seconds") from None
+        raise RequestTimeout(f"no quorum of replicas answered within {timeout:g} seconds") from None
     rows = [(grant.name, grant.public_key.hex(), grant.public_key not in denied) for grant in grants]
     if as_json:
         print_json([{"name": name, "public_key": key, field: may} for name, key, may in rows])

@@ -37,7 +37,7 @@ _FIRST_SECONDS: Final = 10.0
 _STEADY_SECONDS: Final = 1.5
 """So long the cluster has to stay healthy. A replica that exits soon after its start must not pass."""
 _POLL_SECONDS: Final = 0.25
-_CHANGED: Final = "the members have changed, and so may their ids have: run this command anew"
+_CHANGED: Final = "the members have changed, so their ids may differ: run this command again"
 
 
 class _Doubt(Exception):
@@ -126,7 +126,7 @@ def _check(configuration: ClusterConfiguration, command: Sequence[str], chosen: 
 def _words(command: Sequence[str], configuration: ClusterConfiguration, replica_id: int) -> tuple[str, ...]:
     host, name = configuration.replicas[replica_id].host, configuration.name_of(replica_id)
     if not is_host(host) and any("{host}" in word for word in command):
-        raise ConfigurationError(f"{name} has the host {host!r}, which is no name or address: do without {{host}}")
+        raise ConfigurationError(f"{name} has the host {host!r}, which is not a valid name or address: omit {{host}}")
     words = (word.replace("{n}", str(replica_id)) for word in command)
     return tuple(word.replace("{host}", host).replace("{name}", name) for word in words)
 

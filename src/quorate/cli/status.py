@@ -27,10 +27,10 @@ from quorate.config import ClusterConfiguration
 from quorate.folders.folder import client_folder_of, load_client
 from quorate.lab.attack.members import is_laboratory
 from quorate.messages.reasons import Code
-from quorate.messages.report import JOINING, LOST_VOTES, NORMAL, RECOVERING, Progress, Refused
+from quorate.messages.report import JOINING, LOST_VOTES, NORMAL, RECOVERING, STRANGERS, Progress, Refused
 from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.diagnosis import EXPIRY_DAYS, RENEW
-from quorate.monitor.health import Health, describe_report, may_vote
+from quorate.monitor.health import Health, describe_report, may_vote, suggest_disaster_recovery
 from quorate.monitor.survey import days_until, survey
 from quorate.net.tls import credentials_of
 from quorate.own_command import own_name
@@ -94,6 +94,7 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
         for one in standing.read_only
     ]
     notes += _how_to_start(directory, configuration, report.replicas)
+    notes += suggest_disaster_recovery(report)
     notes += own_certificate(directory, key_pair, configuration)
     laboratory = asyncio.run(_ask_laboratory(directory, configuration, timeout))
     if as_json:
@@ -170,7 +171,7 @@ def _print(configuration: ClusterConfiguration, report: Health, laboratory: list
     if report.has_lost_its_votes:
         from quorate.admin.renewal import remedy_for
 
-        say(f"so many have lost their votes that it cannot continue: {remedy_for(configuration)}")
+        say(f"too many replicas have lost their votes to continue: {remedy_for(configuration)}")
     if laboratory is not None:
         say("a laboratory" + ("" if laboratory else ", of which no replica was started by `quorate up --lab`"))
         for told in laboratory:
@@ -237,7 +238,7 @@ def _remarks(replica: Replica, report: Health) -> list[str]:
     if replica.status == RECOVERING or (replica.status == JOINING and replica.votes_lost):
         point = replica.recovery_point
         way = f"it is at {replica.low_watermark} of {point}" if point else "its request is not executed yet"
-        remarks.append(f"recovers, for it has lost its votes: {replica.votes_lost}; {way}, and it counts as failed")
+        remarks.append(f"is recovering after losing its votes: {replica.votes_lost}; {way}, and it counts as failed")
     if replica.code_of(replica.compiled_parts) is Code.NATIVE_CRASHED:
         remarks.append(f"runs without its native extension: {replica.compiled_parts}")
     if replica.storage_trouble is not None:
@@ -250,10 +251,16 @@ def _remarks(replica: Replica, report: Health) -> list[str]:
         remarks.append("is too far behind to catch up by messages: it needs a checkpoint from the others")
     remarks.extend(f"noticed {counted(count, 'time')}: {what}" for what, count in sorted(replica.incidents.items()))
     remarks.extend(
-        f"refused {refusal.count} from {refusal.peer}: {refusal.reason}{_why_usual(refusal, replica, report)}"
+        f"refused {_what_was_refused(refusal)}: {refusal.reason}{_why_usual(refusal, replica, report)}"
         for refusal in replica.refused
     )
     return remarks
+
+
+def _what_was_refused(refusal: Refused) -> str:
+    if refusal.peer == STRANGERS:
+        return counted(refusal.count, "unauthenticated connection")
+    return f"{counted(refusal.count, 'message')} from {refusal.peer}"
 
 
 def _why_usual(refusal: Refused, refuser: Replica, report: Health) -> str:

@@ -159,7 +159,7 @@ def up(
     remote replicas are too few for a quorum; 2 an option or the folder is wrong, or a port that it needs is taken.
     """
     if tls and lab:
-        raise ConfigurationError("a laboratory's callers have no certificates: leave out --tls, or --lab")
+        raise ConfigurationError("a laboratory does not support TLS: leave out --tls, or --lab")
     if metrics is not None and (no_metrics or lab):
         raise ConfigurationError("no metrics are served with --no-metrics or --lab: leave that out, or --metrics")
     first = None if metrics is None else Address.parse(metrics, "--metrics")

@@ -101,6 +101,6 @@ async def _upgrade(directory: Path, timeout: float) -> int | None:
                 return await client.access.raise_state_format(STATE_FORMAT)
         except TimeoutError:
             raise RequestTimeout(
-                f"no answer that enough replicas vouch for came within {timeout:g} seconds; repeating the command "
+                f"no quorum of replicas answered within {timeout:g} seconds; repeating the command "
                 "does no harm, and tells whether the format was raised"
             ) from None

@@ -15,7 +15,7 @@ from quorate.monitor import diagnosis, disks
 from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.certificates import bad_certificates, refused_client
 from quorate.monitor.diagnosis import Terms
-from quorate.monitor.health import Health, assess, describe_lag, describe_report, may_vote
+from quorate.monitor.health import Health, assess, describe_lag, describe_report, may_vote, suggest_disaster_recovery
 from quorate.monitor.links import describe_links, says_nothing, seen_by_others
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.health.readiness import hangs
@@ -118,7 +118,8 @@ def _replicas(case: _Case) -> Trial:
                 *case.evidence.folders.get(replica.id, ()),
             ]
     interval = case.evidence.configuration.settings.status_interval_ms
-    return Trial(True, findings + _all("note", seen_by_others(case.replicas, case.quorums.weak, interval)))
+    notes = [*suggest_disaster_recovery(case.report), *seen_by_others(case.replicas, case.quorums.weak, interval)]
+    return Trial(True, findings + _all("note", notes))
 
 
 def _why_out(replica: Replica, report: Health) -> str | None:

@@ -193,6 +193,16 @@ def describe_report(report: Health) -> str:
     return describe_cluster(faults_left, n, f)
 
 
+def suggest_disaster_recovery(report: Health) -> Iterator[str]:
+    """A note if too few replicas are reachable for a quorum. One that refuses this client is still running."""
+    missing = sum(not replica.reachable and not fault_of(replica) for replica in report.replicas)
+    if not report.is_refused and report.n - missing < quorums_of(report.n).quorum:
+        yield (
+            "if the unreachable replicas are permanently lost, keep all remaining folders and follow "
+            "disaster recovery in docs/operations/trouble.md"
+        )
+
+
 def describe_cluster(faults_left: int, n: int, f: int) -> str:
     """How many more replicas may fail, in one line."""
     group = f"n={n} f={f}"

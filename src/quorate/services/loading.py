@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 import logging
+import sys
 import traceback
 from collections.abc import Callable
 from contextlib import suppress
@@ -158,7 +159,12 @@ def _service_of(name: str, module_name: str) -> Callable[[], ObjectsService]:
     if path is None or path.suffix != ".py":
         return service_of(name, _kinds_of(_module(name, module_name)))
     versions = Versions(name, path, _kinds_of)
-    return service_of(name, versions.kinds(versions.present), versions)
+    kinds = versions.kinds(versions.present)
+    if not kinds:
+        for title, cls in vars(sys.modules[module_name]).items():
+            if isinstance(cls, type) and cls.__module__ == module_name and all(hasattr(cls, one) for one in _METHODS):
+                raise ConfigurationError(f"{name} has no replicated class. Did you mean --service {name}:{title}?")
+    return service_of(name, kinds, versions)
 
 
 def _kinds_of(module: ModuleType) -> dict[str, Kind]:
