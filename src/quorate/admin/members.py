@@ -40,6 +40,8 @@ async def change_members(
 ) -> ClusterConfiguration:
     """Add, remove or replace replicas. *leaving* are ids or names. The newcomers are either *joining*, which run
     already, or *count* replicas whose folders are made in the cluster's folder."""
+    if isinstance(leaving, str) or not all(isinstance(one, str) for one in leaving):  # "12" would mean 1 and 2
+        raise ConfigurationError(f"invalid leaving {leaving!r}: expected a list of strings, such as ['2']")
     if not 0 <= count <= REPLICAS_MAX:
         raise ConfigurationError(f"invalid count {count}: expected 0 to {REPLICAS_MAX}")
     if joining and count:
