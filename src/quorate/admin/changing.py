@@ -11,11 +11,12 @@ from quorate.admin.refusals import another_change, refuse_harm, refuse_old_forma
 from quorate.admin.standing import GLANCE_SECONDS, Standing, UnderWay, describe, describe_group, in_time, standing_of
 from quorate.admin.versions import pin_version
 from quorate.admin.watching import LOOK_SECONDS, Options, Watcher
+from quorate.auth.keyfile import is_encrypted
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import Wish, all_steps, is_same_step, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed
-from quorate.folders.folder import identify
+from quorate.folders.folder import KEY_FILE, client_folder_of, identify
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
 from quorate.own_command import own_name
@@ -36,7 +37,9 @@ class Change:
 
     async def run(self, make_wish: Callable[[Standing], Wish]) -> ClusterConfiguration:
         """Fulfil the wish that was kept for this command, or else a new one. Returns the new configuration."""
-        async with connect(self._options.directory) as client:
+        key_file = client_folder_of(self._options.directory) / KEY_FILE
+        passphrase = self._options.ui.passphrase(key_file) if is_encrypted(key_file) else None
+        async with connect(self._options.directory, passphrase=passphrase) as client:
             standing = await standing_of(client, self._options.timeout)
             refuse_old_format(standing)
             refuse_outdated_clients(standing, self._options.ignore_old_clients)  # before any folder is made
