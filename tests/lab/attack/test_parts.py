@@ -49,6 +49,12 @@ def test_a_laboratory_has_keys_that_the_cluster_knows(cluster: ClusterFolder) ->
         assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
 
+def test_the_folder_of_a_member_is_no_laboratory(cluster: ClusterFolder) -> None:
+    for folder in (cluster.client(), cluster.replica(0)):
+        with pytest.raises(ConfigurationError, match="the whole laboratory"):
+            load_laboratory(folder)
+
+
 def test_another_cluster_is_no_laboratory(cluster: ClusterFolder) -> None:
     (cluster.path / "lab" / "liar.key").unlink()
 

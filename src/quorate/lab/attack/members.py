@@ -19,7 +19,14 @@ from quorate.auth.files import write_new
 from quorate.auth.keys import SEED_BYTES, KeyPair
 from quorate.config import ClientEntry, ClusterConfiguration
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, load_client, load_cluster, render_configuration
+from quorate.folders.folder import (
+    CLUSTER_FILE,
+    KEY_FILE,
+    ClusterFolder,
+    load_client,
+    load_cluster,
+    render_configuration,
+)
 
 LAB_FOLDER: Final = "lab"
 CALLER: Final = "lab-caller"
@@ -69,6 +76,8 @@ def load_laboratory(directory: Path) -> Laboratory:
     """The laboratory in *directory*."""
     if not directory.exists():
         raise ConfigurationError(f"{directory} does not exist; start a laboratory: quorate up --lab --dir {directory}")
+    if (directory / KEY_FILE).exists():
+        raise ConfigurationError(f"{directory} is one member's folder; name the folder of the whole laboratory")
     cluster = load_cluster(directory)
     if not is_laboratory(directory):
         raise ConfigurationError(f"{directory} is no laboratory, and no replica of it can be turned: {_REMEDY}")
