@@ -37,11 +37,14 @@ _FIRST_SECONDS: Final = 10.0
 _STEADY_SECONDS: Final = 1.5
 """So long the cluster has to stay healthy. A replica that exits soon after its start must not pass."""
 _POLL_SECONDS: Final = 0.25
-_CHANGED: Final = "the members have changed, so their ids may differ: run this command again"
 
 
 class _Doubt(Exception):
     """Why no further replica is restarted."""
+
+
+class _MembersChanged(_Doubt):
+    """The ids of the remaining replicas are out of date."""
 
 
 @click.command(cls=ForwardingCommand)
@@ -85,11 +88,11 @@ def rolling(
     _check(configuration, command, chosen)
     left = sorted(set(chosen)) or list(range(configuration.replica_count))
     restart = _Restart(command, left, patience, timeout, (lambda line: None) if as_json else say)
-    reason = None
+    reason, can_resume = None, True
     try:
         asyncio.run(restart.run(directory, configuration))
     except _Doubt as error:
-        reason = str(error)
+        reason, can_resume = str(error), not isinstance(error, _MembersChanged)
     except KeyboardInterrupt:
         reason = "it was interrupted"
     if as_json:
@@ -98,7 +101,7 @@ def rolling(
         say("done: the cluster is healthy")
     else:
         say(f"stopped: {printable(reason)}")
-        if reason != _CHANGED:
+        if can_resume:
             say(f"`quorate doctor` says more. To continue, add before `--`: {' '.join(f'--replica {n}' for n in left)}")
     sys.exit(0 if reason is None else STOPPED)
 
@@ -177,7 +180,7 @@ class _Restart:
             asked = time.monotonic()
             answers = await survey(client, self._timeout)
             if client.configuration.number != self._configuration:
-                raise _Doubt(_CHANGED)
+                raise _MembersChanged("the members have changed, so their ids may differ: run this command again")
             report = assess(client.configuration, answers)
             if (reason := judge(report, asked)) is not None:
                 calm_since = None
