@@ -13,6 +13,7 @@ chooses once, when it is imported:
 from __future__ import annotations
 
 import os
+import sys
 from typing import Final
 
 INTERFACE: Final = 43
@@ -41,5 +42,7 @@ why_not: Final = _why_not()
 """Why the extension is not used; None: it is used."""
 is_used: Final = why_not is None
 """Whether the extension is used."""
-is_missing: Final = not is_used and CRASH not in os.environ and os.environ.get("QUORATE_NATIVE") != "0"
-"""Whether installing the extension would put it to use."""
+is_missing: Final = (
+    sys.platform == "linux" and not is_used and CRASH not in os.environ and os.environ.get("QUORATE_NATIVE") != "0"
+)
+"""Whether installing the extension would put it to use. It builds only on Linux."""
