@@ -9,14 +9,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 
+from quorate import features
 from quorate.redis.engine.command import Call, Command, Kind
 from quorate.redis.engine.commands.streams import reading_of
-from quorate.redis.engine.errors import CommandError, NoSpace, OutOfHeadroom, ReplyTooLarge
+from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError, NoSpace, OutOfHeadroom, ReplyTooLarge
 from quorate.redis.engine.limits import LONGEST_NUMBER, SCRIPT_MEMORY, SCRIPT_STEPS_A_START, SCRIPT_STEPS_AN_OPERATION
 from quorate.redis.engine.memory import GROWING
 from quorate.redis.engine.reply import RESP2, RESP3
 from quorate.redis.engine.sizes import ELEMENT_BYTES
-from quorate.redis.engine.work import OutOfMemory
+from quorate.redis.engine.work import POSTPONED, OutOfMemory
 
 if TYPE_CHECKING:
     from quorate.redis.engine.scripts.old_lua_script import OldLuaScript
@@ -27,6 +28,8 @@ NOT_IN_SCRIPTS = frozenset(
         *("config", "eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro", "function", "script"),
     }
 )
+_RESERVED_REPLIES = (CommandError(REPLY_TOO_LARGE).reply, CommandError(POSTPONED).reply)
+"""These tell a gateway to resend a command, so a script that returned one would run twice."""
 _AN_ERROR = 5000
 """The work of a command that fails, also before it has run."""
 _LONGEST_SUBCOMMAND = 32
@@ -78,6 +81,8 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
         reply = sandbox.run(inside, (digest, bytecode, function), given, protocol, is_alone)
         if given is not None and len(reply) > LONGEST_NUMBER:
             call.check_room(reply)  # else what it has taken would reach nobody
+        if reply in _RESERVED_REPLIES and call.keyspace.clock.state_format >= features.TYPED_REFUSALS:
+            return reply[:-2] + b" (returned by the script)\r\n"
         return reply
 
     for is_alone in (False, True):
