@@ -14,6 +14,7 @@ from contextlib import ExitStack
 from itertools import pairwise
 
 import pytest
+from playwright.sync_api import expect
 
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster
@@ -158,7 +159,8 @@ class Visit:
         self.wait_for(self.shows_the_present)
         records, faults = self.records(), []
         for at, picture in enumerate(self.pictures):
-            found = [*LiveJudge(picture).faults(), *faults_against_records(picture, records, self.broken)]
+            found = LiveJudge(picture, self.pictures[:at]).faults()
+            found += faults_against_records(picture, records, self.broken)
             faults += [f"picture {at}: {fault}" for fault in found]
         ends = [view_in(picture["sights"][-1]) for picture in self.pictures]
         faults += [f"the page goes back from view {a} to view {b}" for a, b in pairwise(ends) if b < a]
@@ -267,12 +269,19 @@ def test_a_vote_with_a_wrong_mac_is_refused_and_not_lost(visit):
     visit.judge()
 
 
-def test_a_view_change_without_a_quorum_is_drawn(visit):
+def test_a_view_change_without_a_quorum_is_drawn(visit, tab):
+    """Without a quorum the replicas keep their view for a minute (TIMER-12), so the request times out first."""
+    page, complaints = tab
     visit.send_until("has committed")
     for replica in (0, 1):  # the page refuses a second fault
         visit.broken.add((replica, "kill"))
         visit.processes[replica].kill()
-    visit.page.get_by_role("button", name="Send a request").click()
+    with page.expect_response("**/request") as answer:
+        page.get_by_role("button", name="Send a request").click()
+    assert answer.value.status == 400
+    expect(page.locator("#notice")).to_contain_text(answer.value.text(), ignore_case=True)
+    visit.wait_for(lambda: complaints)
+    assert "400" in complaints.pop()  # the browser logs every failed request
     visit.wait_for(lambda: any("sends VIEW-CHANGE" in told["text"] for each in visit.pictures for told in each["told"]))
     visit.wait_for(lambda: "there is no quorum" in visit.pictures[-1]["sights"][-1]["caption"])
     visit.judge()

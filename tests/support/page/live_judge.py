@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 
+from quorate.lab.page.lies import describe_lies
 from support.page.page_judge import CLAIMS, LOOK, Judge, claim
 
 LOOK_LIVE = f"""(count) => JSON.stringify({{
@@ -16,6 +17,10 @@ LIVE_CLAIMS = []
 AWAY = ("kill", "cut", "pause", "recover")
 BLAMELESS = ("pause", "unobserved")
 RECORDED = ("prepared", "committed", "executed", "entered-view", "view-change")
+LIE_NAMES = re.compile("|".join(f"“{lie['name']}”" for lie in describe_lies()))
+"""Some contain "null", which anywhere else is a value that the page has failed to fill in."""
+REPEATED = re.compile(r"In an earlier picture: (.*?\.)(?=[A-Z]|$)")
+"""One item of a liar's list. In the panel's text the next item follows without a space."""
 
 
 class LiveJudge(Judge):
@@ -23,9 +28,10 @@ class LiveJudge(Judge):
 
     claims = (LIVE_CLAIMS, CLAIMS)
 
-    def __init__(self, seen):
+    def __init__(self, seen, earlier=()):
         super().__init__(json.loads(json.dumps(seen["drawn"])))
         self.seen, self.names = seen, dict(seen["names"])  # the numbering goes on from earlier pictures
+        self.earlier = earlier
 
     def faults(self):
         """All that is false in the picture."""
@@ -57,7 +63,16 @@ class LiveJudge(Judge):
         if sight["caption"] not in told:
             self.check_caption(sight["caption"], sight["now"])
         for text in (sight["caption"], sight["position"], *sight["liars"], *sight["waits"]):
-            assert not re.search(r"undefined|NaN|null|Infinity", text), text
+            assert not re.search(r"undefined|NaN|null|Infinity", LIE_NAMES.sub("", text)), text
+
+    def check_liar(self, text, now):
+        """A repeated finding was judged with the picture that first showed it, which must be of the same lie."""
+        for finding in REPEATED.findall(text):
+            heading = re.match(r"[^.]* lies\. [^.]*\.", text)[0]
+            panels = (panel for picture in self.earlier for sight in picture["sights"] for panel in sight["liars"])
+            shown = (REPEATED.sub("", panel) for panel in panels if panel.startswith(heading))
+            assert any(finding in panel for panel in shown), f"no earlier picture says: {finding}"
+        super().check_liar(REPEATED.sub("", text), now)
 
     def has_reason(self, now, by, view, reason):
         """What a replica had heard may lie before the episode, so its own word has to do."""
