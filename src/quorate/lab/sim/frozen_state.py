@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from array import array
 from collections import deque
 from enum import Enum
 from typing import Final
@@ -32,7 +33,7 @@ def _frozen(value: object) -> object:
         return value
     if isinstance(value, dict):
         return tuple((_frozen(key), _frozen(entry)) for key, entry in value.items())
-    if isinstance(value, (list, tuple, deque)):
+    if isinstance(value, (list, tuple, deque, array)):
         return tuple(map(_frozen, value))
     if isinstance(value, (set, frozenset)):
         return tuple(sorted(map(_frozen, value), key=repr))  # equal sets may have different orders
