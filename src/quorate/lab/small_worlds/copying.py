@@ -7,6 +7,7 @@ copies may share cost one look at a set.
 
 from __future__ import annotations
 
+from array import array
 from collections import Counter, deque
 from collections.abc import Callable
 from copy import copy
@@ -57,7 +58,7 @@ class _Copiers(dict[type, _Treatment]):
             return lambda value: value
         if kind is dict or kind is Counter:
             return _copy_dict
-        if kind is list or kind is set or kind is deque:
+        if kind in (list, set, deque, array):
             return copy
         if issubclass(kind, Struct):
             names = kind.__struct_fields__
@@ -126,7 +127,7 @@ class _Valuers(dict[type, _Treatment]):
             return _value_of_dict
         if kind is set:
             return frozenset
-        if kind is list:
+        if kind in (list, array):
             return lambda value: tuple(map(_value, value))
         if issubclass(kind, Struct):
             name, fields = kind.__name__, kind.__struct_fields__
