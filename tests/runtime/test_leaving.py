@@ -1,7 +1,7 @@
 """MEMBER-12 over sockets: which answers let a replica that has left destroy its key."""
 
 import asyncio
-from contextlib import ExitStack, closing
+from contextlib import AsyncExitStack, closing, suppress
 
 import pytest
 from msgspec.structs import replace
@@ -34,10 +34,15 @@ class Removal:
         """The identities answer at the addresses of the first members."""
 
         async def run():
-            with ExitStack() as stack:
+            async with AsyncExitStack() as stack:
                 for member, identity in zip(self.configuration.replicas, identities, strict=False):
-                    stack.enter_context(closing(await listen(member.host, member.port, identity, recorder)))
-                await asyncio.wait([asyncio.create_task(leave(self.folder, None))], timeout=60 if destroys_key else 0.5)
+                    listener = await listen(member.host, member.port, identity, recorder)
+                    stack.push_async_callback(listener.wait_closed)
+                    stack.callback(listener.close)
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(leave(self.folder, None), 60 if destroys_key else 0.5)
+                for _ in range(10):  # asyncio leaks a connection that it is still accepting when its server closes
+                    await asyncio.sleep(0)
 
         recorder = Recorder()
         asyncio.run(run())
