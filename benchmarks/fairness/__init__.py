@@ -1,0 +1,1 @@
+"""How much clients delay each other: `python -m benchmarks.fairness`."""
