@@ -56,6 +56,7 @@ from quorate.lab.sim.plots import (
 )
 from quorate.lab.sim.reads import with_reads
 from quorate.lab.sim.rot import draw_rots
+from quorate.lab.sim.space import draw_rooms
 from quorate.lab.sites import SHAPES
 
 SECOND: Final = 1_000_000
@@ -90,6 +91,8 @@ class Profile(NamedTuple):
     """How its traitors lie. Empty: as the seed says."""
     needs_own_settings: bool = False
     """Whether its point would be lost with the default settings, or its worlds would take too long."""
+    space: bool = False
+    """Whether replicas report their free disk space, and run short of it."""
 
 
 PROFILES: Final[dict[str, Profile]] = {
@@ -207,6 +210,9 @@ PROFILES: Final[dict[str, Profile]] = {
     ),
     "busy-backups": Profile("backups are short of CPU, and read their messages late", plot=draw_busy_backups),
 }
+PROFILES["disk-space"] = PROFILES["members"]._replace(
+    purpose="as `members`, while the disk alarm comes and goes", space=True
+)
 TIMEOUTS: Final = {"country": 400, "globe": 2000, "busy": 1000, "satellite": 2000} | dict.fromkeys(SHAPES, 1000)
 """How many milliseconds replicas wait before a view change, where messages take long."""
 MIXED: Final = "mixed"
@@ -252,6 +258,8 @@ def draw_plan(
         plan = enlarged(plan, service or known.service, Random(f"{world} large"))
         if known.changes:
             plan = with_changes(plan, Random(f"{world} changes"), strategies)
+        if known.space:
+            plan = replace(plan, rooms=draw_rooms(Random(f"{world} space")))
     if defaults is None:
         defaults = apart.random() < default_settings.SHARE and not known.needs_own_settings and reads is not False
     if defaults:

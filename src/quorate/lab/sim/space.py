@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from random import Random
 from typing import Final
 
 from quorate.core.replica import Replica
@@ -9,6 +10,14 @@ from quorate.core.reserve import RESERVE_MAX, Space
 from quorate.lab.sim.plan import Plan
 
 MEASUREMENTS_PER_ROOM: Final = 4
+_AMPLE: Final = 1 << 30
+_ROOMS: Final = (-1, 20, 80, 400, 8000, _AMPLE, 1 << 40)
+"""The small ones last for a few operations of registers, classes or files."""
+
+
+def draw_rooms(random: Random) -> tuple[int, ...]:
+    """The last room is ample, so that the world can heal."""
+    return (*random.choices(_ROOMS, k=random.randint(2, 6)), _AMPLE)
 
 
 class _SimulatedSpace(Space):
