@@ -288,6 +288,9 @@ def test_the_library_refuses_the_numbers_that_the_commands_refuse(cluster, tmp_p
     options = watching.Options(tmp_path, 0, 0)
     with pytest.raises(ConfigurationError, match="invalid count"):
         asyncio.run(members.change_members(options, count=-1))
+    with pytest.raises(ConfigurationError, match="at most 64 replicas"):
+        asyncio.run(members.change_members(options, count=64))
+    assert not list(tmp_path.glob("replica-*"))
     with pytest.raises(ConfigurationError, match="HOST:PORT"):
         asyncio.run(members.move_member(options, "0", "127.0.0.1", 70_000))
 

@@ -21,7 +21,7 @@ from quorate.admin.changing import Change
 from quorate.admin.refusals import another_change
 from quorate.admin.standing import Standing
 from quorate.admin.watching import Options
-from quorate.client.changes import Wish, exchange, has_left, replica_named
+from quorate.client.changes import Wish, check_size, exchange, has_left, replica_named
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import APPLICATION_FOLDER, AUTHORITY_FOLDER, CLIENT_FOLDER
@@ -65,6 +65,7 @@ async def change_members(
             return exchange(standing.configuration, keys, tuple(joining))
         if standing.change is not None:
             raise another_change()
+        check_size(len(present) - len(keys) + count)  # before any folder is made
         made = newcomers.make_newcomers(options.directory, standing.configuration, count, options.ui.passphrase)
         for one in () if is_running(options.directory) else made:
             options.ui.tell(f"start it: {own_name()} replica {options.directory / one.name}")

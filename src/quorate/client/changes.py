@@ -130,14 +130,19 @@ def _replicas_after(before: list[Member], wish: Wish, working: Sequence[str]) ->
     return replicas + joining, moved
 
 
+def check_size(count: int) -> None:
+    """Raise ConfigurationError if a cluster cannot have this many replicas."""
+    if count > REPLICAS_MAX:
+        raise ConfigurationError(f"a cluster has at most {REPLICAS_MAX} replicas, not {count}")
+
+
 def _first_primary(
     configuration: ClusterConfiguration, replicas: Sequence[Member], moved: Sequence[int], working: Sequence[str]
 ) -> int:
     """The id of a replica that works and stays. Raises ConfigurationError if the cluster would stop. One that moves
     does not count, as it may not get its new address."""
     keys, count = [member.public_key for member in replicas], len(replicas)
-    if count > REPLICAS_MAX:
-        raise ConfigurationError(f"a cluster has at most {REPLICAS_MAX} replicas, not {count}")
+    check_size(count)
     staying = [keys.index(key) for key in working if key in keys and keys.index(key) not in moved]
     newcomers = len(set(keys) - {member.public_key for member in configuration.replicas})
     needed = quorums_of(count).quorum
