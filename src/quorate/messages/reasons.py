@@ -44,3 +44,5 @@ class Reason(NamedTuple):
 
     text: str
     code: Code = Code.OTHER
+    summary: str = ""
+    """The text without its details, if it has any. Counters use it as their label."""

@@ -131,6 +131,7 @@ class Link:
         self._handler = handler
         self._on_gone = on_gone
         self._close_reason: str | None = None
+        self.close_summary = ""
         self._is_gone = False
         self._abort_handle: asyncio.TimerHandle | None = None
 
@@ -223,11 +224,11 @@ class Link:
         self._handler.link_closed(self, self._close_reason)
 
     def _record_failure(self, error: Exception) -> str:
-        """Set `close_code`, and return the text."""
+        """Set `close_code` and `close_summary`, and return the text."""
+        self.close_summary = "connection lost"
         if isinstance(error, FrameTooLarge):
-            self.close_code = Code.FRAME_TOO_LARGE
-            return f"{FRAME_TOO_LARGE}: {error}"
-        return f"connection lost: {error}"
+            self.close_code, self.close_summary = Code.FRAME_TOO_LARGE, FRAME_TOO_LARGE
+        return f"{self.close_summary}: {error}"
 
     def _finish(self) -> None:
         """Write what is queued, and then end the connection."""

@@ -140,7 +140,7 @@ class HandshakeRefused(QuorateError):
     ) -> None:
         text = f"refused by the other side ({refusal.text})" if is_theirs else refusal.text
         super().__init__(f"{text}: {detail}" if detail else text)
-        self.reason = Reason(str(self), code or (_THEIR_CODES if is_theirs else _CODES).get(refusal, Code.OTHER))
+        self.reason = Reason(str(self), code or (_THEIR_CODES if is_theirs else _CODES).get(refusal, Code.OTHER), text)
         self.refusal = refusal
         self.is_theirs = is_theirs
         self.answer = b"" if is_theirs else refusal_bytes(refusal) + chain

@@ -75,7 +75,6 @@ def _tell_nobody(peer: str, reason: str) -> None:
 
 
 def _count(counters: dict[str, int], reason: str) -> None:
-    reason = reason.partition(":")[0]
     if reason not in counters and len(counters) >= _COUNTERS_MAX:
         reason = _OTHERS
     counters[reason] = counters.get(reason, 0) + 1
@@ -230,7 +229,7 @@ class Listener:
         if self.when_probed is not None and greeting.hello is not None:
             self.when_probed(greeting.hello)
         else:
-            _count(self.counters, reason.text)
+            _count(self.counters, reason.summary or reason.text)
             self._opener.tell(greeting.address, reason)
         self._note_whether_empty()
 
@@ -247,7 +246,7 @@ class Listener:
         return link
 
     def _on_gone(self, link: Link, reason: str) -> None:
-        _count(self.counters, reason)
+        _count(self.counters, link.close_summary or reason)
         key = link.peer.public_key
         self._links[key] = [other for other in self._links.get(key, ()) if other is not link]
         if not self._links[key]:
@@ -447,9 +446,9 @@ class Dialer:
 
     def _on_gone(self, link: Link, reason: str) -> None:
         self.link = None
-        self._fail(Reason(reason, link.close_code))
+        self._fail(Reason(reason, link.close_code, link.close_summary))
 
     def _fail(self, reason: Reason) -> None:
         self._failure, self.has_failed = reason, True
-        _count(self.counters, reason.text)
+        _count(self.counters, reason.summary or reason.text)
         self._over.set()

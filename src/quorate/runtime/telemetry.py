@@ -119,8 +119,7 @@ class Telemetry:
 
     def handshake_refused(self, end: str, peer: str, reason: str) -> None:
         """Log now and then that a handshake was refused: a line for each *end* of this replica and each reason."""
-        kind = (end, reason.partition(":")[0])
-        self.say_now_and_then(logging.WARNING, "handshake-refused", kind, {"peer": peer, "reason": reason})
+        self.say_now_and_then(logging.WARNING, "handshake-refused", (end, reason), {"peer": peer, "reason": reason})
 
     def refused(self, peer: str, reason: str, total: int) -> None:
         """Log, now and then, that a frame was refused."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from quorate.errors import RequestFailed, RequestTimeout
 from quorate.lab.chaos.history import Deed, Transfer, balances_of, by_key, transfers_in
 from quorate.lab.chaos.judge import failures_of, final_values, longest_gaps, wrong_in
 
@@ -111,14 +112,16 @@ def test_gaps_are_told_apart_by_whether_all_were_killed() -> None:
 
 
 def test_failures_are_counted_by_reason() -> None:
-    deeds = [unknown("read x", 1, "TIMEOUT outcome unknown: a"), unknown("read x", 2, "TIMEOUT outcome unknown: b")]
+    errors = [
+        RequestTimeout("replica 0 is down"),
+        RequestTimeout("no answer"),
+        RequestFailed("no"),
+        KeyboardInterrupt(),
+    ]
+    deeds = [Deed("a", "read x", 1).failed(error) for error in errors]
 
-    told = "no answer that enough replicas vouch for came in time"
-    others = [unknown("read x", 3, "gateway: EOFError"), unknown("read x", 4, f"{told} (replica 0 is down); it may")]
-    others.append(unknown("read x", 5, f"{told}; it may still be executed, once"))
-
-    assert failures_of([*deeds, *others, done("read x", "-", 4)]) == {
-        "TIMEOUT outcome unknown": 2,
-        told: 2,
-        "gateway: EOFError": 1,
+    assert failures_of([*deeds, done("read x", "-", 4)]) == {
+        "RequestTimeout": 2,
+        "RequestFailed": 1,
+        "the caller stopped waiting": 1,
     }

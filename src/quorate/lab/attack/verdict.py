@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from quorate.core.admission import ORDINARY
 from quorate.core.quorum import quorums_of
 from quorate.lab.attack.control import Event, Told
 from quorate.lab.attack.measure import grown
@@ -132,8 +133,7 @@ def noticed(
             counts[what] = counts.get(what, 0) + 1
     for replica in correct:
         if replica in before.told and replica in after.told:
-            incidents = _grown(before, after, replica, _incidents)
-            named = grown(*(_named(look.told[replica], attackers, incidents) for look in (before, after)))
+            named = grown(*(_named(look.told[replica], attackers) for look in (before, after)))
             frames = _grown(before, after, replica, lambda report: _frames(report, attackers, liar))
             for what, count in chain(named.items(), frames.items()):
                 counts[what] = counts.get(what, 0) + count
@@ -144,14 +144,9 @@ def _grown(before: Look, after: Look, replica: int, count: Callable[[Mapping[str
     return grown(count(before.reports.get(replica, {})), count(after.reports.get(replica, {})))
 
 
-def _incidents(report: Mapping[str, object]) -> Counts:
-    incidents = report.get("incidents")
-    return incidents if isinstance(incidents, dict) else {}
-
-
-def _named(told: Told, attackers: Collection[int], incidents: Counts) -> Counts:
-    """The refused messages in an attacker's name that count among *incidents*."""
-    found = (one for one in told.refusals if one.sender in attackers and f"{one.type}: {one.reason}" in incidents)
+def _named(told: Told, attackers: Collection[int]) -> Counts:
+    """The refused messages in an attacker's name that an honest network does not explain."""
+    found = (one for one in told.refusals if one.sender in attackers and one.reason not in ORDINARY)
     return {f"{one.type}: {one.reason} of replica {one.sender}": one.count for one in found}
 
 

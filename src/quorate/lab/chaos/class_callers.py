@@ -147,17 +147,16 @@ class ClassCallers(CallersAtWork):
     async def _ask(self, caller: str, name: str, operation: bytes) -> bytes | None:
         """Make a call and write down its answer. None: the outcome stays unknown."""
         client, seconds = self._clients[caller]
-        deed = Deed(name, _describe(operation), now(), failure="the caller stopped waiting")
+        deed = Deed(name, _describe(operation), now())
         try:
             answer = await client.submit(operation, seconds, only_reads=self._sampler.only_reads(operation))
         except BaseException as error:
-            failure = str(error) if isinstance(error, RequestFailed) else deed.failure
-            self._deeds.append(msgspec.structs.replace(deed, failure=failure))
+            self._deeds.append(deed.failed(error))
             if isinstance(error, RequestFailed):
                 return None
             raise
         result = repr(answer)[:_SHOWN]
-        self._deeds.append(msgspec.structs.replace(deed, returned=now(), result=result, failure=""))
+        self._deeds.append(msgspec.structs.replace(deed, returned=now(), result=result))
         return answer
 
     def _compare(self, expected: Expected, operation: bytes, answer: bytes, possible: set[bytes | None]) -> None:

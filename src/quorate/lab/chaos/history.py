@@ -7,7 +7,9 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from quorate.errors import RequestFailed
 from quorate.lab.sim.linearizability import END_OF_TIME, Call
 from quorate.lab.sim.register import ABSENT, key_of
 
@@ -28,6 +30,14 @@ class Deed(Struct, frozen=True):
     """If the operation reads a ledger: the balances of its accounts at the same instant."""
     failure: str = ""
     """Why the caller never learnt the outcome."""
+    error_type: str = ""
+    """The class name of the error, if the caller got one."""
+
+    def failed(self, error: BaseException) -> Deed:
+        """The same operation, ended by this error."""
+        if not isinstance(error, RequestFailed):
+            return replace(self, failure="the caller stopped waiting")
+        return replace(self, failure=str(error), error_type=type(error).__name__)
 
     @property
     def key(self) -> str:

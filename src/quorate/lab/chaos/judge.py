@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -13,8 +13,6 @@ from quorate.lab.chaos.history import Deed, addends_in, balances_of, by_key
 
 _PROBLEMS_MAX: Final = 6
 """How many problems of each kind are shown."""
-_DETAILS: Final = re.compile(r" \(|;|(?<=unknown):")
-"""In the text of a failure, the place from which on it names single replicas and remedies."""
 
 
 def wrong_in(deeds: Sequence[Deed], final: Mapping[str, str]) -> list[str]:
@@ -67,8 +65,4 @@ def longest_gaps(deeds: Sequence[Deed], since: int, until: int, outages: Sequenc
 
 def failures_of(deeds: Sequence[Deed]) -> dict[str, int]:
     """Why callers did not learn outcomes, and how often."""
-    counts: dict[str, int] = {}
-    for deed in (deed for deed in deeds if deed.returned is None):
-        reason = _DETAILS.split(deed.failure)[0]
-        counts[reason] = counts.get(reason, 0) + 1
-    return dict(sorted(counts.items(), key=lambda item: -item[1]))
+    return dict(Counter(deed.error_type or deed.failure for deed in deeds if deed.returned is None).most_common())

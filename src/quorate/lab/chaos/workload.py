@@ -175,14 +175,13 @@ class Workload(CallersAtWork):
     async def _perform(self, caller: str, wanted: str, name: str) -> Answer | None:
         """Have one operation executed, and write it down. None: the outcome stays unknown."""
         operation = wanted.replace("transfer ", "append ").replace("audit ", "read ")
-        deed = Deed(name, operation, now(), failure="the caller stopped waiting")
+        deed = Deed(name, operation, now())
         try:
             answer = await self._named[caller].execute(wanted)
         except Unreached:
             return None
         except BaseException as error:
-            failure = str(error) if isinstance(error, RequestFailed) else deed.failure
-            self._deeds.append(Deed(name, operation, deed.invoked, failure=failure))
+            self._deeds.append(deed.failed(error))
             if isinstance(error, RequestFailed):
                 return None
             raise

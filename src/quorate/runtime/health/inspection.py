@@ -149,7 +149,7 @@ class Inspector:
         reasons += [Reason(text, Code.STORAGE_DAMAGED) for text in self._parts.driver.damages]
         if native.why_not is not None and native.CRASH in os.environ:
             reasons.append(Reason(native.why_not, Code.NATIVE_CRASHED))
-        return {text: code for text, code in reasons if code is not Code.OTHER}
+        return {reason.text: reason.code for reason in reasons if reason.code is not Code.OTHER}
 
     def _outdated_clients(self) -> list[str]:
         """Some of the connected clients that cannot follow a change. After the first change none can connect."""
