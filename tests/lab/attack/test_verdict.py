@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorate.core.admission import KNOWN
 from quorate.lab.attack.control import Event, Refusal, Told
 from quorate.lab.attack.verdict import Look, Verdict, absent, broken_rules, noticed, unexplained
 from quorate.lab.sim.linearizability import Call
@@ -87,7 +88,7 @@ def test_a_history_without_explanation() -> None:
 
 def test_what_was_noticed_names_the_attacker() -> None:
     refusal = Refusal("PrePrepare", "too far ahead", 3, 2)
-    slander = Refusal("Prepare", "seen before", 3, 50)
+    slander = Refusal("Prepare", KNOWN, 3, 50)
     report = {"incidents": {"PrePrepare: too far ahead": 2}, "refused": []}
     frames = [
         {"peer": "replica 3", "reason": "malformed", "count": 4},
