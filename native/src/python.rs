@@ -69,3 +69,15 @@ pub fn nested<'py>(dict: &Bound<'py, PyDict>, key: &Object<'py>) -> PyResult<Bou
 pub fn first<'py>(dict: &Bound<'py, PyDict>) -> Option<(Object<'py>, Object<'py>)> {
     dict.iter().next()
 }
+
+pub fn broken_invariant(py: Python<'_>, message: String) -> PyErr {
+    error(py, "quorate.errors", "InvariantViolation", message)
+}
+
+/// An exception of a Python module.
+pub fn error(py: Python<'_>, module: &str, name: &str, message: String) -> PyErr {
+    match py.import(module).and_then(|errors| errors.getattr(name)?.call1((message,))) {
+        Ok(error) => PyErr::from_value(error),
+        Err(error) => error,
+    }
+}

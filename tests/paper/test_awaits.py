@@ -100,7 +100,12 @@ def test_ro_9_each_is_compared_although_the_state_changes_all_the_time() -> None
     table = awaited.Awaits()
     for nonce in range(100):
         table.add(kept(b"a", nonce))
-    assert len({table.take(changed_at, 0) for changed_at in range(100)}) == 100
+    for first in (0, 100):
+        taken = set()
+        for changed_at in range(first, first + 100):
+            taken.add(message := table.take(changed_at, 0).message)
+            table.depend(message, ())
+        assert len(taken) == 100
 
 
 def test_ro_9_whoever_loses_its_place_is_told(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -40,6 +40,7 @@ SAME_NAME = {
     "operations": {"net.alarm": "MICROSECONDS", "client.waiting": "_TIMEOUT_SECONDS_MAX"},
     "redis/commands": {"redis.engine.reply": "OK"},
     "replica/attempts": {"runtime.disk.attempts": "_PRESENT_AT _DONE_AT _OPERATION_AT _LAST_WORDS_AT"},
+    "state/tracker": {"tracking": "EVERYTHING KEY_SET UNTRACKED"},
     "replica/awaits": {"core.awaits": "COMPARED_MAX PAUSE SAVED_MAX"},
     "replica/execution": {"core.agreed_time": "AHEAD_MAX STEP_MAX STEP_BACK_MAX"},
     "replica/pace": {"core.state": "GAPS HITCHES CLIENTS_MAX", "core.suspicion.slow_primary": "LEAST SLOWER"},

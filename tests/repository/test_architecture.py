@@ -21,6 +21,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "features": set(),
     "headroom": set(),
     "system": set(),
+    "tracking": set(),
     "messages": {"errors"},
     "config": {"errors", "messages"},
     "nesting": set(),
@@ -181,7 +182,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
-COMMON = {"address", "features", "headroom", "system", "waiters"}
+COMMON = {"address", "features", "headroom", "system", "tracking", "waiters"}
 """Every part may import these."""
 
 COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")

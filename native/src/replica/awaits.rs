@@ -6,6 +6,7 @@ use pyo3::types::PyBytes;
 use super::{Grant, Replica};
 use crate::python::{call, dict, field, get, number, set, Object};
 use crate::state::sha256;
+use crate::state::tracker::UNTRACKED;
 use crate::wire::{Digest, Writer, READ_REPLY};
 
 /// `awaits.COMPARED_MAX`, `awaits.PAUSE` and `awaits.SAVED_MAX`.
@@ -20,8 +21,11 @@ impl Replica {
             return Ok(None);
         }
         let awaits = self.python.objects.awaits.bind(py);
-        let is_behind =
-            number!(awaits, _compared_at) != self.state.changed_at as i64 || !dict!(awaits, _to_compare).is_empty();
+        let has_changed = number!(awaits, _compared_at) != self.state.changed_at as i64;
+        let is_behind = !dict!(awaits, _stale).is_empty()
+            || get!(get!(awaits, tracker), changed).is_truthy()?
+            || (has_changed && dict!(awaits, _dependents).contains(UNTRACKED)?)
+            || self.state.now >= number!(awaits, _sweep_at);
         Ok(if is_behind { Some(number!(awaits, due).max(self.state.now)) } else { None })
     }
 
@@ -56,7 +60,7 @@ impl Replica {
             call!(awaits, remove, client, nonce);
             return Ok(0);
         };
-        let found = self.look(&get!(message, operation), &client, &grant)?;
+        let found = self.look(message, &client, &grant)?;
         let known = get!(message, known).cast_into::<PyBytes>()?;
         if found.as_ref().is_none_or(|result| answer_digest(result.as_bytes()) != known.as_bytes()) {
             call!(awaits, remove, client, &nonce);
@@ -65,18 +69,18 @@ impl Replica {
         Ok(found.map_or(0, |result| result.as_bytes().len()))
     }
 
-    /// The result of `reads.look`, which asks the service.
+    /// The result of `awaits.look`, which asks the service.
     fn look<'py>(
         &mut self,
-        operation: &Object<'py>,
+        message: &Object<'py>,
         client: &Object<'py>,
         grant: &Grant,
     ) -> PyResult<Option<Bound<'py, PyBytes>>> {
-        let (py, known) = (operation.py(), &self.python.known);
+        let (py, known) = (message.py(), &self.python.known);
         let (seed, prefixes) = (PyBytes::new(py, b""), grant.prefixes.bind(py));
         let fields = (client, 0, seed, 0, prefixes, self.state.state_format, false, py.None(), false);
         let context = self.python.tuple(py, &known.context, fields)?;
-        let found = known.look.bind(py).call1((&self.python.objects.core, operation, context))?;
+        let found = known.look.bind(py).call1((&self.python.objects.core, message, context))?;
         self.collect_effects(py)?;
         Ok(if found.is_none() { None } else { Some(get!(found, result).cast_into()?) })
     }

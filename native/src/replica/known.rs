@@ -43,7 +43,7 @@ known! {
     interval: "quorate.core.state" Interval,
     is_executed: "quorate.core.normal_case" is_executed,
     is_own_fault: "quorate.core.suspicion.timers" is_own_fault,
-    look: "quorate.core.reads" look,
+    look: "quorate.core.awaits" look,
     may_wait: "quorate.core.admission" may_wait,
     next_deadline: "quorate.core.guard" next_deadline,
     no_attempts: "quorate.core.guard" NoAttempts,

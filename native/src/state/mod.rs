@@ -11,6 +11,7 @@ pub mod sha256;
 pub mod shape;
 pub mod sparse;
 pub mod table;
+pub mod tracker;
 pub mod tree;
 pub mod unhashed;
 pub mod values;

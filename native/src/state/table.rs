@@ -14,11 +14,12 @@ use super::msgpack::{self, Reader};
 use super::sha256;
 use super::shape::{Address, Digest, Shape, EMPTY};
 use super::sparse::Sparse;
+use super::tracker::{Tracker, EVERYTHING, KEY_SET};
 use super::tree::Tree;
 use super::unhashed::Unhashed;
 use super::values::{path_tuple, Values};
 use crate::headroom::Headroom;
-use crate::python::try_bytes;
+use crate::python::{broken_invariant, error, try_bytes};
 
 /// Hashing a leaf is as much work as hashing so many keys, besides those that it holds.
 const KEYS_A_LEAF: i64 = 3;
@@ -53,6 +54,7 @@ pub struct Table {
     /// Where the contents of changed leaves are put.
     record: Option<Py<PyDict>>,
     headroom: Option<Headroom>,
+    tracker: Tracker,
     /// The nodes that are being hashed, as their digests cover them.
     messages: Vec<Vec<u8>>,
 }
@@ -84,6 +86,7 @@ impl Table {
             unhashed: Unhashed::new(&shape, Vec::new()),
             record: None,
             headroom: None,
+            tracker: Tracker::new(codec.py())?,
             messages: Vec::new(),
             shape,
         })
@@ -95,6 +98,16 @@ impl Table {
         class.clone().unbind()
     }
 
+    #[getter]
+    fn tracker(&self) -> &Py<PyAny> {
+        &self.tracker.python
+    }
+
+    #[setter]
+    fn set_tracker(&mut self, tracker: &Bound<'_, PyAny>) -> PyResult<()> {
+        Tracker::of(tracker).map(|tracker| self.tracker = tracker)
+    }
+
     // Contents
 
     fn get(&self, key: &Bound<'_, PyAny>) -> PyResult<Option<Py<PyAny>>> {
@@ -103,6 +116,7 @@ impl Table {
     }
 
     fn __len__(&self) -> usize {
+        self.tracker.read(KEY_SET);
         self.keys
     }
 
@@ -148,17 +162,20 @@ impl Table {
             self.changed.keep_leaf(number, leaf);
         }
         self.keys = 0;
+        self.tracker.change(EVERYTHING);
         Ok(())
     }
 
     // Order
 
     fn __iter__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyIterator>> {
+        self.tracker.read(KEY_SET);
         let keys = self.leaves.from(0).flat_map(|(_, leaf)| leaf.iter()).map(|item| PyBytes::new(py, item.key()));
         PyList::new(py, keys.collect::<Vec<_>>())?.try_iter()
     }
 
     fn select<'py>(&self, py: Python<'py>, is_wanted: &Bound<'py, PyAny>) -> PyResult<Vec<Bound<'py, PyBytes>>> {
+        self.tracker.read(KEY_SET);
         let mut wanted = Vec::new();
         for item in self.leaves.from(0).flat_map(|(_, leaf)| leaf.iter()) {
             let key = PyBytes::new(py, item.key());
@@ -347,6 +364,7 @@ impl Table {
     }
 
     pub fn find_at(&self, address: Address, key: &[u8]) -> Option<Item<'_>> {
+        self.tracker.read_key(key);
         self.leaves.get(address.leaf)?.find(address.mark, key)
     }
 
@@ -357,9 +375,11 @@ impl Table {
     /// The same if it is known where the key is.
     pub fn set_at(&mut self, address: Address, item: &NewItem) {
         let item = item.look();
+        self.tracker.change_key(item.key());
         let leaf = self.leaves.place(address.leaf).get_or_insert_default();
         if leaf.put(address.mark, item, |present| self.changed.keep(address, present)) {
             self.keys += 1;
+            self.tracker.change(KEY_SET);
         }
     }
 
@@ -389,6 +409,7 @@ impl Table {
 
     /// The value of a key, to be changed in place. None: there is no such key.
     pub fn own(&mut self, py: Python<'_>, key: &[u8]) -> PyResult<Option<Py<PyAny>>> {
+        self.tracker.change_key(key);
         let Some(item) = self.find(key) else { return Ok(None) };
         match self.values.own(py, item, self.interval)? {
             None => self.values.value(py, item).map(Some),
@@ -425,6 +446,8 @@ impl Table {
             self.leaves.take(address.leaf);
         }
         self.keys -= 1;
+        self.tracker.change_key(key);
+        self.tracker.change(KEY_SET);
         true
     }
 }
@@ -505,6 +528,7 @@ impl Table {
     }
 
     fn scan_from<'py>(&self, py: Python<'py>, first: u32, count: usize) -> Scanned<'py> {
+        self.tracker.read(KEY_SET);
         let mut keys = Vec::new();
         for (number, leaf) in self.leaves.from(first) {
             if keys.len() >= count {
@@ -567,16 +591,4 @@ fn clamped(number: &Bound<'_, PyAny>) -> PyResult<u32> {
 
 fn is_none(py: Python<'_>, item: Item<'_>) -> bool {
     matches!(item.value(), Value::Object(object) if object.value.is_none(py))
-}
-
-fn broken_invariant(py: Python<'_>, message: String) -> PyErr {
-    error(py, "quorate.errors", "InvariantViolation", message)
-}
-
-/// An exception of a Python module.
-fn error(py: Python<'_>, module: &str, name: &str, message: String) -> PyErr {
-    match py.import(module).and_then(|errors| errors.getattr(name)?.call1((message,))) {
-        Ok(error) => PyErr::from_value(error),
-        Err(error) => error,
-    }
 }

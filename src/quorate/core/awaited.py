@@ -6,10 +6,15 @@ from collections import OrderedDict
 from typing import Final, NamedTuple
 
 from quorate.messages.reads import Await
+from quorate.tracking import EVERYTHING, UNTRACKED, Tracker
 
 AWAITS_MAX: Final = 32_768
 """All clients together may wait for so many answers: more than three gateways that are full of blocked connections.
 Beyond that the client that waits for most loses its oldest, and is told so."""
+DEPENDENCIES_MAX: Final = 131_072
+DEPENDENCIES_GUARANTEED: Final = 8
+"""Once all AWAITs together have `DEPENDENCIES_MAX`, one with more than this many is compared after every batch."""
+_SWEEP_MICROSECONDS: Final = 1_000_000
 
 
 class Awaited(NamedTuple):
@@ -20,27 +25,31 @@ class Awaited(NamedTuple):
     """When it is forgotten. The client asks again before that."""
 
 
-class _OfClient:
-    """The AWAITs of one client."""
-
-    def __init__(self) -> None:
-        self.by_nonce: OrderedDict[int, Awaited] = OrderedDict()
-        """The oldest first."""
-        self.ring: OrderedDict[int, None] = OrderedDict()
-        """Their nonces, the one that is compared next first. One that is compared goes to the end."""
+_Id = tuple[bytes, int]
+"""A client and a nonce."""
 
 
 class Awaits:
-    """The AWAITs of all clients. They are compared with the present state one of each client in turn, so that a client
-    with many does not delay the others."""
+    """The AWAITs of all clients. One is stale, and has to be compared, when it is new or a dependency has changed.
+    Clients take turns, so that one with many does not delay the others.
 
-    def __init__(self) -> None:
-        self._by_client: dict[bytes, _OfClient] = {}
+    *tracker* is the service's; None: it has none."""
+
+    def __init__(self, tracker: Tracker | None = None) -> None:
+        self._is_tracked: Final = tracker is not None
+        self.tracker: Final = tracker or Tracker()
+        self.tracker.watched.clear()  # the service outlives a configuration's core
+        self._by_client: dict[bytes, OrderedDict[int, Awaited]] = {}
+        """By nonce, the oldest first."""
         self._count = 0
-        self._to_compare: dict[bytes, int] = {}
-        """By client how many of its ring are not compared with the present state yet, the next client first."""
+        self._stale: dict[bytes, OrderedDict[int, None]] = {}
+        """The nonces to compare. The next client is first, and so is its next nonce."""
+        self._dependencies: dict[_Id, tuple[int, ...]] = {}
+        self._dependency_count = 0
+        self._dependents: dict[int, set[_Id]] = {}
         self._compared_at = 0
-        """The last sequence number at which all had to be compared."""
+        """The sequence number of the last change that `take` has seen."""
+        self._sweep_at = 0
         self.due = 0
         """When the next ones may be compared."""
 
@@ -53,50 +62,98 @@ class Awaits:
         client, nonce = awaited.message.client, awaited.message.nonce
         self.remove(client, nonce)
         dropped = self._drop_one() if self._count >= AWAITS_MAX else None
-        of_client = self._by_client.get(client) or self._by_client.setdefault(client, _OfClient())
-        of_client.by_nonce[nonce] = awaited
-        of_client.ring[nonce] = None
-        of_client.ring.move_to_end(nonce, last=False)
+        self._by_client.setdefault(client, OrderedDict())[nonce] = awaited
         self._count += 1
-        self._to_compare[client] = min(self._to_compare.get(client, 0) + 1, len(of_client.ring))
+        self._mark_stale(client, nonce)
+        self._stale[client].move_to_end(nonce, last=False)
         return dropped
 
     def remove(self, client: bytes, nonce: int) -> None:
         """Forget an AWAIT, if it is there."""
-        of_client = self._by_client.get(client)
-        if of_client is None or of_client.by_nonce.pop(nonce, None) is None:
+        if nonce not in self._by_client.get(client, ()):
             return
-        del of_client.ring[nonce]
         self._count -= 1
-        if not of_client.ring:
-            del self._by_client[client]
-            self._to_compare.pop(client, None)
+        self._forget_dependencies((client, nonce))
+        for table in (self._by_client, self._stale):
+            if client in table:
+                table[client].pop(nonce, None)
+                if not table[client]:
+                    del table[client]
 
-    def are_behind(self, changed_at: int) -> bool:
-        """Whether some have to be compared, if the state changed last at this sequence number."""
-        return self._count > 0 and (bool(self._to_compare) or changed_at != self._compared_at)
+    def are_behind(self, changed_at: int, now: int) -> bool:
+        """Whether `take` has work to do, if the state changed last at this sequence number."""
+        if not self._count:
+            return False
+        has_untracked_change = changed_at != self._compared_at and UNTRACKED in self._dependents
+        return bool(self._stale or self.tracker.changed) or has_untracked_change or now >= self._sweep_at
 
     def take(self, changed_at: int, now: int) -> Awaited | None:
-        """The next one to be compared. It stays in the table until it is removed. None: all are compared."""
+        """The next one to be compared; None: all are compared. The caller goes on with `depend` or `remove`."""
+        if now >= self._sweep_at:
+            self._sweep(now)
         if changed_at != self._compared_at:
             self._compared_at = changed_at
-            self._to_compare |= {client: len(of_client.ring) for client, of_client in self._by_client.items()}
-        while self._to_compare:
-            client = next(iter(self._to_compare))
-            of_client, left = self._by_client[client], self._to_compare.pop(client) - 1
-            if left:
-                self._to_compare[client] = left
-            nonce = next(iter(of_client.ring))
-            of_client.ring.move_to_end(nonce)
-            awaited = of_client.by_nonce[nonce]
+            self.tracker.change(UNTRACKED)
+        self._collect_changes()
+        while self._stale:
+            client = next(iter(self._stale))
+            nonces = self._stale.pop(client)
+            nonce, _ = nonces.popitem(last=False)
+            if nonces:
+                self._stale[client] = nonces
+            awaited = self._by_client[client][nonce]
             if now < awaited.until:
                 return awaited
             self.remove(client, nonce)
         return None
 
+    def depend(self, message: Await, dependencies: tuple[int, ...]) -> None:
+        """Compare an AWAIT again when one of these changes."""
+        watch = message.client, message.nonce
+        self._forget_dependencies(watch)
+        room = max(DEPENDENCIES_MAX - self._dependency_count, DEPENDENCIES_GUARANTEED)
+        if not self._is_tracked or len(dependencies) > room:
+            dependencies = EVERYTHING, UNTRACKED
+        self._dependencies[watch] = dependencies
+        self._dependency_count += len(dependencies)
+        self.tracker.watched.update(dependencies)
+        for dependency in dependencies:
+            self._dependents.setdefault(dependency, set()).add(watch)
+
+    def invalidate(self) -> None:
+        """Compare all again: something has changed that the service does not track."""
+        self.tracker.change(EVERYTHING)
+
+    def _collect_changes(self) -> None:
+        """A dependency is reported once, so further writes cost nothing until its watches have run again."""
+        for dependency in sorted(self.tracker.changed):
+            self.tracker.watched.discard(dependency)
+            for client, nonce in sorted(self._dependents.pop(dependency, ())):
+                self._mark_stale(client, nonce)
+        self.tracker.changed.clear()
+
+    def _mark_stale(self, client: bytes, nonce: int) -> None:
+        self._stale.setdefault(client, OrderedDict())[nonce] = None
+
+    def _forget_dependencies(self, watch: _Id) -> None:
+        dependencies = self._dependencies.pop(watch, ())
+        self._dependency_count -= len(dependencies)
+        for dependency in dependencies:
+            if (dependents := self._dependents.get(dependency)) is not None:
+                dependents.discard(watch)
+                if not dependents:
+                    del self._dependents[dependency]
+                    self.tracker.watched.discard(dependency)
+
+    def _sweep(self, now: int) -> None:
+        """Forget the expired ones."""
+        self._sweep_at = now + _SWEEP_MICROSECONDS
+        for client, by_nonce in list(self._by_client.items()):
+            while by_nonce and (oldest := next(iter(by_nonce.values()))).until <= now:
+                self.remove(client, oldest.message.nonce)
+
     def _drop_one(self) -> Awaited:
         """Forget the oldest AWAIT of the client that has most."""
-        most = max(self._by_client.values(), key=lambda of_client: len(of_client.ring))
-        oldest = next(iter(most.by_nonce.values()))
+        oldest = next(iter(max(self._by_client.values(), key=len).values()))
         self.remove(oldest.message.client, oldest.message.nonce)
         return oldest

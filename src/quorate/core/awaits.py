@@ -9,6 +9,8 @@ RO-9  A client that knows the answer to an operation sends AWAIT. A replica keep
       What a replica says here proves nothing, so the state need not be committed. A replica that has no room for an
       AWAIT says that it cannot tell, and the client polls.
 
+      An answer is compared again only when something that it has read has changed (`quorate.tracking`).
+
       After a change at most 64 answers are compared in a turn, so ordered requests do not wait for long. While the
       state changes all the time there is one such turn in 10 milliseconds. After a quiet second a hundred follow each
       other at once.
@@ -23,7 +25,7 @@ from quorate.core.awaited import Awaited
 from quorate.core.context import MILLISECOND, Core
 from quorate.core.ports import Context, Opened
 from quorate.messages.digests import answer_digest
-from quorate.messages.reads import Await, ReadReply
+from quorate.messages.reads import Answer, Await, ReadReply
 
 KEPT: Final = 20_000 * MILLISECOND
 COMPARED_MAX: Final = 64
@@ -47,7 +49,7 @@ def on_await(core: Core, opened: Opened) -> None:
 def are_behind(core: Core) -> bool:
     """Whether there are answers to compare, and a state to compare them with."""
     has_state = core.transfer is None and core.diverged_at is None
-    return has_state and core.awaits.are_behind(core.reads.changed_at)
+    return has_state and core.awaits.are_behind(core.reads.changed_at, core.now)
 
 
 def settle(core: Core) -> None:
@@ -72,12 +74,21 @@ def compare(core: Core, message: Await) -> int:
         core.awaits.remove(message.client, message.nonce)
         return 0
     context = Context(message.client, 0, b"", 0, grant.prefixes, core.tables.state_format)
-    found = reads.look(core, message.operation, context)
+    found = look(core, message, context)
     if found is not None and answer_digest(found.result) == message.known:
         return len(found.result)
     core.awaits.remove(message.client, message.nonce)
     tell(core, message, has_changed=found is not None)
     return 0 if found is None else len(found.result)
+
+
+def look(core: Core, message: Await, context: Context) -> Answer | None:
+    """The present answer. What the service reads for it becomes the AWAIT's dependencies."""
+    core.awaits.tracker.start()
+    try:
+        return reads.look(core, message.operation, context)
+    finally:
+        core.awaits.depend(message, core.awaits.tracker.stop())
 
 
 def tell(core: Core, message: Await, *, has_changed: bool) -> None:

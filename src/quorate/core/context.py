@@ -52,6 +52,7 @@ from quorate.messages.protocol import (
 )
 from quorate.messages.reads import ReadReply
 from quorate.messages.records import BatchRecord, Record
+from quorate.tracking import tracker_of
 
 if TYPE_CHECKING:
     from quorate.core.transfer import Transfer
@@ -113,7 +114,7 @@ class Core:
         self.waiting = WaitingRequests(*room)
         self.large_results = LargeResults()
         self.reads = WaitingReads(*room)
-        self.awaits = Awaits()
+        self.awaits = Awaits(tracker_of(service))
         self.guard = Guard()
         self.replay = Replay()
         self.checkpoints = Checkpoints()

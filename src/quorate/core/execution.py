@@ -108,6 +108,7 @@ def go_back(core: Core) -> None:
     """Bring the state back to what it was after the last batch that was executed for good. If the service fails at
     that, its state counts as damaged, and is fetched from the others (GUARD-6)."""
     first, tables = checkpoints.newest(core)
+    core.awaits.invalidate()
     try:
         core.service.revert()
         core.tables.restore(tables)
@@ -253,6 +254,8 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
         verdict, revoked = core.tables.change_access(request, sequence_number, core.settings.reply_bytes_max)
         if core.tables.time < time:
             guard.call_optional(core, "time_set_back", time - core.tables.time)  # TIME-4
+        if verdict.is_new and verdict.outcome == Outcome.EXECUTED:
+            core.awaits.invalidate()  # answers depend on permissions, the state format and the time offset
         return Execution(request, verdict, tuple(revoked))
     if request.session == 0:
         return Execution(request, core.tables.open_session(request, sequence_number, index))

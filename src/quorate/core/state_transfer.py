@@ -445,6 +445,7 @@ def finish(core: Core, transfer: Transfer) -> None:
 
 def install(core: Core, transfer: Transfer) -> None:
     """Give the service the leaves that came, unless it has them on its disk."""
+    core.awaits.invalidate()
     if (tree := stored_tree_of(core.service)) is not None:
         tree.adopt(transfer.sequence_number)
     else:

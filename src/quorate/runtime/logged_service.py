@@ -21,6 +21,7 @@ from quorate.messages.tree import Path
 from quorate.runtime.disk.attempts import note_operation, show_operation
 from quorate.runtime.service_exits import raise_as_exception
 from quorate.runtime.telemetry import Telemetry
+from quorate.tracking import tracker_of
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -109,6 +110,7 @@ class WatchedService:
         self.execute = self.execution.execute
         self.only_reads_in = getattr(service, "only_reads_in", None)
         self.fit_to_disks = getattr(service, "fit_to_disks", None)
+        self.read_tracker = tracker_of(service)
         self.disk_headroom = headroom_of(service)
         self.compiled = getattr(service, "compiled", None)
         self.stored_tree = stored_tree_of(service)

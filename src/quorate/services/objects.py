@@ -49,6 +49,7 @@ from quorate.objects.surroundings import Surroundings, surround
 from quorate.objects.values.messages import equal_everywhere, without_addresses
 from quorate.services.registry import Description
 from quorate.services.table import TableService
+from quorate.tracking import EVERYTHING, Tracker, has_own_state
 
 DESCRIPTION: Final = Description(service="quorate.batteries")
 """The built-in service `objects`: the classes that come with Quorate, and no others."""
@@ -257,6 +258,11 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         finally:
             surround(before)
 
+    @property
+    def read_tracker(self) -> Tracker | None:
+        """See `quorate.tracking`."""
+        return None if has_own_state(self, ObjectsService) else self.table.tracker
+
     def revert(self) -> None:
         """Go back to the newest checkpoint, and to the classes that were in force there."""
         self._note_force(0)
@@ -315,6 +321,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _note_force(self, state_format: int) -> None:
         """Only the classes that are in force may be called directly."""
         self._format_in_force = state_format
+        if not state_format:  # other classes may give other answers
+            self.table.tracker.change(EVERYTHING)
         if self._direct is not None:
             self._direct.learn(
                 plans_of(self._served[1]) if state_format >= features.TYPED_CLASSES and self._served is not None else {}

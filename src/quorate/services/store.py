@@ -13,6 +13,7 @@ from quorate.messages.tree import Path
 from quorate.services.table import _NeedsOrder, _QueryContext
 from quorate.store import Store
 from quorate.store.tree import Tree
+from quorate.tracking import Tracker, has_own_state
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -90,6 +91,11 @@ class StoreService:
     def disk_headroom(self) -> Headroom:
         """See `quorate.headroom`."""
         return self.store.tree.headroom
+
+    @property
+    def read_tracker(self) -> Tracker | None:
+        """See `quorate.tracking`."""
+        return None if has_own_state(self, StoreService) else self.store.tracker
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the store under *sequence_number*. Returns its digest, or None if it is not on disk yet."""

@@ -24,6 +24,7 @@ from quorate.core.ports import Context
 from quorate.headroom import Headroom, new_headroom
 from quorate.messages.tree import Path
 from quorate.state import HASHED_A_CALL, ImmutableCodec, Shape, Table
+from quorate.tracking import Tracker, has_own_state
 
 _HASHED_AT_ONCE: Final = 1000
 """If no more keys or leaves have changed, `checkpoint` hashes them all."""
@@ -117,6 +118,11 @@ class TableService:
         """The agreed time has reached `next_deadline`: do what is due, and make sure that `next_deadline` moves on."""
 
     # The same in every service
+
+    @property
+    def read_tracker(self) -> Tracker | None:
+        """See `quorate.tracking`."""
+        return None if has_own_state(self, TableService) else self.table.tracker
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the table under *sequence_number*. Returns its digest, or None if there is much to hash."""

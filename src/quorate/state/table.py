@@ -28,6 +28,7 @@ from quorate.state.changes import Changes, Index
 from quorate.state.codec import Codec, Value
 from quorate.state.compaction import compact
 from quorate.state.tree import HashTree, Shape
+from quorate.tracking import EVERYTHING, KEY_SET, Tracker
 
 _decode_leaf = msgspec.msgpack.Decoder(list).decode
 _KEYS_A_LEAF: Final = 3
@@ -82,15 +83,22 @@ class Table(Generic[Value]):
         self.is_asked = False
         """Whether a service answers a query. Then nothing can be changed: a change outside the order would make this
         replica's state differ from the others'."""
-        self.get: Callable[[bytes], Value | None] = self._values.get
-        """The value of a key, to look at. Use `modify` for one that may be changed."""
+        self.tracker = Tracker()
 
     # Contents
 
+    def get(self, key: bytes, default: Value | None = None, /) -> Value | None:
+        """The value of a key, to look at. Use `modify` for one that may be changed."""
+        if self.tracker.reads:
+            self.tracker.read_key(key)
+        return self._values.get(key, default)
+
     def __len__(self) -> int:
+        self.tracker.read(KEY_SET)
         return len(self._values)
 
     def __contains__(self, key: bytes) -> bool:
+        self.tracker.read_key(key)
         return key in self._values
 
     def put(self, key: bytes, value: Value) -> None:
@@ -100,6 +108,10 @@ class Table(Generic[Value]):
             self._check(key, value)
         if self._headroom is not None:
             self._headroom[0] -= self._size_of(key, value) - self._size_of(key, self._values.get(key))
+        if self.tracker.watched:
+            self.tracker.change_key(key)
+            if key not in self._values:
+                self.tracker.change(KEY_SET)
         self._set(key, value)
 
     def count_growth(self, headroom: array[int]) -> None:
@@ -122,6 +134,7 @@ class Table(Generic[Value]):
 
         It may be changed until the next call of `freeze`. Held checkpoints keep their own values."""
         self._refuse_if_asked(key)
+        self.tracker.change_key(key)
         value = self._values.get(key)
         if value is not None and key not in self._changes.before:
             self._changes.before[key] = value
@@ -137,11 +150,14 @@ class Table(Generic[Value]):
         if value is None:
             return False
         self._changes.before.setdefault(key, value)
+        self.tracker.change_key(key)
+        self.tracker.change(KEY_SET)
         return True
 
     def clear(self) -> None:
         """Remove all keys."""
         self._refuse_if_asked(b"")
+        self.tracker.change(EVERYTHING)
         if self._headroom is not None:
             self._headroom[0] += sum(map(self._size_of, self._values, self._values.values()))
         before = self._changes.before
@@ -158,6 +174,7 @@ class Table(Generic[Value]):
 
     def __iter__(self) -> Iterator[bytes]:
         """All keys in the table's order. The table must not change meanwhile."""
+        self.tracker.read(KEY_SET)
         self._learn_new_keys()
         keys = list(self._index.all_keys())
         if len(keys) > 2 * len(self._values):
@@ -167,6 +184,7 @@ class Table(Generic[Value]):
     def select(self, is_wanted: Callable[[bytes], object]) -> list[bytes]:
         """The wanted keys, in the table's order. It is five times quicker than looking at each key in that order, as
         neighbours in the order are far apart in memory."""
+        self.tracker.read(KEY_SET)
         compact(self._values)
         found = list(filter(is_wanted, self._values))
         if len(found) * _KEYS_SORTED_AS_FAST < len(self._values):
@@ -179,6 +197,7 @@ class Table(Generic[Value]):
 
         A key that is there from the first call to the last is returned exactly once, whatever changes in between.
         Keys and cursors follow from the contents alone."""
+        self.tracker.read(KEY_SET)
         self._learn_new_keys()
         keys: list[bytes] = []
         while leaves := self._index.leaves_from(max(cursor, 0)):

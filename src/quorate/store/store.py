@@ -9,7 +9,9 @@ from zlib import crc32
 from quorate.messages.tree import leaf_digest
 from quorate.store import layout
 from quorate.store.tree import Tree
+from quorate.tracking import Tracker
 
+_BLOCK: Final = b"block %d"
 _NESTED_CALLS: Final = 32
 """No method of a store nests its calls deeper."""
 
@@ -31,10 +33,12 @@ class Store:
         self.tree: Final = Tree()
         self.checksums: Final = array("I", [0])
         self.is_asked = False
+        self.tracker: Final = Tracker()
 
     def get(self, key: bytes) -> bytes | None:
         """The value of a row; None: there is none."""
         _check_key(key)
+        self.tracker.read_key(key)
         return layout.decode_bucket(self.tree.read(layout.path_of_row(key))).get(key)
 
     def __contains__(self, key: bytes) -> bool:
@@ -54,11 +58,13 @@ class Store:
     def read_block(self, number: int) -> bytes:
         """A block as it was written. One that was never written is empty."""
         _check_number(number)
+        self.tracker.read_key(_BLOCK % number)
         return self.tree.read(layout.path_of_block(number))
 
     def block_digest(self, number: int) -> bytes:
         """The same as `digest_of(number, read_block(number))`, but the block is not read."""
         _check_number(number)
+        self.tracker.read_key(_BLOCK % number)
         return self.tree.digest_of_leaf(layout.path_of_block(number))
 
     @staticmethod
@@ -70,7 +76,8 @@ class Store:
         """Replace a block. An empty one takes no room."""
         _check_number(number)
         _check_bytes("a block", data, self.BLOCK_BYTES)
-        self._note_change(b"block %d" % number, data)
+        self._note_change(_BLOCK % number, data)
+        self.tracker.change_key(_BLOCK % number)
         self.tree.write(layout.path_of_block(number), data)
 
     def _change_row(self, key: bytes, value: bytes | None) -> bool:
@@ -81,6 +88,7 @@ class Store:
         if value is not None:
             rows[key] = value
         if was_there or value is not None:
+            self.tracker.change_key(key)
             self.tree.write(path, layout.encode_bucket(rows))
         return was_there
 

@@ -16,6 +16,7 @@ from quorate.lab.sim.rot import damage, hashed, is_whole
 from quorate.lab.sim.stored import WatchedTree, is_whole_on, rot_node
 from quorate.messages.tree import Path
 from quorate.services.store import tree_of
+from quorate.tracking import tracker_of
 
 
 class Seen(NamedTuple):
@@ -54,6 +55,7 @@ class Witness:
         """The newest checkpoint."""
         self._is_damaged = False
         self._newest_when_it_rotted = 0
+        self.read_tracker = tracker_of(service)
         self.disk_headroom = headroom_of(service) or new_headroom()
         self.tree = tree_of(service)
         self.stored_tree = None if self.tree is None else WatchedTree(self.tree, self._go_on_from)

@@ -34,6 +34,7 @@ from quorate.redis.engine.watcher import Watcher, wanted_events
 from quorate.redis.engine.work import A_LOOK_AT_A_DEADLINE, LONG_STRING, Work
 from quorate.state import Forest, PlainCodec, Shape, Table
 from quorate.state.compaction import compact
+from quorate.tracking import EVERYTHING, KEY_SET, Tracker
 
 Kind = TypeVar("Kind")
 
@@ -53,7 +54,14 @@ class Database:
     """
 
     def __init__(
-        self, number: int, clock: Clock, deadlines: Deadlines, removals: Removals, journal: Journal, pages: Pages
+        self,
+        number: int,
+        clock: Clock,
+        deadlines: Deadlines,
+        removals: Removals,
+        journal: Journal,
+        pages: Pages,
+        tracker: Tracker,
     ) -> None:
         self.number = number
         self.table: Table[Entry] = Table(EntryCodec(), prefix=(number,))
@@ -66,6 +74,7 @@ class Database:
         self._removals = removals
         self._journal = journal
         self._work = pages.work
+        self._tracker = tracker  # native commands hold the table while they call `note_deadline`
         self._get = self.table.get
 
     def find(self, key: bytes) -> Entry | None:
@@ -206,6 +215,8 @@ class Database:
 
     def note_deadline(self, key: bytes, deadline: int) -> None:
         """Note when a key expires."""
+        if not self.deadlines:  # scans and counts depend on the time from now on (`settle`)
+            self._tracker.change(KEY_SET)
         self.deadlines[key] = deadline
         self._schedule.add(deadline, self.number, key)
 
@@ -370,6 +381,7 @@ class Keyspace:
         """What concerns all databases."""
         self.journal = Journal()
         self.work = Work()
+        self.tracker = Tracker()
         self._whole = whole = self.journal.around(self.whole)
         """Whatever a command changes in `whole`, it changes through this."""
         self._removals = Removals(whole)
@@ -387,7 +399,7 @@ class Keyspace:
         """The most bytes of a string since format 2 of the state (`proto-max-bulk-len`)."""
         self._pages = Pages(Table(PageCodec(), SHAPE, prefix=(_PAGES,)), self.work, self.journal)
         self._tables = [
-            Database(number, self.clock, self.deadlines, self._removals, self.journal, self._pages)
+            Database(number, self.clock, self.deadlines, self._removals, self.journal, self._pages, self.tracker)
             for number in range(DATABASES)
         ]
         """The databases in the order of their tables."""
@@ -397,12 +409,17 @@ class Keyspace:
         self.memory = Memory(self._tables, self.deadlines, self.clock, self.work)
         self._large: Table[Any] = Table(PlainCodec(), prefix=(DATABASES + 1,))
         self.pieces = Pieces(self._large)
-        tables = [*(database.table for database in self._tables), self.whole, self._large, self._messages]
-        self._forest = Forest([*tables, self._pages.table], later=3)
+        self._forest = self._join_tables()
         self.digest = self._forest.digest
         self.release = self._forest.release
         self.fetch = self._forest.fetch
         self.record_changes = self._forest.record_changes
+
+    def _join_tables(self) -> Forest:
+        tables = [*(database.table for database in self._tables), self.whole, self._large, self._messages]
+        for table in tables:  # a large value changes together with its key, so its pages need no tracking
+            table.tracker = self.tracker
+        return Forest([*tables, self._pages.table], later=3)
 
     def monotonic(self, microseconds: int) -> int:
         """An agreed time as `Clock.milliseconds`."""
@@ -522,6 +539,7 @@ class Keyspace:
     def change_settings(self, values: Mapping[bytes, bytes]) -> None:
         """Give settings other values, which count from the next command on."""
         self.settings.change(values)
+        self.tracker.change(EVERYTHING)
         self._apply_settings()
         if self.clock.is_watching and self.clock.watcher is None:
             self.clock.watcher = Watcher(self)
@@ -534,6 +552,7 @@ class Keyspace:
 
     def exchange(self, one: int, other: int) -> None:
         """Exchange the numbers of two databases. That takes a moment, however much they hold."""
+        self.tracker.change(EVERYTHING)
         databases = self.databases
         databases[one], databases[other] = databases[other], databases[one]
         for number in (one, other):

@@ -72,6 +72,7 @@ from quorate.redis.engine.turns import answer_turn, take_in_turn
 from quorate.redis.engine.watcher import Watcher
 from quorate.redis.engine.work import A_QUERY, cost_of_compiled
 from quorate.state import HASHED_A_CALL
+from quorate.tracking import Tracker, has_own_state
 
 _MICROSECONDS = 1000
 _ASKED = ("execute", "query", "only_reads")
@@ -318,6 +319,11 @@ class RedisService:
             return decoded, []
         pipeline = decoded.pipeline if isinstance(decoded, Waiting) else decoded
         return decoded, self._parser.parse(pipeline.commands)
+
+    @property
+    def read_tracker(self) -> Tracker | None:
+        """See `quorate.tracking`."""
+        return None if has_own_state(self, RedisService) else self._keyspace.tracker
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Hold the present contents as a checkpoint. Returns its digest. None: there is too much to hash at once."""

@@ -13,6 +13,7 @@ from quorate.headroom import headroom_of
 from quorate.messages.tree import DIGEST_SIZE, EMPTY, NodeKind, Path, kind_of_node
 from quorate.runtime.disk.changed_leaves import changed_leaves_of
 from quorate.services.emptying import emptied
+from quorate.tracking import tracker_of
 
 NODES_A_CALL: Final = 32
 """One call of `digest` looks at so many nodes of the tree. That takes about a millisecond."""
@@ -32,6 +33,7 @@ class KeptService:
         self.only_reads = inner.only_reads
         self.only_reads_in = getattr(inner, "only_reads_in", None)
         self.runs_on_full_disk = getattr(inner, "runs_on_full_disk", None)
+        self.read_tracker = tracker_of(inner)
         self.disk_headroom = headroom_of(inner)
         self.compiled = getattr(inner, "compiled", None)
         self.execution = getattr(inner, "execution", None)

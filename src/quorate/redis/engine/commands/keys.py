@@ -24,6 +24,7 @@ from quorate.redis.engine.settings import POLICY
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Stream
 from quorate.redis.engine.values import Entry, MemberSet, kind_of, type_name
+from quorate.tracking import UNTRACKED
 
 _CANDIDATES = 16
 """RANDOMKEY chooses among so many neighbours, so that keys with large gaps before them are not chosen much more
@@ -166,6 +167,7 @@ def object_(call: Call, arguments: list[bytes]) -> bytes:
         case b"idletime" if not _counts_frequency(call):
             return ZERO  # when a key was read last is not replicated
         case b"freq" if _counts_frequency(call):
+            call.keyspace.tracker.read(UNTRACKED)
             frequencies = call.keyspace.memory.frequencies
             return ZERO if frequencies is None else integer(frequencies.of(arguments[2]))
     other = "not selected, access frequency" if subcommand == b"freq" else "selected, idle time"

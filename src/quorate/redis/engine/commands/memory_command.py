@@ -9,6 +9,7 @@ from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind, subcomman
 from quorate.redis.engine.errors import SYNTAX, CommandError
 from quorate.redis.engine.memory import size_of
 from quorate.redis.engine.reply import OK, bulk, integer, lines
+from quorate.tracking import UNTRACKED
 
 _ARITIES: Final = {b"doctor": 2, b"help": 2, b"malloc-stats": 2, b"purge": 2, b"stats": 2, b"usage": -3}
 _HELP: Final = (
@@ -48,6 +49,7 @@ def memory(call: Call, arguments: list[bytes]) -> bytes:
 
 def _stats(call: Call) -> bytes:
     count = sum(len(database.table) for database in call.keyspace.databases)
+    call.keyspace.tracker.read(UNTRACKED)
     size = call.keyspace.memory.estimate()
     facts = {
         b"total.allocated": integer(size),

@@ -11,6 +11,7 @@ from quorate.redis.engine.glob import paid_matcher
 from quorate.redis.engine.operation import DATABASES
 from quorate.redis.engine.reply import EMPTY_ARRAY, OK, ZERO, array, bulk, bulks, integer
 from quorate.redis.engine.settings import MEMORY, POLICY, parse_settings
+from quorate.tracking import UNTRACKED
 
 REDIS_VERSION = "7.0.15"
 """The version whose commands, replies and errors these are."""
@@ -146,6 +147,7 @@ def _cluster(call: Call) -> str:
 
 
 def _memory(call: Call) -> str:
+    call.keyspace.tracker.read(UNTRACKED)
     used, settings = call.keyspace.memory.estimate(), call.keyspace.settings
     limit = int(settings.get(MEMORY))
     return _section(

@@ -1,0 +1,75 @@
+"""Tracks which keys a watch reads, and which of them change afterwards (RO-9).
+
+Tables and stores report to a `Tracker`, which a service exposes as `read_tracker`. It is local to one replica, and
+decides only when a watch runs again, never a result.
+
+A dependency is the CRC-32 of a key, present or absent, or one of the constants below. A collision costs one needless
+run.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+from zlib import crc32
+
+EVERYTHING: Final = -1
+"""Every watch depends on this. It changes on a rollback, a state transfer, an upgrade and the like."""
+KEY_SET: Final = -2
+"""Which keys exist. Scans and counts depend on it."""
+UNTRACKED: Final = -3
+"""State outside of tables and stores. It counts as changed after every batch."""
+
+
+class Tracker:
+    """The reads of the running watch, and the changes that concern any watch. Native tables share the three sets."""
+
+    __slots__ = ("changed", "reads", "watched")
+
+    def __init__(self) -> None:
+        self.reads: Final[set[int]] = set()
+        """Empty unless a watch is running."""
+        self.watched: Final[set[int]] = set()
+        self.changed: Final[set[int]] = set()
+
+    def start(self) -> None:
+        """Record reads until `stop`."""
+        self.reads.add(EVERYTHING)
+
+    def stop(self) -> tuple[int, ...]:
+        """The dependencies since `start`."""
+        reads = tuple(self.reads)
+        self.reads.clear()
+        return reads
+
+    def read(self, dependency: int) -> None:
+        """The running watch, if any, has this dependency."""
+        if self.reads:
+            self.reads.add(dependency)
+
+    def read_key(self, key: object) -> None:
+        """A key was looked up."""
+        if self.reads and isinstance(key, bytes):
+            self.reads.add(crc32(key))
+
+    def change(self, dependency: int) -> None:
+        """The watches with this dependency have to run again."""
+        if dependency in self.watched:
+            self.changed.add(dependency)
+
+    def change_key(self, key: object) -> None:
+        """A key was written or deleted."""
+        if self.watched and isinstance(key, bytes) and (dependency := crc32(key)) in self.watched:
+            self.changed.add(dependency)
+
+
+def tracker_of(service: object) -> Tracker | None:
+    """None: the service's reads cannot be tracked. A proxy may have state of its own, so `__getattr__` is not asked."""
+    return getattr(service, "read_tracker", None) if "read_tracker" in dir(service) else None
+
+
+def has_own_state(service: object, base: type) -> bool:
+    """Whether a service keeps an index or a cache beside the state of *base*. It then has to override `revert` or
+    `install` to keep that right."""
+    return any(
+        getattr(getattr(service, name), "__func__", None) is not getattr(base, name) for name in ("revert", "install")
+    )
