@@ -61,6 +61,7 @@ def test_space_2_the_alarm_takes_f_plus_1_replicas(rules, count, faults, authent
     measure(group, PLENTY, *range(faults))
     measure(group, Space(1, RESERVE), faults)  # within the hysteresis
     assert alarms(group) == {True}
+    assert group.replicas[faults].usable_room(Space(1, RESERVE)) == 1 - RESERVE // 16
     measure(group, PLENTY, faults)
     assert alarms(group) == {False}
     assert not any(replica.report().incidents for replica in group.replicas)

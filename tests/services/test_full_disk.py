@@ -41,7 +41,7 @@ class Shelf:
 
 
 def is_refused(call, *arguments):
-    with pytest.raises(OSError, match="nearly full") as raised:
+    with pytest.raises(OSError, match="lack room") as raised:
         call(*arguments)
     return raised.value.errno == errno.ENOSPC
 

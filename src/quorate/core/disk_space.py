@@ -26,6 +26,12 @@ def grown_on_disk(core: Core) -> int:
     return decode_table(held[max(held)].tables.disks)[1] if held else 0
 
 
+def usable_room(core: Core, space: Space) -> int:
+    """Negative while this replica votes for the alarm. A low disk needs a margin, so that the alarm does not flap."""
+    is_low = core.tables.disks.row(core.auth.public_key).report.is_low
+    return space.room - (space.reserve // RESERVED_INTERVALS if is_low else 0)
+
+
 def needs_action(core: Core, space: Space, last_executed: int) -> bool:
     """Whether `on_space` may have work. It reads nothing that the native core changes."""
     is_resized = core.checkpoint_bytes != _checkpoint_bytes(core, space)
@@ -83,11 +89,10 @@ def _due_report(core: Core, space: Space, last_executed: int) -> DiskReport | No
         return None
     table, key = core.tables.disks, core.auth.public_key
     recorded = table.row(key).report
-    hysteresis = space.reserve // RESERVED_INTERVALS if recorded.is_low else 0
     is_upgraded = core.configuration.state_format < features.DISK_ALARM  # its limits may be an administrator's choice
     capacity = space.room if not is_upgraded and 0 < space.room < space.promised else None
     limit = _limit(core, space, recorded.limit, last_executed)
-    report = table.updated(key, DiskReport(space.room < hysteresis, capacity, limit), last_executed + 1)
+    report = table.updated(key, DiskReport(usable_room(core, space) < 0, capacity, limit), last_executed + 1)
     return None if report == recorded else report
 
 

@@ -190,6 +190,10 @@ class Replica:
         """The `Space.grown` of the next measurement. Asking does not interrupt the native core."""
         return disk_space.grown_on_disk(self._core)
 
+    def usable_room(self, space: Space) -> int:
+        """The room to show to operators. Any thread may ask."""
+        return disk_space.usable_room(self._core, space)
+
     def must_note_space(self, space: Space) -> bool:
         """Whether a measurement of the disk is worth a turn. Asking does not interrupt the native core."""
         return disk_space.needs_action(self._core, space, self.last_executed)

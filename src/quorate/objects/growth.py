@@ -17,7 +17,7 @@ from quorate.objects.rows import GARBAGE, ChangedRows, Rows
 from quorate.objects.served import Served
 
 _ENOSPC: Final = 28
-_NO_SPACE: Final = "the replicas' disks are nearly full: delete data, or enlarge the disks"
+_NO_SPACE: Final = "the replicas' disks lack room: write less, delete data, or enlarge the disks"
 _ALWAYS_ALLOWED: Final = frozenset({"renew", "release", "resign", "take", "done"})
 """Methods of the built-in classes with which holders finish their work, and queues drain."""
 _ALLOWED_DURING_ALARM: Final = frozenset({"acquire", "stand", WAIT.name})

@@ -137,7 +137,9 @@ class Assembly:
     def disk(self) -> Disk:
         """What is known of its disk. Any thread may ask."""
         disk, space = self.disk_probe.disk, self.space_watch.space
-        return disk if space is None else replace(disk, room_bytes=space.room, promised_bytes=space.promised)
+        if space is None:
+            return disk
+        return replace(disk, room_bytes=self.replica.usable_room(space), promised_bytes=space.promised)
 
     def retire(self) -> None:
         """Its configuration has ended. Cut the references from the core back to here: they are cycles through the
