@@ -82,15 +82,17 @@ INTERNAL: Final = {
         "install",
         "record_changes",
         "disk_headroom",
+        "read_tracker",
     },
     "StoreService": {
         *("stored_tree", "stored_checksums", "checkpoint", "digest", "revert", "release", "fetch", "install"),
         "disk_headroom",
+        "read_tracker",
     },
-    "Store": {"tree", "checksums", "is_asked"},
+    "Store": {"tree", "checksums", "is_asked", "budget", "tracker"},
     "Table": {
         *("is_asked", "freeze", "is_hashed", "unhashed", "hash_some", "record_changes", "digest", "checkpoint"),
-        *("revert", "release", "fetch", "install", "damage_value", "damage_digest", "count_growth"),
+        *("revert", "release", "fetch", "install", "damage_value", "damage_digest", "count_growth", "tracker"),
     },
 }
 """Members that only other parts of Quorate call."""

@@ -1,4 +1,4 @@
-//! `quorate.headroom`: how many bytes the state may still grow.
+//! `quorate.headroom`: how many bytes the state may still grow. A `quorate.budget` is shared in the same way.
 
 use pyo3::buffer::PyBuffer;
 use pyo3::exceptions::PyTypeError;
@@ -8,11 +8,13 @@ use crate::python::Object;
 
 pub struct Headroom(PyBuffer<i64>);
 
+pub type Budget = Headroom;
+
 impl Headroom {
     pub fn of(array: &Object<'_>) -> PyResult<Self> {
         let buffer = PyBuffer::get(array)?;
         if buffer.readonly() || buffer.item_count() != 1 || !buffer.is_c_contiguous() {
-            return Err(PyTypeError::new_err("a headroom is an array of one number"));
+            return Err(PyTypeError::new_err("a headroom or a budget is an array of one number"));
         }
         Ok(Headroom(buffer))
     }
@@ -23,7 +25,11 @@ impl Headroom {
     }
 
     pub fn subtract(&self, py: Python<'_>, growth: i64) {
+        self.set(py, self.left(py) - growth);
+    }
+
+    pub fn set(&self, _py: Python<'_>, left: i64) {
         // SAFETY: as in `left`.
-        unsafe { self.0.buf_ptr().cast::<i64>().write(self.left(py) - growth) }
+        unsafe { self.0.buf_ptr().cast::<i64>().write(left) }
     }
 }

@@ -111,7 +111,7 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
     """So often each replica recovers by itself, one after the other; 0: never."""
     operation_work_ms: Annotated[int, Meta(ge=1, le=600_000)] = OPERATION_WORK_MS
     """Redis: the budget of work for one command, script or transaction, from format 3 of the state on. Work is counted,
-    not timed, in about the time that it takes."""
+    not timed, in about the time that it takes. From format 4 on, a request ends after a tenth of it (EXEC-3)."""
     checkpoint_bytes: Annotated[int, Meta(ge=1024)] = CHECKPOINT_BYTES
     """The primary brings the next checkpoint forward when it has proposed so many bytes since the last (CP-6). Replicas
     hold requests until a checkpoint is stable, so this bounds their memory."""
@@ -152,7 +152,7 @@ SETTING_COMMENTS: Final = {
     "read_only_path": "answer what only reads without ordering it; every answer then needs a quorum of replicas",
     "slow_primary_factor": "leave a primary that proposes so many times later than agreement takes; 0: never",
     "transport": '"tcp", or "tls": TLS 1.3, every member with a certificate; docs/operations/security.md',
-    "operation_work_ms": "Redis: how much work one command, script or transaction may need; counted, not timed",
+    "operation_work_ms": "counted work of one Redis command, script or transaction; a request ends at a tenth",
     "checkpoint_bytes": "a checkpoint also after so many bytes of requests; bounds the memory that they take",
 }
 """What `cluster.toml` says beside each setting."""

@@ -55,4 +55,5 @@ APPROVED_CHANGES_WIN: Final = 4  # over an ordinary client with the same key or 
 PROOFS_TO_FORMER_MEMBERS: Final = 4  # a replica that can read this format proves its key to one that has left
 FAIR_LOCKS: Final = 4  # waiters are served in order, and a free lock is not stored
 DISK_ALARM: Final = 4  # nearly full disks refuse growth, and the first volume fits the disks
+REQUEST_BUDGET: Final = 4  # a request ends at a budget of work (EXEC-3)
 TYPED_REFUSALS: Final = 4  # an error that a Redis script returns is never taken for the service's own refusal

@@ -18,6 +18,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     # The pure centre. Arrows point inward only.
     "errors": set(),
     "address": {"errors"},
+    "budget": set(),
     "features": set(),
     "headroom": set(),
     "system": set(),
@@ -182,7 +183,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
-COMMON = {"address", "features", "headroom", "system", "tracking", "waiters"}
+COMMON = {"address", "budget", "features", "headroom", "system", "tracking", "waiters"}
 """Every part may import these."""
 
 COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")

@@ -12,6 +12,7 @@ use super::commands::{name, Classes, Run, Stop};
 use super::database::{Database, Moment};
 use super::parsing::Pipeline;
 use crate::failure::unless_defect;
+use crate::headroom::Budget;
 use crate::python::{field, try_bytes, Object};
 use crate::state::leaf::Value;
 use crate::state::msgpack::Reader;
@@ -45,6 +46,7 @@ pub struct HotCommands {
     purged: (usize, usize),
     /// The budget of an operation, and what a command, an argument and an addition cost: `quorate.redis.engine.work`.
     work: (u64, u64, u64, u64),
+    request_budget: Budget,
     classes: Classes,
     /// Pieces of operations and replies that are too long for one message.
     pieces: Py<Table>,
@@ -95,6 +97,7 @@ impl HotCommands {
             largest_reply,
             purged,
             work,
+            request_budget: Budget::of(&keyspace.getattr("work")?.getattr("request_budget")?)?,
             classes: Classes::new(keyspace.py())?,
             pieces: keyspace.getattr("pieces")?.getattr("table")?.cast_into()?.unbind(),
             go_on,
@@ -291,6 +294,8 @@ impl HotCommands {
                 }
             }
         }
+        // An operation that Python finishes is charged there, as a whole.
+        self.request_budget.subtract(py, (spent + run.replies.len() as u64).min(budget) as i64);
         Ok((run.replies, pipeline.len()))
     }
 }

@@ -22,6 +22,10 @@ pyo3::create_exception!(quorate_native, AlarmRaised, PyException, "The batch has
 
 /// `protocol.Outcome.EXECUTED`.
 const EXECUTED: u64 = 0;
+/// `features.REQUEST_BUDGET`.
+const REQUEST_BUDGET: u64 = 4;
+/// `budget.UNITS_PER_WORK_MS`.
+const UNITS_PER_WORK_MS: i64 = 100_000;
 /// Of larger results a session's row has only the digest (`tables.KEPT_BYTES_MAX`).
 const KEPT_BYTES_MAX: usize = 4096;
 /// Results up to this size are always sent whole (`digests.WHOLE_BYTES_MAX`).
@@ -359,7 +363,12 @@ impl Replica {
         let operations = wire::Request::read(&request.payload).expect("the request was read before").operations;
         let mut results = Collected::new(self.python.settings.reply_bytes_max, self.state.state_format);
         let (commands, mut context, mut place) = (self.commands(py, grant)?, None, 0);
-        while place < operations.len() && !results.is_full() {
+        let budget = self.python.objects.budget.as_ref().filter(|_| self.state.state_format >= REQUEST_BUDGET);
+        if let Some(budget) = budget {
+            budget.set(py, self.python.settings.operation_work_ms * UNITS_PER_WORK_MS);
+        }
+        let ends = |results: &Collected| results.is_full() || budget.is_some_and(|budget| budget.left(py) < 0);
+        while place < operations.len() && !ends(&results) {
             if let Some(commands) = commands {
                 let (milliseconds, mut done) = (self.state.time.now as u64 / 1000, 0);
                 let noted = operations[place..].iter().inspect(|operation| self.note(py, &request.client, operation));
@@ -367,13 +376,13 @@ impl Replica {
                     commands.execute_all(py, noted.copied(), milliseconds, self.state.state_format, |replies| {
                         results.add(replies);
                         done += 1;
-                        !results.is_full()
+                        !ends(&results)
                     });
                 if let Err(error) = executed {
                     return Err(self.own_trouble(py, error)?); // the replica goes back to the state before the batch
                 }
                 place += done;
-                if place == operations.len() || results.is_full() {
+                if place == operations.len() || ends(&results) {
                     break;
                 }
             }

@@ -5,7 +5,7 @@ use pyo3::types::{PyBytes, PyList, PyTuple};
 
 use super::waiting::Limits;
 use crate::execution::Execution;
-use crate::headroom::Headroom;
+use crate::headroom::{Budget, Headroom};
 use crate::python::{dict, get, number, Object};
 use crate::redis::HotCommands;
 use crate::wire::Digest;
@@ -128,6 +128,7 @@ pub struct Objects {
     /// What notes an operation before it is executed, if it is compiled.
     pub execution: Option<Py<Execution>>,
     pub headroom: Headroom,
+    pub budget: Option<Budget>,
     pub log: Py<PyAny>,
     pub waiting: Py<PyAny>,
     pub timers: Py<PyAny>,
@@ -173,6 +174,7 @@ pub struct Settings {
     pub batch_bytes_max: usize,
     pub request_bytes_max: usize,
     pub reply_bytes_max: usize,
+    pub operation_work_ms: i64,
     pub batches_in_flight: u64,
     pub waiting: Limits,
     /// The keys with which replicas sign their own requests.
@@ -209,7 +211,9 @@ impl Objects {
         let (log, tables, service) = (get!(core, log), get!(core, tables), get!(core, service));
         let (commands, execution) =
             (service.getattr_opt(pyo3::intern!(py, "compiled"))?, service.getattr_opt(pyo3::intern!(py, "execution"))?);
+        let budget = py.import("quorate.budget")?.call_method1("budget_of", (&service,))?;
         Ok(Objects {
+            budget: (!budget.is_none()).then(|| Budget::of(&budget)).transpose()?,
             commands: commands.and_then(|commands| commands.cast_into().ok()).map(Bound::unbind),
             execution: execution.and_then(|execution| execution.cast_into().ok()).map(Bound::unbind),
             service: service.unbind(),
@@ -265,6 +269,7 @@ impl Settings {
             batch_requests_max: get!(settings, batch_requests_max).extract()?,
             batch_bytes_max: get!(settings, batch_bytes_max).extract()?,
             request_bytes_max: get!(settings, request_bytes_max).extract()?,
+            operation_work_ms: get!(settings, operation_work_ms).extract()?,
             reply_bytes_max: get!(settings, reply_bytes_max).extract()?,
             batches_in_flight: get!(settings, batches_in_flight).extract()?,
             waiting: Limits {

@@ -70,7 +70,7 @@ class SendRequest(NamedTuple):
 class Completed(NamedTuple):
     """The results of the request's operations, in their order. A result is None if the service failed, or if the
     client may only read and the operation may have changed something. If there are fewer results than operations,
-    the others were not executed (EXEC-3): the reply was full, or they no longer fit into one request."""
+    the others were not executed (EXEC-3): the reply was full, the budget used up, or they no longer fit."""
 
     results: Results
     is_restricted: bool = False

@@ -15,6 +15,7 @@ from __future__ import annotations
 from typing import Final
 
 from quorate import features
+from quorate.budget import UNITS_PER_WORK_MS, Budget, budget_of
 from quorate.core import checkpoints, epochs, guard, reconfiguration
 from quorate.core.context import Core
 from quorate.core.disk_table import DiskReport
@@ -292,6 +293,7 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
 
     EXEC-3: once the results together are above that, the remaining operations are not executed and have no place in
     the reply. The client sends them again. Before state format 3 they are executed, and results without room are None.
+    From format 4 on, a request also ends once it has used up its budget of work.
 
     ACCESS-4: if the client may only read, operations that may change something are not executed. Their results are
     None, and the outcome says why.
@@ -308,8 +310,9 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
     outcome = Outcome.EXECUTED
     results: list[bytes | None] = []
     limit, size = core.settings.reply_bytes_max, 0
+    budget = fill_budget(core)
     for operation in request.operations:
-        if size > limit:
+        if size > limit or (budget is not None and budget[0] < 0):
             break
         if grant.is_read_only and not only_reads(core, operation):
             outcome = Outcome.READ_ONLY
@@ -331,6 +334,14 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
         size += 0 if result is None else len(result)
         results.append(result)
     return outcome, tuple(results)
+
+
+def fill_budget(core: Core) -> Budget | None:
+    """The budget of a request that begins now; None: it has no limit."""
+    budget = budget_of(core.service) if core.tables.state_format >= features.REQUEST_BUDGET else None
+    if budget is not None:
+        budget[0] = core.settings.operation_work_ms * UNITS_PER_WORK_MS
+    return budget
 
 
 def context_of(tables: ReplicatedTables, grant: Grant, sequence_number: int) -> Context:

@@ -67,7 +67,10 @@ def plans_of(served: Served) -> dict[str, dict[str, Plan]]:
 def may_be_direct(served: Served, calls: Sequence[Call]) -> bool:
     """Whether the native extension may execute these calls. It follows from the classes, so all replicas agree."""
     is_one_method = len(calls) == 1 and calls[0].method not in OF_SERVICE
-    return is_one_method and _are_simple(served.named(calls[0].kind).kind.types.values())
+    try:
+        return is_one_method and _are_simple(served.named(calls[0].kind).kind.types.values())
+    except LookupError:
+        return False
 
 
 def _plans(stored: StoredClass, watched: ClassValues) -> dict[str, Plan]:

@@ -15,6 +15,7 @@ from threading import Event, Thread
 from typing import Final, NamedTuple, ParamSpec, TypeVar
 
 from quorate import native
+from quorate.budget import budget_of
 from quorate.core.ports import Context, Service, stored_tree_of
 from quorate.headroom import headroom_of
 from quorate.messages.tree import Path
@@ -110,6 +111,7 @@ class WatchedService:
         self.execute = self.execution.execute
         self.only_reads_in = getattr(service, "only_reads_in", None)
         self.fit_to_disks = getattr(service, "fit_to_disks", None)
+        self.request_budget = budget_of(service)
         self.read_tracker = tracker_of(service)
         self.disk_headroom = headroom_of(service)
         self.compiled = getattr(service, "compiled", None)

@@ -14,6 +14,7 @@ from zlib import crc32
 import msgspec
 
 from quorate import features, native
+from quorate.budget import new_budget
 from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, NotReady
@@ -43,7 +44,7 @@ from quorate.objects.execution import Execution, method_of
 from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.growth import outgrows, refuse_growth
-from quorate.objects.rows import GARBAGE, ChangedRows, sweep
+from quorate.objects.rows import GARBAGE, ChangedRows, CountedRows, sweep
 from quorate.objects.served import Served
 from quorate.objects.surroundings import Surroundings, surround
 from quorate.objects.values.messages import equal_everywhere, without_addresses
@@ -98,6 +99,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self.stored_checksums: Final = array("I", [0])
         """The sum of the checksums of what operations have written. A replay has to come to the same (DISK-7)."""
         self.reply_bytes_max = Settings().reply_bytes_max
+        self.request_budget: Final = new_budget()
         self.objects_opened = 0
         """How often a method has opened another object."""
         self.on_timer_failure: Callable[[str, Exception], None] = _log_timer_failure
@@ -130,9 +132,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             calls = decode_calls(operation)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             return _no_calls(error, context)
-        rows = ChangedRows(self.table)
+        rows, opened = CountedRows(self.table), self.objects_opened
         execution = None if served is None else Execution(served, self, context, rows)
         has_types = execution is not None and calls[:1] == [WITH_TYPES]
+        is_direct = served is not None and not self.table.is_asked and may_be_direct(served, calls[has_types:])
         values: list[msgspec.Raw] = []
         before = surround(Surroundings(context, self if execution is None else execution))
         try:
@@ -151,8 +154,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             return self._raised(error, index, has_types, is_older=execution is None)
         finally:
             surround(before)
+            if not is_direct or opened != self.objects_opened:
+                self.request_budget[0] -= rows.work  # what the native extension may run by itself is free everywhere
         answer = encode_plain(ReturnedWithTypes(values) if has_types else Returned(values))
-        if served is not None and not self.table.is_asked and not may_be_direct(served, calls[has_types:]):
+        if served is not None and not self.table.is_asked and not is_direct:
             self._raise_own_trouble(None)
             if len(answer) > self.reply_bytes_max:  # the protocol drops it, so the call must change nothing
                 return answer

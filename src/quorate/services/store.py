@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Mapping
 from functools import wraps
 from typing import ParamSpec, Self, TypeVar
 
+from quorate.budget import Budget
 from quorate.core.ports import Context, Service, stored_tree_of
 from quorate.headroom import Headroom
 from quorate.messages.tree import Path
@@ -96,6 +97,12 @@ class StoreService:
     def read_tracker(self) -> Tracker | None:
         """See `quorate.tracking`."""
         return None if has_own_state(self, StoreService) else self.store.tracker
+
+    @property
+    def request_budget(self) -> Budget | None:
+        """The budget of work to which the store charges its accesses. If they can differ between replicas, as with a
+        cache, write `request_budget = None` in your class. Overriding `revert` or `install` has the same effect."""
+        return None if has_own_state(self, StoreService) else self.store.budget
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the store under *sequence_number*. Returns its digest, or None if it is not on disk yet."""

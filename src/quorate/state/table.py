@@ -87,11 +87,11 @@ class Table(Generic[Value]):
 
     # Contents
 
-    def get(self, key: bytes, default: Value | None = None, /) -> Value | None:
+    def get(self, key: bytes) -> Value | None:
         """The value of a key, to look at. Use `modify` for one that may be changed."""
         if self.tracker.reads:
             self.tracker.read_key(key)
-        return self._values.get(key, default)
+        return self._values.get(key)
 
     def __len__(self) -> int:
         self.tracker.read(KEY_SET)

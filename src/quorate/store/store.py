@@ -6,12 +6,16 @@ from array import array
 from typing import Final
 from zlib import crc32
 
+from quorate.budget import new_budget
 from quorate.messages.tree import leaf_digest
 from quorate.store import layout
 from quorate.store.tree import Tree
 from quorate.tracking import Tracker
 
 _BLOCK: Final = b"block %d"
+_ACCESS_WORK: Final = 25_000
+_BYTE_WORK: Final = 5
+"""What an access costs (`quorate.budget`), whether its leaf is in memory or on disk."""
 _NESTED_CALLS: Final = 32
 """No method of a store nests its calls deeper."""
 
@@ -33,13 +37,16 @@ class Store:
         self.tree: Final = Tree()
         self.checksums: Final = array("I", [0])
         self.is_asked = False
+        self.budget: Final = new_budget()
         self.tracker: Final = Tracker()
 
     def get(self, key: bytes) -> bytes | None:
         """The value of a row; None: there is none."""
         _check_key(key)
         self.tracker.read_key(key)
-        return layout.decode_bucket(self.tree.read(layout.path_of_row(key))).get(key)
+        value = layout.decode_bucket(self.tree.read(layout.path_of_row(key))).get(key)
+        self._charge(value or b"")
+        return value
 
     def __contains__(self, key: bytes) -> bool:
         return self.get(key) is not None
@@ -59,12 +66,15 @@ class Store:
         """A block as it was written. One that was never written is empty."""
         _check_number(number)
         self.tracker.read_key(_BLOCK % number)
-        return self.tree.read(layout.path_of_block(number))
+        block = self.tree.read(layout.path_of_block(number))
+        self._charge(block)
+        return block
 
     def block_digest(self, number: int) -> bytes:
         """The same as `digest_of(number, read_block(number))`, but the block is not read."""
         _check_number(number)
         self.tracker.read_key(_BLOCK % number)
+        self._charge(b"")
         return self.tree.digest_of_leaf(layout.path_of_block(number))
 
     @staticmethod
@@ -97,6 +107,10 @@ class Store:
         if self.is_asked:
             raise RuntimeError(f"`only_reads` says that this operation changes nothing, but it does: {what!r}")
         self.checksums[0] = crc32(data, crc32(what, self.checksums[0]))
+        self._charge(data)
+
+    def _charge(self, data: bytes) -> None:
+        self.budget[0] -= _ACCESS_WORK + _BYTE_WORK * len(data)
 
 
 def _check_key(key: bytes) -> None:

@@ -18,7 +18,7 @@ from support.redis.subjects import command
 
 pytestmark = needs_native
 
-SEEDS = range(12)
+SEEDS = range(18)
 OPERATIONS = 250
 NOW = 1_700_000_000_000_000
 HOT = [
@@ -59,7 +59,7 @@ def random_words(random: Random) -> list[bytes]:
 @pytest.mark.parametrize("seed", SEEDS)
 def test_both_give_the_same(seed: int) -> None:
     random = Random(seed)
-    state_format = 1 + seed % 3 // 2 if seed < 6 else 2 + seed % 4 // 2 if seed < 10 else 3
+    state_format = 1 + seed % 3 // 2 if seed < 6 else 2 + seed % 4 // 2 if seed < 10 else 3 + seed // 12
     limits = Limits(largest_reply=random.choice([600, 100_000]), work=random.choice([3000, 9000, 80_000, 10**9]))
     both = [RedisService(limits), python_service(limits)]
     assert both[0].compiled is not None
@@ -75,8 +75,10 @@ def test_both_give_the_same(seed: int) -> None:
         if random.random() < 0.3:
             assert both[0].only_reads(operation) == both[1].only_reads(operation), commands
             assert both[0].query(operation, context) == both[1].query(operation, context), commands
+        both[0].request_budget[0] = both[1].request_budget[0] = 0
         results = [service.execute(operation, context) for service in both]
         assert results[0] == results[1], commands
+        assert state_format < 3 or both[0].request_budget == both[1].request_budget, commands
         match random.randrange(40):
             case 0 | 1 | 2:
                 checkpoint += 1

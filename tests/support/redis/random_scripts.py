@@ -165,7 +165,9 @@ def _run_batch(service, seeds, is_troubled):
         random = Random(seed)
         script = encode_command([b"EVAL", any_script(random), b"0"])
         context = Context(b"c", 10**15 + 1000 * seed, b"%032d" % seed, seed)
+        service.request_budget[0] = 0
         replies.update(service.execute(encode_operation(Pipeline(0, random.choice([2, 3]), script)), context))
+        replies.update(service.request_budget)
         if is_troubled and seed % 37 == 0:
             service._interpreter.sandbox._state = None
     return replies.hexdigest()[:16]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import islice, takewhile
 from stat import S_IFBLK, S_IFCHR, S_IFDIR, S_IFIFO, S_IFLNK, S_IFREG, S_IFSOCK, S_ISGID, S_ISLNK, S_ISREG, S_IXGRP
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -15,6 +16,9 @@ from quorate.files.engine.transaction import next_number
 from quorate.files.protocol import limits, operations
 from quorate.files.protocol.errors import Errno, need
 from quorate.files.protocol.results import Data, Found, Listing, Named
+
+_ENTRY_WORK: Final = 4000
+"""What a listed entry costs besides its rows, which the store sees only once in a call."""
 
 
 def lookup(run: Execution, operation: operations.Lookup) -> Found:
@@ -34,6 +38,7 @@ def read_directory(run: Execution, operation: operations.ReadDirectory) -> Listi
         lambda entry: entry.cookie <= last, directories.entries_after(run.tx, directory, operation.after)
     )
     entries = list(islice(following, min(operation.count, limits.ENTRIES_MAX)))
+    run.tx.store.budget[0] -= _ENTRY_WORK * len(entries)
     if operation.with_attributes and permissions.rights(run.caller, directory) & EXECUTE:
         entries = [replace(entry, file=INODES.get(run.tx, entry.inode).attributes) for entry in entries]
     return Listing(directory.attributes, entries, is_complete=next(following, None) is None, last_cookie=last)

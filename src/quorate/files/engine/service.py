@@ -56,6 +56,8 @@ HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
     operations.GetLock: locks.get_lock,
     operations.WaitForLock: locks.wait_for_lock,
 }
+_STEP_WORK: Final = 20_000
+"""What a step of a call costs besides its accesses to the store."""
 _CHORES: Final = {
     schedule.Chore.RECLAIM: blocks.reclaim,
     schedule.Chore.LEASES: leases.expire,
@@ -139,6 +141,7 @@ class FileService(StoreService):
             if call.lease:
                 leases.need_lease(run)
             for step in (*call.after, call.operation):
+                self.store.budget[0] -= _STEP_WORK
                 result = HANDLERS[type(step)](run, step)
         except Refused as refusal:
             return encode_answer(refusal.errno)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
+from quorate.budget import budget_of
 from quorate.core.ports import Context, Service
 from quorate.errors import NotReady
 from quorate.headroom import NO_LIMIT, headroom_of, new_headroom
@@ -55,6 +56,7 @@ class Witness:
         """The newest checkpoint."""
         self._is_damaged = False
         self._newest_when_it_rotted = 0
+        self.request_budget = budget_of(service)
         self.read_tracker = tracker_of(service)
         self.disk_headroom = headroom_of(service) or new_headroom()
         self.tree = tree_of(service)

@@ -99,6 +99,7 @@ class RedisService:
             self.execute = self.compiled.execute  # type: ignore[method-assign]
         self._looked_at: tuple[bytes, Operation, list[list[bytes]]] | None = None
         """The operation that `only_reads` has decoded. Usually `query` gets the same one next."""
+        self.request_budget = self._keyspace.work.request_budget
         self.disk_headroom = self._keyspace.work.headroom
         self.release = self._keyspace.release
         self.fetch = self._keyspace.fetch
@@ -184,19 +185,15 @@ class RedisService:
         replies, done = begun or (b"", 0)
         if done == ALL:
             return replies
-        source = b""
+        source, call = b"", None
         try:
             if is_script_access(operation) and context.state_format >= features.SCRIPT_PERMISSIONS:
                 return self._keyspace.denied_scripts.execute(operation, context)
             denied, operation = unwrap_restricted(operation, context.state_format)
             source, decoded = decode_sourced(operation, context.state_format)
             operation = b""  # a large one is not needed in memory twice
-            if isinstance(decoded, Question):
-                return self._answer(decoded, context.prefixes)
-            if isinstance(decoded, Track):
-                return encode_position(self._keyspace.changes.track(self._keyspace.clock.milliseconds))
-            if isinstance(decoded, Leave):
-                return self._leave(decoded, context.prefixes)
+            if isinstance(decoded, (Question, Track, Leave)):
+                return self._serve_gateway(decoded, context.prefixes)
             waiting = decoded if isinstance(decoded, Waiting) else None
             decoded = decoded.pipeline if isinstance(decoded, Waiting) else decoded
             commands = self._parser.parse(decoded.commands, context.state_format)
@@ -217,6 +214,8 @@ class RedisService:
         except CommandError as error:
             return error.reply
         finally:
+            if call is not None and call.is_counted:
+                self.request_budget[0] -= limits.work - max(call.work.left, 0)
             self._keyspace.end(source, context.seed)
 
     def tick(self, context: Context) -> None:
@@ -357,6 +356,12 @@ class RedisService:
         return Call(
             self._keyspace, limits, operation, microseconds, seed, context.prefixes, self._interpreter, context.client
         )
+
+    def _serve_gateway(self, operation: Question | Track | Leave, prefixes: tuple[bytes, ...]) -> bytes:
+        """Execute an operation that has no commands."""
+        if isinstance(operation, Track):
+            return encode_position(self._keyspace.changes.track(self._keyspace.clock.milliseconds))
+        return self._leave(operation, prefixes) if isinstance(operation, Leave) else self._answer(operation, prefixes)
 
     def _leave(self, operation: Leave, prefixes: tuple[bytes, ...]) -> bytes:
         check_keys(operation.keys, prefixes)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate.budget import new_budget
 from quorate.headroom import new_headroom
 from quorate.redis.engine.errors import OutOfHeadroom
 
@@ -59,12 +60,13 @@ def cost_of_compiled(arguments: list[bytes]) -> int:
 class Work:
     """What the present operation may still do."""
 
-    __slots__ = ("headroom", "largest_split", "left", "looked_at", "paid_for")
+    __slots__ = ("headroom", "largest_split", "left", "looked_at", "paid_for", "request_budget")
 
     def __init__(self) -> None:
         self.paid_for: set[bytes] = set()
         """The digests of the scripts whose compilation the operation has paid for."""
         self.left = UNLIMITED
+        self.request_budget: Final = new_budget()
         self.headroom: Final = new_headroom()
         self.looked_at = 0
         """The bytes of the long strings that the present command has looked at."""

@@ -7,6 +7,7 @@ from concurrent.futures import Future
 from itertools import islice
 from typing import Final
 
+from quorate.budget import budget_of
 from quorate.core.ports import Service
 from quorate.errors import require
 from quorate.headroom import headroom_of
@@ -33,6 +34,7 @@ class KeptService:
         self.only_reads = inner.only_reads
         self.only_reads_in = getattr(inner, "only_reads_in", None)
         self.runs_on_full_disk = getattr(inner, "runs_on_full_disk", None)
+        self.request_budget = budget_of(inner)
         self.read_tracker = tracker_of(inner)
         self.disk_headroom = headroom_of(inner)
         self.compiled = getattr(inner, "compiled", None)

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from quorate.budget import budget_of, new_budget
 from quorate.core.ports import Service
 from quorate.messages.tree import Path
 from quorate.services.conformance.plan import Finding, Plan, Transcript, new_service
@@ -39,6 +40,8 @@ class Trial:
         self._contexts = plan.contexts()
         self.transcript = Transcript([], {}, [], [])
         self._held: list[_Held] = []
+        self._work: dict[int, int] = {}
+        """What each operation cost when it was first executed."""
 
     def run(self) -> Transcript:
         """What the service did. A service that fails at something is not asked for the rest."""
@@ -71,9 +74,18 @@ class Trial:
         deadline = self._ask(index, service.next_deadline)
         if deadline is not None and deadline <= self._contexts[index].time:
             self._ask(index, service.tick, self._contexts[index])
+        budget = budget_of(service) or new_budget()
+        budget[0] = 0
         result = self._ask(index, service.execute, self._plan.steps[index].operation, self._contexts[index])
         if not isinstance(result, bytes):
             raise self._fail(index, f"execute returned a {type(result).__name__}, not bytes")
+        is_same_result = self.transcript.results[index : index + 1] == [result]
+        if self._work.setdefault(index, -budget[0]) != -budget[0] and is_same_result:
+            raise self._fail(
+                index,
+                "it counts other work after a restart: remove the service's cache, or write `request_budget = None` in "
+                "its class",
+            )
         return result
 
     def _run_all(self, service: Service) -> None:

@@ -1,0 +1,30 @@
+"""The budget of a request: how much work it may still do before its remaining operations are postponed (EXEC-3).
+
+A service has it as `request_budget`. The core fills it for each request, and the service subtracts what its operations
+cost, in units of about a nanosecond. That decides what is executed, so all replicas must count alike: never by time,
+and never by what a cache holds.
+"""
+
+from __future__ import annotations
+
+from array import array
+from typing import Final, TypeAlias
+
+Budget: TypeAlias = "array[int]"
+"""An array of one number, so that native code can share it."""
+UNITS_PER_WORK_MS: Final = 100_000
+"""A request gets a tenth of `operation_work_ms`. With less, sending the rest again would cost noticeable throughput."""
+
+
+def new_budget() -> Budget:
+    """A budget that the core has not filled yet."""
+    return array("q", [0])
+
+
+def budget_of(service: object) -> Budget | None:
+    """None: the service does not count its work. A proxy may have a cache, so `__getattr__` is not asked."""
+    try:
+        budget: Budget | None = object.__getattribute__(service, "request_budget")
+    except AttributeError:
+        return None
+    return budget

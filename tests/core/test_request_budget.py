@@ -1,0 +1,133 @@
+"""EXEC-3: a request ends at a budget of work, which all replicas count alike."""
+
+from functools import partial
+from random import Random
+
+import pytest
+
+from quorate.budget import budget_of
+from quorate.config import Settings
+from quorate.core.ports import Context
+from quorate.core.replica import Replica
+from quorate.files import tools as files
+from quorate.files.engine.service import FileService
+from quorate.redis.engine import RedisService
+from quorate.services.conformance.plan import Plan, Step
+from quorate.services.conformance.trial import Trial
+from support.core.group import Group
+from support.core.redis_group import operation
+from support.core.services import Blocks, fastest, objects, sample_redis
+from support.redis.kinds import python_service
+from support.redis.random_commands import TEMPLATES
+
+SCRIPT = operation(b"EVAL return(redis.call('INCR','n')) 0")
+WORKLOADS = {
+    "store": (Blocks, None),
+    "files": (FileService, files.sample_operation),
+    "classes": (objects, None),
+    "native commands": (RedisService, lambda _: operation(b"INCR a", b"GET a")),
+    "mixed commands": (RedisService, lambda _: operation(b"RPUSH a x", b"LRANGE a 0 -1")),
+    "scripts": (RedisService, lambda _: SCRIPT),
+}
+
+
+def samples(service, sample, count):
+    random, sample = Random(0), sample or service().sample_operation
+    return tuple(sample(random) for _ in range(count))
+
+
+def mixed_group(service):
+    def rules(number, *others, **named):
+        return (fastest if number % 2 else Replica)(number, *others, **named)
+
+    return Group(4, Settings(operation_work_ms=2), rules=rules, service=service)
+
+
+def results_of(group, operations, session, timestamp):
+    group.submit(group.request(operations, session, timestamp))
+    rows = [group.core(number).tables.session(group.clients[0].client_id, session) for number in range(4)]
+    assert rows == [rows[0]] * 4
+    return next(reply.results for _, reply in reversed(group.replies) if isinstance(reply.results, tuple))
+
+
+@pytest.mark.parametrize("name", WORKLOADS)
+def test_exec_3_both_cores_end_a_request_at_the_same_operation(name):
+    group, operations = mixed_group(WORKLOADS[name][0]), samples(*WORKLOADS[name], 100)
+    session = group.open_session()
+    for timestamp in (1, 2):
+        assert 0 < len(results_of(group, operations, session, timestamp)) < 100
+
+
+def test_exec_3_what_is_left_was_not_executed():
+    group, results = mixed_group(RedisService), []
+    session = group.open_session()
+    while len(results) < 300:
+        results += results_of(group, (operation(b"INCR a"),) * (300 - len(results)), session, len(results) + 1)
+    assert results == [b":%d\r\n" % number for number in range(1, 301)]
+
+
+def test_exec_3_format_3_has_no_budget():
+    group = mixed_group(Blocks)
+    for number in range(4):
+        group.core(number).tables.state_format = 3
+    assert len(results_of(group, (b"PUT 1",) * 100, group.open_session(), 1)) == 100
+
+
+def counts(service, execute, operations):
+    for number, each in enumerate(operations):
+        service.request_budget[0] = 0
+        execute(each, Context(b"c" * 32, 1_800_000_000_000_000 + number, bytes(32), number))
+        yield each, service.request_budget[0]
+
+
+def test_classes_count_the_same_without_the_native_extension():
+    one, other, operations = objects(), objects(), samples(objects, None, 300)
+    assert list(counts(one, one.execute, operations)) == list(counts(other, other.go_on, operations))
+
+
+@pytest.mark.parametrize("family", TEMPLATES)
+def test_redis_counts_the_same_without_the_native_extension(family):
+    drawn = samples(None, partial(sample_redis, family), 400)
+    operations = [each for each in drawn if b"maxmemory" not in each]  # a limit turns the native commands off
+    one, other = RedisService(), python_service()
+    assert list(counts(one, one.execute, operations)) == list(counts(other, other.execute, operations))
+
+
+def problems(service, operations):
+    plan = Plan(f"{service.__module__}:{service.__name__}", [*map(Step, operations)], 40)
+    return [finding.problem for finding in Trial(plan).run().findings]
+
+
+@pytest.mark.parametrize("name", [*WORKLOADS, *TEMPLATES])
+def test_the_count_is_the_same_after_a_restart_or_a_rollback(name):
+    service, sample = WORKLOADS.get(name, (RedisService, partial(sample_redis, name)))
+    assert not problems(service, samples(service, sample, 120))
+
+
+class Cached(Blocks):
+    def __init__(self):
+        self.by_digest = {}
+
+    def execute(self, operation, context):
+        if (digest := self.store.block_digest(0)) not in self.by_digest:
+            self.by_digest[digest] = self.store.read_block(0)
+        return self.by_digest[digest]
+
+
+class Uncounted(Cached):
+    request_budget = None
+
+
+def test_the_conformance_kit_finds_a_cache_and_its_remedy_works():
+    (problem,) = problems(Cached, [b"GET"] * 80)
+    assert "request_budget = None" in problem
+    assert not problems(Uncounted, [b"GET"] * 80)
+
+
+def test_a_store_service_with_its_own_revert_is_not_counted():
+    class Reverting(Cached):
+        def revert(self):
+            self.by_digest.clear()
+            super().revert()
+
+    assert budget_of(Reverting()) is None
