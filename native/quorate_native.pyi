@@ -232,6 +232,9 @@ class Switchboard:
     def let_go(self, link: int) -> None:
         """Close the socket in a process that was forked. The parent process goes on with it."""
 
+    def route(self, client: bytes, reply: bytes) -> int | None:
+        """The open link by which the request to this reply came."""
+
     def note(self, link: int, takes_part: bool) -> None:
         """A client has asked by this link how the replica is, or for something else."""
 

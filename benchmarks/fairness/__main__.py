@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import tempfile
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from statistics import median
@@ -83,6 +84,19 @@ def classes(options: argparse.Namespace) -> Rows:
         yield from beside(options, light, Job("Account.deposit light", pause=_PAUSE), neighbours)
 
 
+def rest(options: argparse.Namespace) -> Rows:
+    """Connections of one key that all call at once, after three idle seconds and then without a rest."""
+    with running(SHOP) as cluster:
+        worker, burst = cluster.worker("web"), Job("Account.deposit shared", callers=32, connections=32)
+        worker.run(burst, seconds=1.0)
+        pairs = []
+        for _ in range(3 * options.rounds):
+            time.sleep(3)
+            pairs.append((1000 * worker.run(burst).longest, 1000 * worker.run(burst).longest))
+        details = "{:.1f} against {:.1f} ms".format(*map(median, zip(*pairs, strict=True)))
+        yield "longest call of 32 connections after a rest", median(rested / busy for rested, busy in pairs), details
+
+
 def flood(options: argparse.Namespace) -> Rows:
     """The attack `read-flood`, as in `python -m benchmarks --only attacks`."""
     found, failed = attacks.measure(Path(tempfile.gettempdir()), ["read-flood"], options.rounds, lambda _: None)
@@ -105,7 +119,7 @@ def releases(options: argparse.Namespace) -> Rows:
 
 
 PARTS: Final[dict[str, Callable[[argparse.Namespace], Rows]]] = {
-    part.__name__: part for part in (redis, classes, flood, releases)
+    part.__name__: part for part in (redis, classes, rest, flood, releases)
 }
 
 

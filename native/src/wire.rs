@@ -16,6 +16,7 @@ pub const COMMIT: u64 = 4;
 pub const REPLY: u64 = 5;
 pub const READ: u64 = 20;
 pub const READ_REPLY: u64 = 21;
+pub const AWAIT: u64 = 22;
 
 /// `authenticator._SIGNED`.
 pub const SIGNED: u8 = 1;
@@ -338,6 +339,14 @@ impl<'a> Request<'a> {
         };
         reader.end()?;
         Some(request)
+    }
+}
+
+/// `sessions.place_of`.
+pub fn place_of(session: u64, timestamp: u64) -> u64 {
+    match session {
+        0 => 1 << 63 | timestamp,
+        _ => session,
     }
 }
 

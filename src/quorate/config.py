@@ -72,8 +72,8 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
     """The largest results of one request. Results beyond it are not returned, though the operations are executed."""
     waiting_requests_max: Annotated[int, Meta(ge=16)] = 8192
     waiting_bytes_per_client_max: Annotated[int, Meta(ge=1024)] = 16 << 20
-    """So many bytes of one client's requests may wait at a replica. Their number is limited too, to twice
-    `sessions_per_client`."""
+    """So many bytes of one client's requests may wait at a replica. Their number is limited too
+    (`core.sessions`)."""
     client_requests_per_second: Annotated[int, Meta(ge=1)] = 100_000
     """So many frames a replica reads from one client in a second, over all its links. The rest waits in the client's
     own sockets."""
@@ -139,7 +139,7 @@ SETTING_COMMENTS: Final = {
     "waiting_bytes_per_client_max": "bytes of one client's requests that wait at a replica; more are refused",
     "client_requests_per_second": "requests that a replica reads from one client, over all its links",
     "client_bytes_per_second": "bytes that a replica reads from one client, over all its links",
-    "sessions_per_client": "open sessions of one client; the least recently used is closed first",
+    "sessions_per_client": "sessions of one connection; a key may have 16 times as many connections, 64 to 8,192",
     "scrub_interval_ms": "how often a replica checks a little of its state in memory and on disk; 0: never",
     "durability": '"sync": on disk before it counts; "async": soon after; "memory": gone with the process',
     "key_refresh_ms": "how often a replica draws new session keys for its MACs; 0: never; docs/internals/recovery.md",

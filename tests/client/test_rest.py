@@ -60,7 +60,7 @@ class Caller:
 
 
 def test_a_write_after_a_rest_needs_no_opening_and_the_rest_orders_nothing() -> None:
-    caller = Caller(Group(4, Settings()))
+    caller = Caller(Group(4, Settings(), state_format=3))
     caller.add()
     primary = caller.group.replicas[0].core
     before = primary.next_sequence_number
@@ -70,7 +70,7 @@ def test_a_write_after_a_rest_needs_no_opening_and_the_rest_orders_nothing() -> 
 
 
 def test_a_session_that_others_have_closed_meanwhile_is_opened_anew() -> None:
-    caller = Caller(Group(4, Settings()))
+    caller = Caller(Group(4, Settings(), state_format=3))
     caller.add()
     for _ in range(Settings().sessions_per_client):
         Caller(caller.group).add()
@@ -79,7 +79,7 @@ def test_a_session_that_others_have_closed_meanwhile_is_opened_anew() -> None:
 
 
 def test_less_than_a_quorum_confirms_nothing() -> None:
-    caller = Caller(Group(4, Settings()))
+    caller = Caller(Group(4, Settings(), state_format=3))
     caller.add()
     caller.heard = {0, 1}
     assert caller.rest(10) == 1
@@ -91,7 +91,7 @@ def test_who_asks_and_for_how_long(
     distance: int, sessions: int, questions: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(rest, "REST_MAX", 5 * SECOND)
-    caller = Caller(Group(4, Settings(sessions_per_client=sessions)), distance)
+    caller = Caller(Group(4, Settings(sessions_per_client=sessions), state_format=3), distance)
     caller.add()
     assert caller.rest(10) == questions
     assert caller.session.needs_opening(caller.now)
@@ -103,6 +103,7 @@ def test_a_real_client_goes_on_asking(fake_cluster: Any, run: Any, monkeypatch: 
 
     async def scenario() -> None:
         async with fake_cluster() as cluster, connect(cluster.path) as client:
+            client._authenticator.forms.has_lasting_sessions = False
             replica = cluster.replicas[0]
             for operation in (b"a", b"b"):  # the second is sent by the native extension
                 await client.invoke(operation)
@@ -112,3 +113,21 @@ def test_a_real_client_goes_on_asking(fake_cluster: Any, run: Any, monkeypatch: 
             assert replica.executed == [b"a", b"b"]
 
     run(scenario())
+
+
+def test_in_format_4_a_rest_needs_neither_questions_nor_an_opening() -> None:
+    caller = Caller(Group())
+    caller.add()
+    assert caller.rest(3600) == 0
+    assert caller.add() == Completed((b"2",))
+    assert caller.group.core(0).last_executed == 3
+
+
+def test_a_caller_whose_session_was_displaced_long_ago_is_told_to_send_again() -> None:
+    group = Group(4, Settings(sessions_per_client=1))
+    caller = Caller(group)
+    caller.add()
+    for timestamp in range(10, 80):
+        group.submit(group.request((b"get",), group.open_session(timestamp=timestamp), timestamp), 0)
+    caller.rest(10)
+    assert [caller.add(), caller.add()] == [Completed(()), Completed((b"2",))]

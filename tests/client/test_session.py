@@ -25,6 +25,7 @@ from quorate.client.votes import Ballot
 from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.core.quorum import designated_of
 from quorate.errors import PermissionDenied, RequestRefused
+from quorate.messages.access import STATE_FORMAT
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.digests import reply_digest
 from quorate.messages.protocol import OPERATIONS_MAX, REPLICAS_MAX, Outcome, Reply, Request
@@ -54,8 +55,9 @@ class Bench:
         first_open_timestamp: int = WALL,
         first_timestamp: int = 1,
         request_bytes_max: int = 4096,
+        state_format: int = STATE_FORMAT,
     ) -> None:
-        configuration = configuration_of(replica_count, request_bytes_max)
+        configuration = replace(configuration_of(replica_count, request_bytes_max), state_format=state_format)
         authenticator = ClientAuthenticator(KeyPair(bytes([replica_count + 1]) * 32), configuration)
         self.session = Session(authenticator, configuration, first_open_timestamp, first_timestamp)
         self.now = 1_000_000
@@ -245,7 +247,8 @@ class TestOpening:
 
         assert len(opened) == 3
 
-    def test_openings_follow_the_wall_clock(self, bench: Bench) -> None:
+    def test_openings_follow_the_wall_clock(self) -> None:
+        bench = Bench(state_format=3)
         bench.open(b"a")
         bench.certificate(Outcome.EXECUTED, b"1")
         bench.now += 10_000_000
@@ -747,7 +750,8 @@ class TestClosedSessions:
 
         assert (bench.request.session, bench.request.timestamp) == (SESSION + 7, 2)
 
-    def test_an_idle_session_is_not_trusted_and_opened_anew_before_anything_is_sent(self, bench: Bench) -> None:
+    def test_an_idle_session_is_not_trusted_and_opened_anew_before_anything_is_sent(self) -> None:
+        bench = Bench(state_format=3)
         bench.open(b"a")
         bench.certificate(Outcome.EXECUTED, b"1")
 
@@ -758,7 +762,8 @@ class TestClosedSessions:
         bench.open(b"b", session=SESSION + 7)
         assert bench.request.operations == (b"b",)
 
-    def test_use_keeps_a_session_trusted(self, bench: Bench) -> None:
+    def test_use_keeps_a_session_trusted(self) -> None:
+        bench = Bench(state_format=3)
         bench.open(b"a")
         bench.certificate(Outcome.EXECUTED, b"a")
         for _ in range(5):

@@ -41,6 +41,28 @@ def test_digests_are_used_once_a_quorum_has_the_new_format(fake_cluster, run, mo
     run(scenario())
 
 
+def test_sessions_last_once_a_quorum_has_format_4(fake_cluster, run, monkeypatch):
+    monkeypatch.setattr(upgraded, "ASK_SECONDS", 0.0)
+    monkeypatch.setattr("quorate.client.session.IDLE_MICROSECONDS", 0)
+
+    async def scenario():
+        async with fake_cluster() as cluster:
+            older = replace(cluster.configuration, state_format=3)
+            (cluster.path / CLUSTER_FILE).write_text(render_configuration(older))
+            async with connect(cluster.path) as client:
+                for formats, reopens in ([4, 4, 3, 3], True), ([4, 4, 4, 3], False):
+                    for replica, state_format in zip(cluster.replicas, formats, strict=True):
+                        replica.report = b'{"state_format": %d}' % state_format
+                    sessions = []
+                    for _ in range(4):
+                        await client.invoke(b"small")
+                        await asyncio.gather(*client._upgrade._asked.values())
+                        sessions.append(client._coalescer._lanes[0].session._session)
+                    assert (sessions[-1] != sessions[-2]) == reopens
+
+    run(scenario())
+
+
 def test_a_client_of_a_new_cluster_asks_nobody(fake_cluster, run):
     async def scenario():
         async with fake_cluster() as cluster, connect(cluster.path) as client:

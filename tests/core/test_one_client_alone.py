@@ -5,12 +5,14 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.config import Settings
+from quorate.core.sessions import waiting_max
 from support.core.group import Group, total_of
 
 
 def fill_the_primary(group: Group, turn: int) -> None:
     """Client 1 asks the primary for as much as it may have waiting there, and the backups for something else."""
-    places = 2 * group.configuration.settings.sessions_per_client
+    places = waiting_max(group.configuration.settings)
     primary = group.core(3).primary
     for session in range(1, places + 1):  # there are no such sessions: each is answered "closed"
         group.receive(primary, group.request((b"get",), session, turn, client=1))
@@ -21,7 +23,7 @@ def fill_the_primary(group: Group, turn: int) -> None:
 
 def test_sep_4_a_client_that_fills_its_places_at_the_primary_ends_no_view() -> None:
     """The backups pass its request on, and pass it on once more: the primary had no place for it the first time."""
-    group = Group()
+    group = Group(4, Settings(sessions_per_client=4))
     for turn in range(1, 6):
         fill_the_primary(group, turn)
         group.advance(200 + group.core(3).timers.timeout // 1000)
@@ -30,7 +32,7 @@ def test_sep_4_a_client_that_fills_its_places_at_the_primary_ends_no_view() -> N
 
 def test_timer_3_it_does_not_make_others_wait_long_for_the_next_view() -> None:
     """Each view that it could end without progress would double the time that the next primary has."""
-    group = Group()
+    group = Group(4, Settings(sessions_per_client=4))
     session = group.open_session()
     for turn in range(1, 8):
         fill_the_primary(group, turn)

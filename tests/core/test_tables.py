@@ -15,8 +15,10 @@ from quorate.messages.protocol import REQUESTS_MAX, Outcome, Request
 ONE, TWO, STRANGER = b"1" * 32, b"2" * 32, b"s" * 32
 
 
-def tables(sessions_max: int = 2) -> ReplicatedTables:
-    return ReplicatedTables(AccessTable((Grant(ONE, "one"), Grant(TWO, "two"))), sessions_max)
+def tables(sessions_max: int = 2, state_format: int = 4) -> ReplicatedTables:
+    return ReplicatedTables(
+        AccessTable((Grant(ONE, "one"), Grant(TWO, "two"))), sessions_max, state_format=state_format
+    )
 
 
 def opened(copy: ReplicatedTables, client: bytes, timestamp: int, sequence_number: int, index: int = 0) -> int:
@@ -48,7 +50,8 @@ def test_the_order_of_use_is_replicated() -> None:
     two = tables()
     two.restore(decode_snapshot(encode_snapshot(one.snapshot())))
     for copy in (one, two):
-        opened(copy, ONE, 3, 3)
+        for number in range(3, 66):
+            opened(copy, ONE, number, number)
         assert copy.session(ONE, first) is not None
         assert copy.session(ONE, second) is None
         copy.snapshot()
@@ -77,11 +80,13 @@ steps = st.lists(
 
 
 @settings(deadline=None)
-@given(steps, st.integers(0, 50))
-def test_exactly_once_bounded_and_restorable(actions: list[tuple[str, bytes, int, int]], restored_at: int) -> None:
+@given(steps, st.integers(0, 50), st.sampled_from([3, 4]))
+def test_exactly_once_bounded_and_restorable(
+    actions: list[tuple[str, bytes, int, int]], restored_at: int, state_format: int
+) -> None:
     """Each (session, timestamp) runs at most once, timestamps only grow, at most S sessions a client; a copy that is
     restored from a snapshot on the way judges all that follows alike, to equal digests."""
-    one, two = tables(), tables()
+    one, two = tables(2, state_format), tables(2, state_format)
     ran: list[tuple[bytes, int, int]] = []
     names: list[int] = [99]
     for number, (action, client, which, timestamp) in enumerate(actions, start=1):
@@ -103,7 +108,7 @@ def test_exactly_once_bounded_and_restorable(actions: list[tuple[str, bytes, int
             names.append(int.from_bytes(verdicts[0].results[0] or b"", "big"))
         if action == "use" and verdicts[0].is_new:
             ran.append((client, names[which % len(names)], timestamp))
-        assert all(len(row.sessions) <= 2 for row in one._rows.values())
+        assert all(len(row.sessions) <= (2 if state_format == 3 else 64) for row in one._rows.values())
     assert len(set(ran)) == len(ran)
     for client, session, _ in ran:
         times = [at for other, name, at in ran if (other, name) == (client, session)]

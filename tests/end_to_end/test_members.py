@@ -141,7 +141,8 @@ def test_only_a_call_that_is_too_large_itself_fails_when_the_limit_is_lowered(st
                 client.follow(load_configuration(cluster.directory / "client"))
             return await asyncio.gather(*calls, return_exceptions=True)
 
-    monkeypatch.setattr("quorate.client.session.IDLE_MICROSECONDS", 0 if state == "opening" else 10**9)
+    if state == "opening":
+        monkeypatch.setattr("quorate.client.session.Session.needs_opening", lambda *_: True)
     cluster, client = start_cluster().wait_until_up(), None
     asleep = cluster.directory.parent / "asleep"
     small = asyncio.run(call())

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from quorate.errors import ConfigurationError
+from quorate.messages.reasons import Code
 from quorate.net.framing import client_frame_bytes_max_of, frame_bytes_max_of
 from quorate.net.links import CLOSED_HERE, CLOSED_THERE, LINKS_OPENED, REPLACED, Dialer, LinkLimits, Listener, listen
 from quorate.net.probe import probe
@@ -225,23 +226,25 @@ def test_a_replica_has_one_link_and_a_newer_one_takes_its_place(members: Any, ma
     run(scenario())
 
 
+@pytest.mark.parametrize(
+    ("limits", "code"),
+    [(LinkLimits(links_per_client_max=2), Code.TOO_MANY_CONNECTIONS), (LinkLimits(files_max=2), Code.TOO_MANY_FILES)],
+)
 def test_the_processes_of_one_client_have_links_of_their_own_up_to_a_limit(
-    members: Any, make_recorder: Any, run: Any
+    limits: LinkLimits, code: Code, members: Any, make_recorder: Any, run: Any
 ) -> None:
     async def scenario() -> None:
         there = make_recorder()
-        limits = LinkLimits(links_per_client_max=2)
         listener = await listen("127.0.0.1", 0, members.identity(0), there, limits)
-        recorders = [make_recorder() for _ in range(3)]
-        dialers = []
-        for count, recorder in enumerate(recorders, start=1):
-            dialers.append(dial(members, CLIENT, listener.port, recorder))
-            await recorder.opened()
-            await there.opened(count)
-        await recorders[0].until(lambda recorder: recorder.reasons == [CLOSED_THERE])
+        recorders = [make_recorder() for _ in range(5)]
+        dialers = [dial(members, CLIENT, listener.port, recorder) for recorder in recorders]
+        while sum(dialer.reason.code is code for dialer in dialers) < 3:
+            await asyncio.sleep(0.01)
+        assert (listener.counters[LINKS_OPENED], there.reasons) == (2, [])
 
-        assert there.reasons == [REPLACED]
-        assert [recorder.reasons for recorder in recorders[1:]] == [[], []]
+        next(dialer for dialer in dialers if dialer.link is not None).close()
+        while listener.counters[LINKS_OPENED] < 3:
+            await asyncio.sleep(0.01)
         await stop(*dialers, listener)
 
     run(scenario())

@@ -215,7 +215,7 @@ def test_sess_1_a_replayed_opening_opens_nothing() -> None:
     """Openings have growing timestamps: a replay is answered with the last one's session, an older one as stale; so
     none
     can be used to push out the client's live sessions."""
-    group = Group(4, Settings(sessions_per_client=2))
+    group = Group(4, Settings(sessions_per_client=2), state_format=3)
     opening = group.request((), 0, 5)
     group.submit(opening)
     session = group.replies[0][1].results
@@ -231,7 +231,7 @@ def test_sess_1_a_replayed_opening_opens_nothing() -> None:
 
 def test_sess_1_the_least_recently_used_session_is_closed() -> None:
     """At most S a client; which one goes is replicated state, so every replica closes the same."""
-    group = Group(4, Settings(sessions_per_client=2))
+    group = Group(4, Settings(sessions_per_client=2), state_format=3)
     first, second = group.open_session(timestamp=1), group.open_session(timestamp=2)
     group.submit(group.request((b"add 1",), first, 1), 0)
     third = group.open_session(timestamp=3)

@@ -187,13 +187,13 @@ def test_ro_2_those_who_wait_are_bounded() -> None:
     group.reaches = only_prepared
     group.submit(group.request((b"add 5",), session, 1), 0)
 
-    for nonce in (1, 2, 2, 3):
+    for nonce in (1, 2, 2, 3, 4, 5):
         group.read(0, nonce=nonce)
 
-    assert len(group.core(0).reads) == 2
-    assert [(said.nonce, said.answers) for said in group.answers] == [(3, (None,))]
+    assert len(group.core(0).reads) == 4
+    assert [(said.nonce, said.answers) for said in group.answers] == [(5, (None,))]
     group.read(0, nonce=1, client=1)
-    assert len(group.core(0).reads) == 3, "another client's places are its own"
+    assert len(group.core(0).reads) == 5, "another client's places are its own"
 
 
 def test_ro_2_nothing_is_read_while_a_state_is_fetched_or_damaged() -> None:

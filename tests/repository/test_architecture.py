@@ -217,7 +217,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     },
     "__init__": CORE_PORTS,
     "lab.adversary": {*CORE_PORTS, "effects", "new_view"},
-    "runtime": {*CORE_PORTS, "effects", "replay", "replica", "reserve", "tables"},
+    "runtime": {*CORE_PORTS, "effects", "replay", "replica", "reserve", "sessions", "tables"},
     "compiled_replica": {*CORE_PORTS, "context", "effects", "execution", "log", "replica", "report", "tables"},
 }
 """Which modules of the core the others may know. The simulator looks inside: it judges."""

@@ -13,8 +13,8 @@ from quorate import native
 from quorate.core import checkpoints
 from quorate.errors import InvariantViolation
 from quorate.messages.digests import answer_digest
-from quorate.messages.protocol import Inspect, Inspection, NewKey, PrePrepare, Status
-from quorate.messages.reads import Await, ReadReply
+from quorate.messages.protocol import Inspect, Inspection, NewKey, PrePrepare, Reply, Status
+from quorate.messages.reads import Await, Read, ReadReply
 from quorate.storage.votes import NEW_FILE
 from support.needs import NO_NATIVE
 
@@ -38,6 +38,23 @@ async def taken_in(seat: Seat, client: int, *frames: bytes) -> None:
     before = line.link.counters.frames_in
     line.say(*frames)
     await eventually(lambda: line.link.counters.frames_in >= before + len(frames))
+
+
+def test_replies_go_only_to_the_link_that_asked(tmp_path: Path) -> None:
+    seat = Seat(tmp_path)
+
+    async def script() -> None:
+        first, second = seat.clients[0], seat._connect(None, 0)
+        session = await seat.open_session()
+        for timestamp in range(1, 6):
+            first.say(seat.request(0, session, timestamp, b"add 1"))
+            await seat.answer(0, session, timestamp)
+        key = second.authenticator.client_id
+        second.say(*map(second.authenticator.seal_read, (Read(key, 1, (b"get",)), Await(key, 2, b"get", bytes(32)))))
+        await eventually(lambda: len(second.heard(ReadReply)) == 2)
+        assert (first.heard(ReadReply), second.heard(Reply)) == ([], [])
+
+    seat.play(script)
 
 
 def test_most_turns_need_no_python(tmp_path: Path) -> None:

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use crate::links::link::Peer;
 use crate::links::meter::{Meter, Rate};
+use crate::links::routes::Routes;
 use crate::wire::Digest;
 
 /// The open links, found by the peer.
@@ -11,6 +12,7 @@ use crate::wire::Digest;
 pub struct Directory {
     pub replicas: BTreeMap<u64, u64>,
     clients: HashMap<Digest, Vec<u64>>,
+    pub routes: HashMap<Peer, Routes>,
     /// By peer what it has sent. It stays when the links are closed, so dialling again brings a peer no more. There are at
     /// most as many as members and rows of the access table.
     meters: HashMap<Peer, Meter>,
@@ -22,7 +24,10 @@ impl Directory {
         self.meters.entry(peer).or_insert_with(|| Meter::new(rate));
         match peer {
             Peer::Replica(id) => drop(self.replicas.insert(id, link)),
-            Peer::Client(key) => self.clients.entry(key).or_default().push(link),
+            Peer::Client(key) => {
+                self.clients.entry(key).or_default().push(link);
+                self.routes.entry(peer).or_default();
+            }
         }
     }
 
@@ -38,6 +43,7 @@ impl Directory {
                 links.retain(|other| *other != link);
                 if links.is_empty() {
                     self.clients.remove(&key);
+                    self.routes.remove(&peer);
                 }
             }
         }

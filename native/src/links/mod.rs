@@ -7,6 +7,7 @@ mod directory;
 mod link;
 mod meter;
 mod python;
+mod routes;
 mod stream;
 mod tls;
 
@@ -21,6 +22,7 @@ use crate::links::directory::Directory;
 use crate::links::link::{Counters, End, Limits, Link};
 pub use crate::links::link::{Peer, Role};
 use crate::links::meter::Rate;
+use crate::links::routes::BROADCAST_MAX;
 use crate::links::tls::Tls;
 use crate::poller::Poller;
 use crate::wire::Digest;
@@ -75,7 +77,13 @@ impl Switchboard {
             let Some(number) = self.line.pop_front() else { break };
             let Some(link) = self.links.get_mut(&number) else { continue };
             let before = link.counters;
-            let result = link.receive(share, &mut self.buffer, |peer, frame| deliver(number, peer, frame));
+            let mut routes = self.directory.routes.get_mut(&link.peer);
+            let result = link.receive(share, &mut self.buffer, |peer, frame| {
+                if let Some(routes) = &mut routes {
+                    routes.learn(frame, number);
+                }
+                deliver(number, peer, frame)
+            });
             let frames = link.counters.frames_in - before.frames_in;
             left = left.saturating_sub(frames);
             let seconds = self.directory.charge(&link.peer, link.counters.bytes_in - before.bytes_in, frames, now);
@@ -177,8 +185,20 @@ impl Switchboard {
 }
 
 impl Switchboard {
-    /// Queues a frame for the links of a client, but not for those that only look on. Returns how many drop it.
+    /// The open link by which the request to this reply came.
+    fn route(&mut self, key: &Digest, reply: &[u8]) -> Option<u64> {
+        let link = self.directory.routes.get_mut(&Peer::Client(*key))?.find(reply)?;
+        self.links.contains_key(&link).then_some(link)
+    }
+
+    /// Queues a reply for `Roster.receivers`. Returns how many drop it.
     pub fn send_to_client(&mut self, key: &Digest, frame: &[u8]) -> usize {
+        if let Some(link) = self.route(key, frame) {
+            return usize::from(!self.send(link, frame));
+        }
+        if self.directory.client(key).len() > BROADCAST_MAX {
+            return 0;
+        }
         let links = self.directory.client(key).to_vec();
         let looks_on = |link: &u64| self.links.get(link).is_some_and(|link| link.role == Role::Onlooker);
         let links: Vec<u64> = links.into_iter().filter(|link| !looks_on(link)).collect();

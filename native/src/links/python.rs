@@ -139,6 +139,11 @@ impl Switchboard {
         self.note(link, if takes_part { Role::User } else { Role::Onlooker });
     }
 
+    #[pyo3(name = "route")]
+    fn route_from_python(&mut self, client: &[u8], reply: &[u8]) -> Option<u64> {
+        self.route(client.try_into().ok()?, reply)
+    }
+
     fn counters(&self, link: u64) -> (u64, u64, u64, u64, u64, u64) {
         let counters = self.links.get(&link).map(|link| link.counters).unwrap_or_default();
         let Counters { frames_in, frames_out, bytes_in, bytes_out, dropped, refused } = counters;

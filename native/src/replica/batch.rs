@@ -56,8 +56,9 @@ impl Request {
         self.owner.as_ref().map_or_else(|| PyBytes::new(py, &self.frame), |owner| owner.bind(py).clone())
     }
 
+    /// `waiting.key_of`.
     pub fn key(&self) -> Session {
-        (self.client, self.session)
+        (self.client, if self.operations > 0 { self.session } else { wire::place_of(self.session, self.timestamp) })
     }
 }
 

@@ -444,8 +444,9 @@ class RequestForms:
         self._keys = keys
         self._has_macs = has_macs
         self.uses_digests = state_format >= features.REQUEST_DIGESTS
+        self.has_lasting_sessions = state_format >= features.LASTING_SESSIONS
         self.when_costly: Callable[[], None] | None = None
-        """Called when all bytes of a large request have to be authenticated."""
+        """Called when a request would be cheaper in a newer state format."""
 
     def authenticate(self, payload: bytes, is_signed: bool = False) -> bytes:
         """The authentication of a request's bytes. With *is_signed* it is a signature even if the policy is MACs."""
@@ -474,7 +475,7 @@ class ClientAuthenticator:
         """Use the keys of this configuration from now on. A mailbox has to be made anew."""
         self._keys = _Keys(self._key_pair, configuration)
         self._policy = policy_of(configuration)
-        state_format = features.REQUEST_DIGESTS if configuration.chain else configuration.state_format
+        state_format = max(configuration.state_format, features.RECONFIGURATION if configuration.chain else 0)
         self.forms = RequestForms(self._keys, self._policy[Request] is Scheme.VECTOR, state_format)
         """Authenticates requests. It is apart from this object, so that the native mailbox can hold it without a cycle
         of references, which the garbage collector would miss."""

@@ -279,6 +279,7 @@ class AsyncClient:
         configuration = self.configuration = replace(configuration, clients=present.clients)
         self._asks_directly = configuration.settings.read_only_path
         self._authenticator.follow(configuration)
+        self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self.inspections.ask)
         self._replicas.connect(configuration)
         self._mailbox = self._make_mailbox()
         self._let_mailbox_send()

@@ -307,7 +307,7 @@ class Coalescer:
 
     def _free_lane(self, now: int) -> _Lane | None:
         """A session that can send at once. If there is none, one that has to be opened first. Only one is opened at
-        a time: replicas keep one opening of each client waiting, and a later one would take its place."""
+        a time: before state format 4, a later opening makes an earlier one stale."""
         free = [lane for lane in self._lanes if lane.session.is_idle or self._desert(lane)]
         if len(self._lanes) - len(free) >= self._sessions_max:  # one more would close a session that is in use
             return None

@@ -36,7 +36,7 @@ class Openings:
         if self._started is None:
             self._started = now
         timestamp = max(self._least, self._first + (now - self._started) * self._ticks)
-        self._least = timestamp + 1
+        self._first, self._started, self._least = timestamp, now, timestamp + 1  # a clock that was behind catches up
         return timestamp
 
     def pass_by(self, known: int) -> None:

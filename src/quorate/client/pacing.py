@@ -53,7 +53,7 @@ class FixedPacing:
     def __init__(self, configuration: ClusterConfiguration) -> None:
         self.follow(configuration)
         self._next_sample = 0
-        self._has_new_link = False
+        self.links_opened = 0
         self.progress: Callable[[], Sequence[int]] = tuple
         """By replica, a number that changes while its link carries a large frame, and is 0 otherwise."""
 
@@ -81,13 +81,7 @@ class FixedPacing:
 
     def link_opened(self) -> None:
         """There is a new link to a replica."""
-        self._has_new_link = True
-
-    def is_first_on_a_link(self) -> bool:
-        """Whether the request that is sent now is the first since a link opened. It goes to all, as a replica sends no
-        replies by a link that has brought nothing but INSPECT (`runtime.open_links.Roster.audience`)."""
-        is_first, self._has_new_link = self._has_new_link, False
-        return is_first
+        self.links_opened += 1
 
     def samples(self, view: int, now: int) -> bool:
         """Whether the request that is sent now is a sample."""

@@ -34,6 +34,10 @@ _REMEDIES: Final = {
         "the replicas do not know this client's key, or it was revoked: an administrator lets clients in with "
         "`quorate client add`"
     ),
+    Code.TOO_MANY_CONNECTIONS: (
+        "close other connections of this key, use another key, or raise sessions_per_client with `quorate settings`"
+    ),
+    Code.TOO_MANY_FILES: "raise the replicas' hard limit of open files (`ulimit -Hn`, LimitNOFILE), and restart them",
     Code.OTHER_TRANSPORT: (
         "one side's cluster.toml says transport = \"tls\" and the other's does not: all members have the same file; "
         "copy it to whoever has another, and start that one again"

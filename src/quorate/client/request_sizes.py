@@ -7,6 +7,8 @@ from typing import Final
 
 from quorate.auth.authenticator import authentication_bytes
 from quorate.config import ClusterConfiguration
+from quorate.errors import RequestRefused
+from quorate.messages.protocol import OPERATIONS_MAX
 
 OPERATION_HEADER_BYTES: Final = 5
 """An operation adds at most so many bytes to a request, besides its own."""
@@ -15,6 +17,17 @@ OPERATION_HEADER_BYTES: Final = 5
 def request_bytes(configuration: ClusterConfiguration, operations: tuple[bytes, ...]) -> int:
     """An upper bound of the size of a request's frame, which `request_bytes_max` limits."""
     return request_overhead_bytes(configuration) + OPERATION_HEADER_BYTES * len(operations) + sum(map(len, operations))
+
+
+def check_size(configuration: ClusterConfiguration, operations: tuple[bytes, ...]) -> None:
+    """Raise RequestRefused unless the operations fit into one request."""
+    if not 1 <= len(operations) <= OPERATIONS_MAX:
+        raise RequestRefused(f"a request has 1 to {OPERATIONS_MAX} operations, not {len(operations)}: divide them")
+    size, limit = request_bytes(configuration, operations), configuration.settings.request_bytes_max
+    if size > limit:
+        raise RequestRefused(
+            f"the request needs {size} bytes, above the cluster's request_bytes_max of {limit}: make it smaller"
+        )
 
 
 def first_that_fit(configuration: ClusterConfiguration, operations: tuple[bytes, ...]) -> tuple[bytes, ...]:

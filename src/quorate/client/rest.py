@@ -1,4 +1,4 @@
-"""How a client that is far from the replicas keeps a quiet session in use. Pure.
+"""How a client that is far from the replicas keeps a quiet session in use, before state format 4. Pure.
 
 A session that may have been closed is opened anew before the next request (`client.session`). Across sites that triples
 the time of a write. But only a later opening of the same client closes a session (SESS-1), and replicas repeat the

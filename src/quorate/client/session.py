@@ -7,19 +7,12 @@ one correct replica does (B13).
 **Steps.** A session is opened by an ordered request of its own. So what is outstanding is either an `OPENING` or the
 caller's `REQUEST`. `_RULES` says what follows from each outcome in each step.
 
-**Never twice.** The answer "session closed" says that this copy of a request was not executed. An earlier copy may
-have been: any replica can have the request ordered before the session is closed, and again afterwards (C3), while
-the replies to the first copy are lost. That is so even for a request that was sent once, to one replica. So such a
-request fails with its outcome unknown, and is not sent again in another session.
+**Never twice.** A cluster keeps only the sessions of a client that were used last. "Session closed" leaves open whether
+an earlier copy of the request was executed (C3), so the request fails. "Session expired" says that none was, so the
+caller may send it again (SESS-3). Before state format 4 there is no such answer, and an idle session is opened anew.
 
-A cluster keeps only the sessions of a client that were used last. So a quiet session may be closed in favour of
-busier ones. A session that was idle for `IDLE_MICROSECONDS` is therefore opened anew before the next request. What
-remains are clients that use more sessions than they may have within that time. `client.rest` saves that opening
-where it takes long.
-
-**Openings** of a client have growing timestamps, also after a restart and among processes that share its key. They
-come from the wall clock, with random bits below it. If the replicas know a later one, they say so (STALE), and the
-session is opened with a larger one.
+**Timestamps** of openings, and of requests after a rest, come from the wall clock, with random bits below it. If that
+of an opening is too old (STALE), the session is opened with a larger one.
 """
 
 from __future__ import annotations
@@ -32,7 +25,7 @@ from quorate.client.openings import NUMBER_MAX, Openings, Views, number_of
 from quorate.client.outstanding import Outstanding, Step
 from quorate.client.pacing import MAKING_SHARE, FixedPacing
 from quorate.client.pacing import first_interval_of as first_interval_of
-from quorate.client.request_sizes import first_that_fit, request_bytes
+from quorate.client.request_sizes import check_size, first_that_fit
 from quorate.client.rest import SESSIONS_MIN, Rest
 from quorate.client.silence import Reach, explain
 from quorate.client.votes import Ballot, Results
@@ -41,7 +34,7 @@ from quorate.core.estimates import BLOCK_BYTES, SAMPLE_BYTES
 from quorate.core.quorum import designated_of, primary_of, quorums_of
 from quorate.errors import PermissionDenied, RequestFailed, RequestRefused
 from quorate.messages.digests import results_bytes
-from quorate.messages.protocol import OPERATIONS_MAX, SEPARATE_BYTES, Outcome, Reply, Request
+from quorate.messages.protocol import SEPARATE_BYTES, Outcome, Reply, Request
 
 IDLE_MICROSECONDS: Final = 2_000_000
 """A session that was not used for so long may be closed by now (see above)."""
@@ -70,7 +63,8 @@ class SendRequest(NamedTuple):
 class Completed(NamedTuple):
     """The results of the request's operations, in their order. A result is None if the service failed, or if the
     client may only read and the operation may have changed something. If there are fewer results than operations,
-    the others were not executed (EXEC-3): the reply was full, the budget used up, or they no longer fit."""
+    the others were not executed: the reply or budget was used up, they no longer fit (EXEC-3), or the session expired.
+    """
 
     results: Results
     is_restricted: bool = False
@@ -120,6 +114,8 @@ class Session:
         self._openings = Openings(first_open_timestamp, 1 + (first_timestamp - 1) % _SPREAD, ticks)
         self._next_timestamp = first_timestamp
         self._session: int | None = None
+        self._is_lasting = False
+        self._announced_links = 0
         self._last_used = 0
         self._rest: Rest | None = None
         self._operations: tuple[bytes, ...] | None = None
@@ -164,7 +160,7 @@ class Session:
         """Whether a request that begins now has to open a session first."""
         if self._session is None:
             return True
-        is_quiet = now - self._last_used >= IDLE_MICROSECONDS
+        is_quiet = not self._is_lasting and now - self._last_used >= IDLE_MICROSECONDS
         return is_quiet and (self._rest is None or now - self._rest.open_at >= IDLE_MICROSECONDS)
 
     @property
@@ -199,7 +195,7 @@ class Session:
         """Have *operations* executed, together and in this order. Raises RequestRefused if they cannot be sent."""
         if self._operations is not None:
             raise RuntimeError("a session has one outstanding request: wait for it, or abandon it")
-        self._check(operations)
+        check_size(self._configuration, operations)
         self._operations = operations
         if self.needs_opening(now):
             self._open(now)
@@ -211,7 +207,7 @@ class Session:
         outcome is unknown, they are sent again as another request."""
         if self._operations is not None:
             raise RuntimeError("a session has one outstanding request: wait for it, or abandon it")
-        self._check(operations)
+        check_size(self._configuration, operations)
         self._operations = operations
         self._administer(now)
 
@@ -326,7 +322,7 @@ class Session:
         start."""
         if self._session is None or self._to_sign or self.needs_opening(now) or self._pacing.results_time(now):
             return None
-        timestamp, client = self._next_timestamp, self._authenticator.client_id
+        timestamp, client = self._timestamp_at(now), self._authenticator.client_id
         if self._unreliable:
             designated = designated_of(client, self._session, timestamp, self._quorums.replica_count)
             if designated in self._unreliable:
@@ -379,30 +375,30 @@ class Session:
 
     # --------------------------------------------------------------------------------------------- sending
 
-    def _check(self, operations: tuple[bytes, ...]) -> None:
-        if not 1 <= len(operations) <= OPERATIONS_MAX:
-            raise RequestRefused(f"a request has 1 to {OPERATIONS_MAX} operations, not {len(operations)}: divide them")
-        size, limit = request_bytes(self._configuration, operations), self._configuration.settings.request_bytes_max
-        if size > limit:
-            raise RequestRefused(
-                f"the request needs {size} bytes, above the cluster's request_bytes_max of {limit}: make it smaller"
-            )
-
     def _open(self, now: int) -> None:
-        self._session = None
+        forms = self._authenticator.forms
+        if self._session is not None and not forms.has_lasting_sessions and forms.when_costly is not None:
+            forms.when_costly()
+        self._session, self._rest, self._is_lasting = None, None, forms.has_lasting_sessions
         timestamp = self._openings.next(now)
         if timestamp > NUMBER_MAX:
             self._fail(f"the client {self._name()} has used up its opening timestamps: give it a new key")
             return
         opening = Request(self._authenticator.client_id, 0, timestamp, ())
-        if self._configuration.settings.sessions_per_client >= SESSIONS_MIN:
+        if not self._is_lasting and self._configuration.settings.sessions_per_client >= SESSIONS_MIN:
             self._rest = Rest(opening, self._quorums.quorum)
         self._send(Step.OPENING, opening, now)
+
+    def _timestamp_at(self, now: int) -> int:
+        """After a rest it follows the clock, to be above those of the sessions that were closed meanwhile (SESS-3)."""
+        if self._is_lasting and now - self._last_used >= IDLE_MICROSECONDS:
+            return max(self._next_timestamp, self._openings.next(now))
+        return self._next_timestamp
 
     def _request(self, now: int) -> None:
         assert self._session is not None
         assert self._operations is not None
-        timestamp = self._next_timestamp
+        timestamp = self._timestamp_at(now)
         self._next_timestamp = timestamp + 1
         request = Request(self._authenticator.client_id, self._session, timestamp, self._operations)
         self._send(Step.REQUEST, request, now)
@@ -439,9 +435,11 @@ class Session:
         return SendRequest(self._everyone, frame, needs_primary=is_separate)
 
     def _goes_to_all(self, step: Step, now: int) -> bool:
-        """Whether the request that is sent now is a sample (TIMER-5), or the first on a link."""
+        """Whether the request that is sent now is a sample (TIMER-5), or the session's first on a link (SESS-5)."""
         is_sample = step is Step.REQUEST and self._pacing.samples(self._views.believed, now)
-        return self._pacing.is_first_on_a_link() or is_sample
+        announced = self._announced_links if step is Step.REQUEST else 0
+        self._announced_links = self._pacing.links_opened if step is Step.REQUEST else 0
+        return announced < self._pacing.links_opened or is_sample
 
     def _ask_for_results(self, outstanding: Outstanding, now: int) -> None:
         """DIG-4: enough replicas agree on a digest, and the replica that has to send the results has not, or has
@@ -540,11 +538,15 @@ class Session:
         self._operations = None
         self._effects.append(Failed(PermissionDenied(f"the client {self._name()} has no administrator rights")))
 
+    def _on_expired(self, ballot: Ballot, now: int) -> None:
+        self._session = self._operations = None
+        self._effects.append(Completed(()))
+
     def _on_closed(self, ballot: Ballot, now: int) -> None:
         """The session is closed. Whether an earlier copy was executed cannot be known (see above)."""
         self._fail(
             "the session was closed while the request was on its way: outcome unknown, it is not sent again; "
-            "if more processes share this client's key than sessions_per_client allows, give each a key of its own"
+            "raise sessions_per_client, run `quorate upgrade` if it is due, or give each process a key of its own"
         )
 
     def _on_stale_request(self, ballot: Ballot, now: int) -> None:
@@ -581,6 +583,7 @@ _RULES: Final[dict[tuple[Step, int], Callable[[Session, Ballot, int], None]]] = 
     (Step.REQUEST, Outcome.READ_ONLY): Session._on_executed,
     (Step.REQUEST, Outcome.DISK_FULL): Session._on_executed,
     (Step.REQUEST, Outcome.SESSION_CLOSED): Session._on_closed,
+    (Step.REQUEST, Outcome.SESSION_EXPIRED): Session._on_expired,
     (Step.REQUEST, Outcome.STALE): Session._on_stale_request,
     (Step.REQUEST, Outcome.DENIED): Session._on_denied,
     (Step.ACCESS, Outcome.EXECUTED): Session._on_administered,

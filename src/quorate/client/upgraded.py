@@ -1,4 +1,4 @@
-"""Finds out when a cluster that began with an older version is upgraded, so that large requests get cheap (REQ-6)."""
+"""Finds out when a cluster that began with an older version is upgraded, so that requests get cheaper."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ ASK_SECONDS: Final = 5.0
 
 
 class UpgradeWatch:
-    """Asks the replicas for the format of their state, while large requests are sent in the costly form.
+    """Asks the replicas for the format of their state, while requests are sent in a costly way.
 
     f + 1 equal answers would prove the format, which never falls. It takes a quorum, so that few replicas are left
     that have yet to execute the change."""
@@ -28,7 +28,7 @@ class UpgradeWatch:
         self._quorums = quorums_of(replica_count)
         self._inspect = inspect
         self._loop = asyncio.get_running_loop()
-        self._upgraded: set[int] = set()
+        self._formats = [0] * replica_count
         self._asked: dict[int, asyncio.Task[None]] = {}
         self._next_round = 0.0
         forms.when_costly = self._ask_all
@@ -47,13 +47,12 @@ class UpgradeWatch:
             return
         self._next_round = self._loop.time() + ASK_SECONDS
         self._give_up()
-        for replica in set(range(self._quorums.replica_count)) - self._upgraded:
+        for replica in range(self._quorums.replica_count):
             self._asked[replica] = self._loop.create_task(self._ask(replica))
 
     async def _ask(self, replica: int) -> None:
         with suppress(RequestFailed):
-            state_format = (await self._inspect(replica)).state_format
-            if state_format is not None and state_format >= features.REQUEST_DIGESTS:
-                self._upgraded.add(replica)
-        if len(self._upgraded) >= self._quorums.quorum:
-            self._forms.uses_digests = True
+            self._formats[replica] = (await self._inspect(replica)).state_format or 0
+        state_format = sorted(self._formats)[-self._quorums.quorum]
+        self._forms.has_lasting_sessions |= state_format >= features.LASTING_SESSIONS
+        self._forms.uses_digests |= state_format >= features.REQUEST_DIGESTS

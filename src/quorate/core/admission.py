@@ -17,6 +17,7 @@ from quorate.core.ports import Opened
 from quorate.core.quorum import primary_of
 from quorate.core.recoveries import AHEAD, OUTDATED, RECOVERED, recovery_point
 from quorate.core.state import Mode
+from quorate.core.waiting import key_of
 from quorate.errors import AuthenticationFailed, MalformedMessage
 from quorate.messages.codec import Envelope, encode
 from quorate.messages.protocol import (
@@ -218,7 +219,7 @@ def first_unauthentic_request(core: Core, batch: OpenBatch, begin: int = 0) -> i
     (facts 2.2). Returns the place of the first that is not. Those before *begin* are not looked at."""
     for place in range(begin, len(batch.requests)):
         request = batch.requests[place]
-        held = core.waiting.get(request.client, request.session)
+        held = core.waiting.get(*key_of(request))
         if held is not None and held.digest == batch.digests[place]:
             continue
         try:

@@ -20,6 +20,8 @@ PIECE_BYTES: Final = 1024
 
 REPEATED_A_MICROSECOND: Final = 20
 """So many bytes of repeated replies a client gets for each microsecond: 20 MB a second."""
+REPEATED_BURST: Final = 2_000
+"""A client may be so many microseconds ahead of that rate, as its processes all ask at once after a failure."""
 REPEATED_CLIENTS_MAX: Final = 4096
 
 
@@ -27,11 +29,12 @@ def may_repeat(core: Core, client: bytes, size: int) -> bool:
     """REQ-4: whether a reply of this size is repeated to a client. After a large one the client gets none for a
     while. It can ask again, and another replica may have answered it meanwhile.
     """
-    if core.now < core.repeated_until.get(client, 0):
+    paid_until = max(core.now, core.repeated_until.get(client, 0))
+    if paid_until > core.now + REPEATED_BURST:
         return False
     if len(core.repeated_until) >= REPEATED_CLIENTS_MAX:
         core.repeated_until = {one: until for one, until in core.repeated_until.items() if until > core.now}
-    core.repeated_until[client] = core.now + size // REPEATED_A_MICROSECOND
+    core.repeated_until[client] = paid_until + size // REPEATED_A_MICROSECOND
     return True
 
 

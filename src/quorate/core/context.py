@@ -24,6 +24,7 @@ from quorate.core.ports import Authenticator, Entropy, Service
 from quorate.core.quorum import primary_of, quorums_of
 from quorate.core.recoveries import Recoveries
 from quorate.core.replay import Replay
+from quorate.core.sessions import waiting_max
 from quorate.core.state import (
     Checkpoints,
     HandOvers,
@@ -61,9 +62,6 @@ MILLISECOND: Final = 1000
 """All times inside the core are whole microseconds."""
 DOUBTED_MAX: Final = 1024
 """So many clients are doubted at most. Beyond that, the one that was doubted first is believed again."""
-PLACES_PER_SESSION: Final = 2
-"""For each session that a client may have, so many of its requests may wait. Sessions that are being closed have some
-too."""
 
 
 class Core:
@@ -108,7 +106,7 @@ class Core:
         self.log = MessageLog(self.settings.window, self.quorums)
         room = (
             self.settings.waiting_requests_max,
-            PLACES_PER_SESSION * self.settings.sessions_per_client,
+            waiting_max(self.settings),
             self.settings.waiting_bytes_per_client_max,
         )
         self.waiting = WaitingRequests(*room)

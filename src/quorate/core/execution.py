@@ -22,7 +22,7 @@ from quorate.core.disk_table import DiskReport
 from quorate.core.effects import CloseLinks
 from quorate.core.guard import raise_own_trouble
 from quorate.core.log import OpenBatch, Phase
-from quorate.core.normal_case import may_be_undone
+from quorate.core.normal_case import answer_executed, may_be_undone
 from quorate.core.ports import Context
 from quorate.core.replies import send_reply
 from quorate.core.state import Execution, Mode, Tentative
@@ -223,6 +223,8 @@ def finish(core: Core, sequence_number: int, batch: OpenBatch, executions: list[
         if recovery is not None:
             epochs.rise(core, recovery)
         core.waiting.executed(request)
+    for client in dict.fromkeys(one.request.client for one in executions if one.request.session == 0):
+        answer_overtaken(core, client)
     reconfiguration.notice(core)
     if core.tracing:
         outcomes = [
@@ -232,6 +234,14 @@ def finish(core: Core, sequence_number: int, batch: OpenBatch, executions: list[
         core.trace("executed", sequence_number=sequence_number, digest=batch.digest, requests=outcomes)
     if sequence_number % core.settings.checkpoint_interval == 0:
         checkpoints.take(core, sequence_number)
+
+
+def answer_overtaken(core: Core, client: bytes) -> None:
+    """SESS-2: answer the client's waiting requests of session 0 that have become stale. A correct primary may never
+    order them, so they must not keep the timer running."""
+    for request in core.waiting.without_session(client):
+        if answer_executed(core, request):
+            core.waiting.executed(request)
 
 
 def shut_out(core: Core, client: bytes) -> None:

@@ -59,14 +59,10 @@ def on_request(core: Core, opened: Opened) -> None:
 def answer_executed(core: Core, request: Request) -> bool:
     """Repeat the reply of a request that was executed. Returns whether there is nothing left to order (REQ-2)."""
     if request.session == 0:
-        last = core.tables.last_opening(request.client)
-        if last is None or request.timestamp > last.timestamp:
-            return False
-        if request.timestamp == last.timestamp:
-            repeat_reply(core, request, last.outcome, last.results)
-        else:
-            send_reply(core, request, Outcome.STALE, (last.timestamp.to_bytes(8, "big"),))
-        return True
+        verdict = core.tables.judge_opening(request)
+        if verdict is not None:
+            repeat_reply(core, request, verdict.outcome, verdict.results)
+        return verdict is not None
     row = core.tables.session(request.client, request.session)
     if row is None or request.timestamp > row.timestamp:
         return False
@@ -247,8 +243,7 @@ def is_executed(core: Core, request: Request) -> bool:
     if (newcomer := core.tables.members.readiness(request.client)) is not None:
         return request.timestamp <= newcomer.timestamp
     if request.session == 0:
-        last = core.tables.last_opening(request.client)
-        return last is not None and request.timestamp <= last.timestamp
+        return core.tables.judge_opening(request) is not None
     row = core.tables.session(request.client, request.session)
     return row is not None and request.timestamp <= row.timestamp
 

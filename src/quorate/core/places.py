@@ -36,6 +36,10 @@ class Places:
         """How many requests of a client wait."""
         return len(self._sessions.get(client, ()))
 
+    def sessions(self, client: bytes) -> list[int]:
+        """The sessions of a client that have a request waiting."""
+        return list(self._sessions.get(client, ()))
+
     def first(self, client: bytes) -> int:
         """The session of a client whose request has waited longest."""
         return next(iter(self._sessions[client]))

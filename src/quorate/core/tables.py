@@ -22,6 +22,7 @@ from quorate.core.approvals import Approvals
 from quorate.core.disk_table import DiskReport, DiskTable, report_in
 from quorate.core.members import Members
 from quorate.core.recoveries import Recoveries
+from quorate.core.sessions import SessionHistory, Timestamps, sessions_max
 from quorate.errors import MalformedMessage, UnknownStateFormat
 from quorate.headroom import Headroom
 from quorate.messages.access import (
@@ -29,12 +30,14 @@ from quorate.messages.access import (
     Refused,
     encode_access,
 )
-from quorate.messages.digests import reply_digest, results_bytes
+from quorate.messages.digests import are_large, reply_digest, results_bytes
 from quorate.messages.protocol import REQUESTS_MAX, ClientId, Digest, Natural, Outcome, Request
 
 Results = tuple[bytes | None, ...]
 KEPT_BYTES_MAX: Final = 4096
 """Of larger results a session's row has only the digest (REQ-5)."""
+CLIENT_BYTES_MAX: Final = 64 * KEPT_BYTES_MAX
+"""A checkpoint has so many bytes of a client's latest large results, and digests of the others (SESS-4)."""
 GENESIS_SEED: Final = sha256(b"quorate seed").digest()
 
 
@@ -48,10 +51,18 @@ class SessionRow(Struct, array_like=True):
 
 
 class ClientRow(Struct, array_like=True):
-    """A client's sessions, the least recently used first, and what its session 0 executed last."""
+    """A client's sessions, the least recently used first, and the request of session 0 with the largest timestamp."""
 
     opening: SessionRow
     sessions: dict[int, SessionRow]
+    history: SessionHistory | None = None
+    """None until the client opens a session in state format 4."""
+
+
+class _StoredRow(Struct, array_like=True):
+    opening: SessionRow
+    sessions: list[tuple[int, SessionRow]]
+    history: SessionHistory | None = None
 
 
 def row_digest(client: bytes, encoded: bytes) -> bytes:
@@ -111,7 +122,7 @@ class ReplicatedTables:
     def __init__(
         self,
         access: AccessTable,
-        sessions_max: int,
+        sessions_per_client: int,
         recoveries: Recoveries | None = None,
         state_format: int = STATE_FORMAT,
         members: Members | None = None,
@@ -126,7 +137,7 @@ class ReplicatedTables:
         self.disks: Final = DiskTable(() if members is None else members.keys, headroom)
         self.state_format = state_format
         """The format of the replicated state (FORMAT-1): how operations are executed, and what a checkpoint holds."""
-        self._sessions_max = sessions_max
+        self._sessions_per_client = sessions_per_client
         self.agreed_time = AgreedTime(0)
         self.seed = GENESIS_SEED
         self._rows: dict[bytes, ClientRow] = {}
@@ -197,7 +208,9 @@ class ReplicatedTables:
             return Verdict(False, Outcome.DENIED, ())
         row = self.session(request.client, request.session)
         if row is None:
-            return Verdict(False, Outcome.SESSION_CLOSED, ())
+            history = self._rows[request.client].history if request.client in self._rows else None
+            is_expired = history is not None and history.was_never_executed(request.session, request.timestamp)
+            return Verdict(False, Outcome.SESSION_EXPIRED if is_expired else Outcome.SESSION_CLOSED, ())
         if request.timestamp > row.timestamp:
             return Verdict(True, Outcome.EXECUTED, ())
         if request.timestamp == row.timestamp:
@@ -222,17 +235,26 @@ class ReplicatedTables:
         """SESS-1: open a session. Its name follows from the sequence number and the index of the request that opens
         it.
 
-        The timestamps of a client's openings must grow. So none can be replayed to close the client's live sessions:
-        beyond the limit the least recently used session is closed."""
-        verdict = self._judge_opening(request)
+        Beyond the limit the least recently used session is closed. So no opening may be executed twice: replays would
+        close the client's live sessions."""
+        if not self.may_use(request.client):
+            return Verdict(False, Outcome.DENIED, ())
+        verdict = self.judge_opening(request)
         if verdict is not None:
             return verdict
         session = sequence_number * REQUESTS_MAX + index
         results = (session.to_bytes(8, "big"),)
-        row = self._record_opening(request, Outcome.SESSION_OPENED, results)
+        row = self._row_of(request.client)
+        if row.history is None and self.state_format >= features.LASTING_SESSIONS:
+            row.history = SessionHistory(session, session, Timestamps(row.opening.timestamp, []), Timestamps(0, []))
+        self._record_opening(request, Outcome.SESSION_OPENED, results, session)
         row.sessions[session] = SessionRow(0, Outcome.SESSION_OPENED, ())
-        while len(row.sessions) > self._sessions_max:
-            del row.sessions[next(iter(row.sessions))]
+        limit = self._sessions_per_client if row.history is None else sessions_max(self._sessions_per_client)
+        while len(row.sessions) > limit:
+            oldest = next(iter(row.sessions))
+            closed = row.sessions.pop(oldest)
+            if row.history is not None:
+                row.history.closed.add(closed.timestamp, oldest, limit)
         return Verdict(True, Outcome.SESSION_OPENED, results)
 
     def change_access(self, request: Request, sequence_number: int, room: int) -> tuple[Verdict, list[bytes]]:
@@ -243,7 +265,7 @@ class ReplicatedTables:
         are closed and its row is dropped. Its key never comes back (ACCESS-2)."""
         if not self.may_administer(request.client):
             return Verdict(False, Outcome.DENIED, ()), []
-        verdict = self._judge_opening(request)
+        verdict = self.judge_opening(request)
         if verdict is not None:
             return verdict, []
         before = self.access.revoked()
@@ -265,30 +287,57 @@ class ReplicatedTables:
             self._changed.discard(client)
         return Verdict(True, Outcome.EXECUTED, tuple(results)), revoked
 
-    def _judge_opening(self, request: Request) -> Verdict | None:
-        """How a request of session 0 is answered if it is not to be executed; None: it is to be executed."""
-        if not self.may_use(request.client):
-            return Verdict(False, Outcome.DENIED, ())
-        last = self.last_opening(request.client)
-        if last is None or request.timestamp > last.timestamp:
+    def judge_opening(self, request: Request) -> Verdict | None:
+        """SESS-2: how a request of session 0 is answered if it is not to be executed; None: it is to be executed."""
+        row = self._rows.get(request.client)
+        if row is None or request.timestamp > row.opening.timestamp:
             return None
-        if request.timestamp == last.timestamp:
-            return Verdict(False, last.outcome, last.results)
-        return Verdict(False, Outcome.STALE, (last.timestamp.to_bytes(8, "big"),))
+        if request.timestamp == row.opening.timestamp:
+            return Verdict(False, row.opening.outcome, row.opening.results)
+        if row.history is not None and not request.operations:
+            session = row.history.opened.session_at(request.timestamp)
+            if session is None and request.timestamp > row.history.opened.floor:
+                return None
+            if session:
+                return Verdict(False, Outcome.SESSION_OPENED, (session.to_bytes(8, "big"),))
+        return Verdict(False, Outcome.STALE, (row.opening.timestamp.to_bytes(8, "big"),))
 
-    def _record_opening(self, request: Request, outcome: int, results: Results) -> ClientRow:
-        opening = SessionRow(request.timestamp, outcome, results)
-        row = self._rows.setdefault(request.client, ClientRow(opening, {}))
-        row.opening = opening
+    def _row_of(self, client: bytes) -> ClientRow:
+        return self._rows.setdefault(client, ClientRow(SessionRow(0, Outcome.STALE, ()), {}))
+
+    def _record_opening(self, request: Request, outcome: int, results: Results, session: int = 0) -> None:
+        row = self._row_of(request.client)
+        if request.timestamp >= row.opening.timestamp:
+            row.opening = SessionRow(request.timestamp, outcome, results)
+        if row.history is not None:
+            row.history.last = max(row.history.last, session)
+            row.history.opened.add(request.timestamp, session, sessions_max(self._sessions_per_client))
         self._changed.add(request.client)
-        return row
+
+    def trim_results(self) -> list[tuple[Request, bytes, Results]]:
+        """SESS-4: replace the results beyond `CLIENT_BYTES_MAX` by their digests. Returns them, for `LargeResults`."""
+        trimmed = []
+        for client in sorted(self._changed):
+            if self._rows[client].history is None:
+                continue
+            room = CLIENT_BYTES_MAX
+            for session, row in reversed(self._rows[client].sessions.items()):
+                if isinstance(row.results, bytes) or not are_large(row.results):
+                    continue
+                room -= results_bytes(row.results)
+                if room < 0:
+                    digest = reply_digest(row.outcome, row.results)
+                    trimmed.append((Request(client, session, row.timestamp, ()), digest, row.results))
+                    row.results = digest
+        return trimmed
 
     def snapshot(self) -> TablesSnapshot:
         """The tables as they are now. It costs what changed since the last snapshot, and a pointer for each client."""
         for client in sorted(self._changed):  # a set of bytes has another order in every process
             row = self._rows[client]
             # Sessions as a list: their order, least recently used first, is part of what is agreed.
-            encoded = msgspec.msgpack.encode((row.opening, list(row.sessions.items())))
+            fields = (row.opening, list(row.sessions.items()))
+            encoded = msgspec.msgpack.encode(fields if row.history is None else (*fields, row.history))
             self._encoded[client] = encoded
             self._digests[client] = row_digest(client, encoded)
         self._changed.clear()
@@ -315,10 +364,8 @@ class ReplicatedTables:
         rows: dict[bytes, ClientRow] = {}
         try:
             for client, encoded in snapshot.rows.items():
-                opening, sessions = msgspec.msgpack.decode(
-                    encoded, type=tuple[SessionRow, list[tuple[int, SessionRow]]]
-                )
-                rows[client] = ClientRow(opening, dict(sessions))
+                stored = msgspec.msgpack.decode(encoded, type=_StoredRow)
+                rows[client] = ClientRow(stored.opening, dict(stored.sessions), stored.history)
         except msgspec.DecodeError as error:
             raise MalformedMessage(f"not a row of the client table: {error}") from None
         self.access.restore(snapshot.access)

@@ -16,6 +16,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from quorate.core.places import Places, Turn
+from quorate.core.sessions import FIRST_OPENING, place_of
 from quorate.messages.protocol import SEPARATE_BYTES, Request
 from quorate.messages.reads import Read
 
@@ -24,6 +25,11 @@ SessionKey = tuple[bytes, int]
 EARLIER_MAX: Final = 64
 """So many large requests of a session are held besides the one that waits. Over a long link TCP delivers in bursts what
 a client has sent during a round trip."""
+
+
+def key_of(request: Request) -> SessionKey:
+    """Where a request waits. Each opening has its own place (SESS-2). Other requests of session 0 share one."""
+    return request.client, request.session if request.operations else place_of(request.session, request.timestamp)
 
 
 class Waiting(NamedTuple):
@@ -132,7 +138,7 @@ class WaitingRequests:
 
         *is_ordered*: it came inside a PRE-PREPARE, so the primary need not order it again."""
         request = waiting.request
-        key = (request.client, request.session)
+        key = key_of(request)
         present = self._entries.get(key)
         if present is not None and present.request.timestamp >= request.timestamp:
             if present.request.timestamp > request.timestamp and not is_ordered:  # a PRE-PREPARE has overtaken it
@@ -172,6 +178,11 @@ class WaitingRequests:
         """The waiting request of a session."""
         return self._entries.get((client, session))
 
+    def without_session(self, client: bytes) -> list[Request]:
+        """The client's waiting requests of session 0."""
+        places = self._places.sessions(client)
+        return [self._entries[client, place].request for place in places if not 0 < place < FIRST_OPENING]
+
     def bytes_of(self, client: bytes) -> int:
         """The bytes of the requests of one client that wait."""
         return self._bytes.get(client, 0)
@@ -205,7 +216,7 @@ class WaitingRequests:
 
     def mark_ordered(self, request: Request) -> None:
         """A PRE-PREPARE of this view orders the request, so this view's primary need not order it again."""
-        key = (request.client, request.session)
+        key = key_of(request)
         present = self._entries.get(key)
         if present is not None and present.request.timestamp == request.timestamp:
             self._unready(key)
@@ -217,7 +228,7 @@ class WaitingRequests:
 
     def executed(self, request: Request) -> None:
         """The session has executed this timestamp: the requests up to it do not wait any more."""
-        key = (request.client, request.session)
+        key = key_of(request)
         present = self._entries.get(key)
         if present is not None and present.request.timestamp <= request.timestamp:
             self._remove(key)
@@ -232,12 +243,12 @@ class WaitingRequests:
 
     def keep_back(self, request: Request, now: int) -> None:
         """Keep a request back, to pass it on to the primary later (SEP-4)."""
-        self._kept_back[request.client, request.session] = now
+        self._kept_back[key_of(request)] = now
 
     def take_kept_back(self, request: Request) -> bool:
         """Keep the request of this session back no longer. Returns whether it was kept back and has to be passed on,
         as the primary has not ordered it."""
-        key = (request.client, request.session)
+        key = key_of(request)
         was_kept_back = self._kept_back.pop(key, None) is not None
         return was_kept_back and key in self._ready.get(request.client, ())
 

@@ -316,6 +316,8 @@ class Outcome:
     read."""
     DISK_FULL: Final = 6
     """Not executed: the operations may grow the state, and the disks are nearly full."""
+    SESSION_EXPIRED: Final = 7
+    """The session is closed, and no copy of this request was executed. It may be sent in another session (SESS-3)."""
 
 
 class BackupAnswer:

@@ -18,6 +18,8 @@ class Code(StrEnum):
     OTHER_CONFIGURATION = auto()
     OTHER_TRANSPORT = auto()
     OTHER_VERSION = auto()
+    TOO_MANY_CONNECTIONS = auto()
+    TOO_MANY_FILES = auto()
     OWN_KEY_REFUSED = auto()
     OWN_CERTIFICATE_REFUSED = auto()
     CERTIFICATE_EXPIRED = auto()

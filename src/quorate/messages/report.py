@@ -121,6 +121,8 @@ class Report(Struct, frozen=True, kw_only=True):
     links: dict[str, str] = {}
     """For each other replica `CONNECTED`, or why not."""
     client_links: Natural = 0
+    full_clients: list[str] = []
+    """Some of the clients that are at their limit of connections."""
     configuration_read_only: bool = False
     outdated_clients: list[str] = []
     dropped_frames: Natural = 0

@@ -6,6 +6,7 @@ A *problem* makes the cluster unhealthy. A *note* is worth knowing, but nothing 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from statistics import median_low
 from typing import Any, Final, NamedTuple
@@ -57,7 +58,7 @@ def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
     for apart, text in clocks(replicas):
         (problems if apart > 1000 * terms.clock_skew_ms else notes).append(text)
     notes += [text for _, text in agreed_time(replicas, terms.quorums)]
-    notes += [*certificates(replicas), *_versions(replicas, terms.quorums)]
+    notes += [*certificates(replicas), *_versions(replicas, terms.quorums), *full_clients(replicas, terms.quorums)]
     return Findings(problems, notes)
 
 
@@ -174,6 +175,16 @@ def agreed_time(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[tuple
         needs_reset = ahead > AHEAD_MAX
         remedy = "correct the clocks, then run `quorate reset-time DIR`" if needs_reset else "they will catch up soon"
         yield needs_reset, f"the agreed time is {ahead / 1e6:.0f} seconds ahead of the replicas' clocks: {remedy}"
+
+
+def full_clients(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
+    """The clients whose next connection f + 1 replicas would refuse."""
+    told = Counter(name for replica in replicas for name in set(replica.full_clients))
+    for name in sorted(name for name, count in told.items() if count >= quorums.weak):
+        yield (
+            f"{name} is at its limit of connections, so new ones are refused: "
+            "use more keys, or raise sessions_per_client with `quorate settings`"
+        )
 
 
 def certificates(replicas: Sequence[Replica]) -> Iterator[str]:

@@ -232,6 +232,7 @@ def _sameness(case: _Case) -> Trial:
         Finding("soon" if SETTING_CLASSES.get(name) == "local" else "now", text)
         for name, text in diagnosis.differing_settings(case.replicas)
     ]
+    findings += _all("now", diagnosis.full_clients(case.replicas, case.quorums))
     findings += _all("now", diagnosis.who_lacks_format(case.answering, case.report.state_format or 0))
     for field, name in (("version", "Quorate"), ("python", "Python")):
         versions = {replica.id: getattr(replica, field) for replica in case.answering if getattr(replica, field)}

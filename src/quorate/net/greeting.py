@@ -20,6 +20,7 @@ from quorate.net.handshake import (
     HandshakeRefused,
     Hello,
     Identity,
+    OverLimit,
     Peer,
     Refusal,
     Role,
@@ -45,6 +46,7 @@ class Greeting(asyncio.Protocol):
         on_refused: Callable[[Greeting, Reason], None],
         *,
         only_asks: bool = False,
+        over_limit: OverLimit | None = None,
     ) -> None:
         """With *only_asks* it hears the other's HELLO first, and says its own only to the expected key, or if one
         side lacks the chain. Who asks may be no member, and would be logged as a stranger."""
@@ -52,7 +54,7 @@ class Greeting(asyncio.Protocol):
         self._number = identity.number
         self._owes_hello = only_asks
         self._only_asks = only_asks
-        self._handshake = Handshake(identity, role, secrets.token_bytes(NONCE_BYTES), expected_public_key)
+        self._handshake = Handshake(identity, role, secrets.token_bytes(NONCE_BYTES), expected_public_key, over_limit)
         self._timeout_seconds = timeout_seconds
         self._on_peer = on_peer
         self._on_refused = on_refused

@@ -94,6 +94,8 @@ class Refusal(IntEnum):
     CERTIFICATE = 12
     TLS = 13
     MOVED = 14
+    KEY_LIMIT = 15
+    FILE_LIMIT = 16
 
     @property
     def text(self) -> str:
@@ -116,6 +118,8 @@ _TEXTS: Final = {
     Refusal.CERTIFICATE: "certificate not accepted",
     Refusal.TLS: "TLS failed",
     Refusal.MOVED: "one side is in an earlier configuration",
+    Refusal.KEY_LIMIT: "the key has all the connections that sessions_per_client allows",
+    Refusal.FILE_LIMIT: "the replica is at its limit of open files",
 }
 _CODES: Final = {
     Refusal.VERSION: Code.OTHER_VERSION,
@@ -123,6 +127,8 @@ _CODES: Final = {
     Refusal.WITHOUT_TLS: Code.OTHER_TRANSPORT,
     Refusal.WITH_TLS: Code.OTHER_TRANSPORT,
     Refusal.CERTIFICATE: Code.CERTIFICATE_INVALID,
+    Refusal.KEY_LIMIT: Code.TOO_MANY_CONNECTIONS,
+    Refusal.FILE_LIMIT: Code.TOO_MANY_FILES,
     Refusal.MOVED: Code.OTHER_CONFIGURATION,
 }
 _THEIR_CODES: Final = _CODES | {
@@ -263,10 +269,21 @@ def _peers_of(configuration: ClusterConfiguration) -> dict[bytes, Peer]:
     return {peer.public_key: peer for peer in peers}
 
 
+OverLimit = Callable[[Peer], Refusal | None]
+"""Returns the limit that another link of this peer would exceed."""
+
+
 class Handshake:
     """One side of a handshake: bytes in, bytes out. `peer` is set once the other side has proved itself."""
 
-    def __init__(self, identity: Identity, role: Role, nonce: bytes, expected_public_key: bytes | None = None) -> None:
+    def __init__(
+        self,
+        identity: Identity,
+        role: Role,
+        nonce: bytes,
+        expected_public_key: bytes | None = None,
+        over_limit: OverLimit | None = None,
+    ) -> None:
         if len(nonce) != NONCE_BYTES:
             raise ValueError(f"the nonce of a handshake has {NONCE_BYTES} bytes, not {len(nonce)}")
         self.peer: Peer | None = None
@@ -276,6 +293,7 @@ class Handshake:
         """The name of the connection below, which is equal at both ends. With TLS it has to be set before `feed`."""
         self._identity = identity
         self._role = role
+        self._over_limit = over_limit
         self._expected = expected_public_key
         self._received = b""
         self._claimed: Peer | None = None
@@ -351,7 +369,12 @@ class Handshake:
             raise HandshakeRefused(Refusal.UNKNOWN_KEY)
         if self._expected is not None and public_key != self._expected:
             raise HandshakeRefused(Refusal.OTHER_KEY)
+        self._check_limits(peer)  # before our PROOF, after which the other side reads no refusal
         return peer
+
+    def _check_limits(self, peer: Peer) -> None:
+        if self._over_limit is not None and (refusal := self._over_limit(peer)) is not None:
+            raise HandshakeRefused(refusal, detail=peer.name)
 
     def _await_proof(self, claimed: Peer) -> None:
         kind = self._received[:1]
@@ -368,6 +391,7 @@ class Handshake:
         if self._identity.peer(claimed.public_key) is None:  # it has left, or was revoked since its HELLO
             has_left = claimed.public_key in self._identity.former_peers
             raise HandshakeRefused(Refusal.MOVED if has_left else Refusal.UNKNOWN_KEY)
+        self._check_limits(claimed)  # other handshakes may have ended meanwhile
         self.peer = claimed if self._identity.version == 1 else claimed._replace(half=proof[:HALF_BYTES])
 
     def _prove(self, peer: Peer) -> bytes:

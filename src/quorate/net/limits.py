@@ -25,9 +25,10 @@ class LinkLimits(NamedTuple):
     """The connection may take so long, and then the other side's HELLO and PROOF."""
     handshakes_max: int = 256
     """So many connections may be open that have not proved who they are. Beyond that the oldest is closed."""
-    links_per_client_max: int = 64
-    """A client may have so many links, one for each process with its key. A replica has one. Beyond that the oldest
-    is closed."""
+    links_per_client_max: int = 1024
+    """A client may have so many links, one for each process with its key. Further ones are refused."""
+    files_max: int = 65_536
+    """With so many links in all, clients are refused, so that descriptors are left for storage and other replicas."""
 
 
 class Meter:

@@ -57,6 +57,7 @@ __all__ = [
 LINKS_OPENED: Final = "links opened"
 REPLACED: Final = "replaced by a newer link of the same peer"
 _COUNTERS_MAX: Final = 64
+_BACKLOG: Final = 2048
 _OTHERS: Final = "others"
 _RECONNECT_SECONDS: Final = 0.05
 _RECONNECT_SECONDS_MAX: Final = 2.0
@@ -183,7 +184,7 @@ class Listener:
         loop = asyncio.get_running_loop()
         try:
             hosts = await host_name(host).addresses() if host else None  # no host: all interfaces
-            self._server = await loop.create_server(self._accept, hosts, port, backlog=256)
+            self._server = await loop.create_server(self._accept, hosts, port, backlog=_BACKLOG)
         except (OSError, UnicodeError) as error:
             if isinstance(error, OSError) and error.errno == EADDRINUSE:
                 why = "is taken: stop what listens there, or choose another port"
@@ -217,12 +218,28 @@ class Listener:
             # Not the newest: a flood of silent connections would keep everyone else out.
             next(iter(self._greetings)).refuse(Refusal.TOO_MANY)
         identity = self._opener.identity
-        greeting = Greeting(identity, Role.LISTENER, None, limits.handshake_seconds, self._on_peer, self._on_refused)
+        greeting = Greeting(
+            identity,
+            Role.LISTENER,
+            None,
+            limits.handshake_seconds,
+            self._on_peer,
+            self._on_refused,
+            over_limit=self._over_limit,
+        )
         if self._is_closing:
             greeting.close()
         else:
             self._greetings[greeting] = None
         return self._opener.carry(greeting, Role.LISTENER)
+
+    def _over_limit(self, peer: Peer) -> Refusal | None:
+        limits = self._opener.limits
+        if peer.replica_id is not None:
+            return None
+        if len(self._links.get(peer.public_key, ())) >= limits.links_per_client_max:
+            return Refusal.KEY_LIMIT
+        return Refusal.FILE_LIMIT if sum(map(len, self._links.values())) >= limits.files_max else None
 
     def _on_refused(self, greeting: Greeting, reason: Reason) -> None:
         del self._greetings[greeting]
@@ -237,8 +254,7 @@ class Listener:
         del self._greetings[greeting]
         link = self._opener.open(peer, transport, self._on_gone)
         links = self._links.setdefault(peer.public_key, [])
-        links_max = self._opener.limits.links_per_client_max if peer.replica_id is None else 1
-        while len(links) >= links_max:
+        if links and peer.replica_id is not None:
             links.pop(0).close(REPLACED)
         links.append(link)
         _count(self.counters, LINKS_OPENED)
@@ -305,8 +321,6 @@ class Dialer:
         """The open link; None: there is none."""
         self.dropped = 0
         """Frames that were sent while there was no link."""
-        self.has_failed = False
-        """Whether a connection has failed or ended so far."""
         self._failure = Reason("no answer yet")
         self._host, self._port, self._name = host, port, host_name(host)
         self._dialed: tuple[str, int] | None = None
@@ -449,6 +463,6 @@ class Dialer:
         self._fail(Reason(reason, link.close_code, link.close_summary))
 
     def _fail(self, reason: Reason) -> None:
-        self._failure, self.has_failed = reason, True
+        self._failure = reason
         _count(self.counters, reason.summary or reason.text)
         self._over.set()

@@ -104,10 +104,10 @@ class Assembly:
         self.service: Final = WatchedService(found.service, self.telemetry, attempts.words)
         self.replica: Replica = self._replica(attempts, fittings.tracing, ended)
         self.results: Final = self._note_results()
-        roster = self.roster = Roster()
+        self.switchboard: Final = switchboard_if_compiled()
+        roster = self.roster = Roster(None if self.switchboard is None else self.switchboard.route)
         self.reachability: Final = self._check_newcomers(clock)
         refusals = Refusals(self.telemetry.refused)
-        self.switchboard: Final = switchboard_if_compiled()
         driver = self.driver = self._driver(fittings)
         self.credentials: Credentials | None = None
         """Its TLS certificate, as soon as it listens."""

@@ -12,9 +12,10 @@ from functools import partial
 from typing import Any, Final
 
 from quorate import system
-from quorate.config import ClusterConfiguration
+from quorate.config import ClusterConfiguration, Settings
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay
+from quorate.core.sessions import connections_max
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.folders.folder import HasLeft, ReplicaFolder
 from quorate.folders.member_folders import enter, forget_left
@@ -292,13 +293,22 @@ def _until_signal() -> Iterator[asyncio.Future[bool]]:
         yield end
 
 
+def _link_limits(settings: Settings) -> LinkLimits:
+    connections, files = connections_max(settings.sessions_per_client), system.allow_open_files(_FILES)
+    return LinkLimits(
+        client_rate=Rate(settings.client_bytes_per_second, settings.client_requests_per_second),
+        handshakes_max=min(4 * connections, files // 8),  # after a restart all clients connect at once
+        links_per_client_max=connections,
+        files_max=files * 3 // 4,
+    )
+
+
 async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]]:
     """Listen, and connect to the replicas with lower ids, so that there is one link for each pair."""
     folder = assembly.folder
     identity = Identity(folder.key_pair, folder.configuration, assembly.name_of_client, assembly.half, assembly.hear_of)
     members = folder.configuration.replicas
-    settings = folder.configuration.settings
-    limits = LinkLimits(client_rate=Rate(settings.client_bytes_per_second, settings.client_requests_per_second))
+    limits = _link_limits(folder.configuration.settings)
     credentials = assembly.credentials
     refused = assembly.telemetry.handshake_refused
     listener = await listen(

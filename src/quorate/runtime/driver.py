@@ -75,9 +75,13 @@ class Outlet:
                 for link in self._roster.replicas():
                     self._send(link, effect.frame)
             elif isinstance(effect, SendReply):
-                find = self._roster.backing_up if isinstance(effect.message, BackupPieces) else self._roster.audience
-                for link in find(effect.message.client):
-                    self._send(link, effect.frame)
+                reply, frame = effect
+                if isinstance(reply, BackupPieces):
+                    links = self._roster.backing_up(reply.client)
+                else:
+                    links = self._roster.receivers(reply, frame)
+                for link in links:
+                    self._send(link, frame)
             else:
                 self._release_rare(effect)
 

@@ -224,8 +224,8 @@ class Node:
         now = self._clock.now()
         wall = self._clock.wall()
         for link, frame in self._inbox.take(TURN_FRAMES_MAX):
-            peer = link.peer
-            if self._core.take(frame, peer.replica_id, peer.public_key, now, wall):
+            peer, needs_route = link.peer, link.peer.replica_id is None and not link.is_compiled
+            if not needs_route and self._core.take(frame, peer.replica_id, peer.public_key, now, wall):
                 continue
             opened = self._reception.open(link, frame)
             if opened is None:
@@ -234,6 +234,8 @@ class Node:
                 self._roster.looks_on(link)
                 self._inspect(link, opened.message)
                 continue
+            if needs_route:
+                self._roster.learn_route(link, opened.message)
             if peer.replica_id is None:
                 self._roster.takes_part(link)
             if peer.replica_id is None and isinstance(opened.message, FetchBackup):

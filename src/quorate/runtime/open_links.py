@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import chain
 
+from quorate.messages.protocol import Message, Reply
+from quorate.messages.reads import ReadReply
 from quorate.runtime.ports import Link
+from quorate.runtime.routes import BROADCAST_MAX, Routes
 
 
 class Roster:
     """The open links, found by the peer."""
 
-    def __init__(self) -> None:
+    def __init__(self, native_route: Callable[[bytes, bytes], Link | None] | None = None) -> None:
+        self._native_route = native_route
+        self._routes: dict[bytes, Routes] = {}
+        """By client, for the links that Python reads."""
         self._replicas: dict[int, Link] = {}
         self._clients: dict[bytes, list[Link]] = {}
         self._users: set[Link] = set()
@@ -55,6 +61,7 @@ class Roster:
             self._clients[peer.public_key] = links
         else:
             self._clients.pop(peer.public_key, None)
+            self._routes.pop(peer.public_key, None)
 
     def replica(self, replica_id: int) -> Link | None:
         """The link to one replica."""
@@ -89,8 +96,24 @@ class Roster:
         """The links by which a client gets such parts. A gateway with the same key would get the whole state too."""
         return [link for link in self.client(public_key) if link in self._backing_up]
 
+    def learn_route(self, link: Link, message: Message) -> None:
+        """A client's message came by a link that Python reads."""
+        key = link.peer.public_key
+        if key not in self._routes:
+            self._routes[key] = Routes()
+        self._routes[key].learn(message, link)
+
+    def receivers(self, reply: Reply | ReadReply, frame: bytes) -> Iterable[Link]:
+        """SESS-5: the links that get a reply."""
+        link = self._routes[reply.client].find(reply) if reply.client in self._routes else None
+        if link not in self._others:
+            link = None if self._native_route is None else self._native_route(reply.client, frame)
+        if link is not None:
+            return (link,)
+        return self.audience(reply.client) if len(self._clients.get(reply.client, ())) <= BROADCAST_MAX else ()
+
     def audience(self, public_key: bytes) -> Iterable[Link]:
-        """The links by which a client gets its replies: all but those that only look on. Example: `quorate up` watches
+        """The links that get a reply without a route: all but those that only look on. Example: `quorate up` watches
         its cluster with the same key as the gateway. Without this rule each reply would wake up both of them."""
         links = self._clients.get(public_key, ())
         return [link for link in links if link not in self._onlookers] if self._onlookers else links
@@ -98,6 +121,10 @@ class Roster:
     def client_links(self) -> Iterable[Link]:
         """The links of all clients."""
         return chain.from_iterable(self._clients.values())
+
+    def clients_with(self, link_count: int) -> list[str]:
+        """The names of the clients that have at least so many links."""
+        return sorted(links[0].peer.name for links in self._clients.values() if len(links) >= link_count)
 
     def client_link_count(self) -> int:
         """How many links lead to clients."""

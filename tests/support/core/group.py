@@ -95,10 +95,13 @@ class Group:
         holds_commits: bool = False,
         rules: Callable[..., Replica] | None = None,
         service: Callable[[], CounterService] | None = None,
+        state_format: int | None = None,
     ) -> None:
         settings = settings or Settings()
         delay = settings.commit_delay_ms if holds_commits else 0
         self.configuration = configuration_of(replica_count, replace(settings, commit_delay_ms=delay))
+        if state_format is not None:
+            self.configuration = replace(self.configuration, state_format=state_format)
         self.entropy = drawn() if has_entropy else None
         self.authenticators = [
             ReplicaAuthenticator(number, key_pair(number + 1), self.configuration) for number in range(replica_count)

@@ -123,15 +123,15 @@ class ChangingWorld(World):
         """The ids of the other replicas."""
         return [at for at in range(self.configurations[replica].replica_count) if at != self.id_at(replica)]
 
-    def address_of(self, client: bytes) -> int | None:
-        """Below zero, so that it is not taken for an id."""
-        return None if (address := self._addresses.get(client)) is None else ~address
+    def processes_of(self, client: bytes) -> list[int]:
+        """Below zero, so that they are not taken for ids."""
+        return [] if (address := self._addresses.get(client)) is None else [~address]
 
     def connect(self, replica: int) -> None:
         """These networks have no connections."""
 
     def transmit(self, sender: int, receiver: int, frame: bytes) -> None:
-        """Give a frame to the network. *receiver* is an id in the sender's configuration, or from `address_of`."""
+        """Give a frame to the network. *receiver* is an id in the sender's configuration, or from `processes_of`."""
         configuration = self.configurations[sender]
         if receiver >= configuration.replica_count or self._is_withheld(sender, receiver, frame):
             return

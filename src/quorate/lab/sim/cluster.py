@@ -27,7 +27,7 @@ class Cluster(NamedTuple):
 def cluster_of(plan: Plan) -> Cluster:
     """The cluster that a plan runs."""
     replica_keys = tuple(key_pair("replica", at) for at in range(plan.replicas))
-    client_keys = tuple(key_pair("client", at) for at in range(len(plan.clients)))
+    client_keys = tuple(key_pair("client", 0 if one.shares_key else at) for at, one in enumerate(plan.clients))
     strangers = {change.client for change in plan.access if not change.is_revoked}
     configuration = ClusterConfiguration(
         cluster_id="51" * 16,
@@ -39,7 +39,7 @@ def cluster_of(plan: Plan) -> Cluster:
                 f"client-{at}", pair.public_key.hex(), administrator=bool(plan.access or plan.changes) and at == 0
             )
             for at, pair in enumerate(client_keys)
-            if at not in strangers
+            if at not in strangers and not (at and plan.clients[at].shares_key)
         ),
         settings=plan.settings,
     )

@@ -62,8 +62,8 @@ class Surroundings(Protocol):
     def connect(self, replica: int) -> None:
         """A replica has started."""
 
-    def address_of(self, client: bytes) -> int | None:
-        """The address of a client, if it belongs to this world."""
+    def processes_of(self, client: bytes) -> list[int]:
+        """The addresses of the processes that have a client's key."""
 
     def tell(self, node: int, text: str, kind: NoteKind | None = None) -> None:
         """Tell whoever reads the trace."""
@@ -471,7 +471,7 @@ class ReplicaNode:
         if isinstance(self.behaviour, Replica):
             self.service.tell_oldest(self.behaviour.last_executed)
             self._judge.see_sent(self.address, effect.message)
-        if (client := self._world.address_of(effect.message.client)) is not None:
+        for client in self._world.processes_of(effect.message.client):
             self._world.transmit(self.address, client, effect.frame)
 
     def _persist(self, effect: Persist) -> None:

@@ -296,6 +296,10 @@ class ClientPlan(Struct, frozen=True):
     """The one kind of operation that it asks for, for example `append`. Empty: all kinds."""
     beat: int = 0
     """It makes requests only at multiples of this time, so that several clients ask together. 0: at any time."""
+    shares_key: bool = False
+    """Whether it has the first client's key."""
+    is_recycled: bool = False
+    """Whether a new process makes each request."""
 
 
 class AccessChange(Struct, frozen=True):

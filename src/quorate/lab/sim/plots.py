@@ -151,6 +151,38 @@ def draw_slow_clients(cast: Cast) -> Plan:
     )
 
 
+def draw_shared_key(cast: Cast) -> Plan:
+    """Short-lived processes displace the sessions of others with their key. These rest, or miss their replies for so
+    long that their sessions are closed when they ask again (SESS-3)."""
+    random, safety = cast.random, 8 * SECOND
+    settings = replace(cast.settings(400, random.choice((4, 16))), sessions_per_client=1)
+    busy = ClientPlan(30, think=100 * MILLISECOND, verb="append", shares_key=True)
+    resting = ClientPlan(3, think=4 * SECOND, verb="append", shares_key=True)
+    recycled = ClientPlan(30, beat=200 * MILLISECOND, shares_key=True, is_recycled=True)
+    deaf, replaced = random.randrange(SECOND), random.randrange(safety - SECOND)
+    replicas = range(cast.replicas)
+    faults = (
+        Cut(
+            deaf,
+            deaf + random.randint(2, 6) * SECOND,
+            "replies to a client",
+            tuple((replica, cast.replicas) for replica in replicas),
+        ),
+        Cut(replaced, replaced + SECOND, "from the primary", tuple((0, backup) for backup in replicas[1:])),
+    )
+    return Plan(
+        seed=cast.seed,
+        profile=cast.profile,
+        replicas=cast.replicas,
+        settings=settings,
+        network=NetworkPlan(),
+        clients=(busy, resting, resting, *(recycled,) * 4),
+        faults=tuple(sorted(faults, key=lambda fault: fault.at)),
+        safety=safety,
+        liveness=time_to_heal(settings, cast.replicas) + 4 * safety,
+    )
+
+
 def draw_busy_backups(cast: Cast) -> Plan:
     """Some backups, or all, are short of CPU. The primary is prompt, so no view should end."""
     random, safety = cast.random, 6 * SECOND
@@ -234,7 +266,7 @@ def draw_crowd(cast: Cast) -> Plan:
         seed=cast.seed,
         profile=cast.profile,
         replicas=replicas,
-        settings=replace(cast.settings(timeout, 64), view_change_timeout_max_ms=64 * timeout),
+        settings=replace(cast.settings(timeout, 64), view_change_timeout_max_ms=64 * timeout, sessions_per_client=4),
         network=NetworkPlan(),
         clients=(
             ClientPlan(3, think=timeout * MILLISECOND),

@@ -52,6 +52,7 @@ from quorate.lab.sim.plots import (
     draw_last_words,
     draw_missed_views,
     draw_questions,
+    draw_shared_key,
     draw_slow_clients,
 )
 from quorate.lab.sim.reads import with_reads
@@ -207,6 +208,9 @@ PROFILES: Final[dict[str, Profile]] = {
         tuple(SHAPES),
         ("cut", "pause", "crash"),
         traitors=True,
+    ),
+    "shared-key": Profile(
+        "processes of one key come, go, rest and miss replies", plot=draw_shared_key, needs_own_settings=True
     ),
     "busy-backups": Profile("backups are short of CPU, and read their messages late", plot=draw_busy_backups),
 }

@@ -69,6 +69,7 @@ OUTCOMES: Final = {
     Outcome.EXECUTED: "executed",
     Outcome.SESSION_OPENED: "opens the session",
     Outcome.SESSION_CLOSED: "its session is closed",
+    Outcome.SESSION_EXPIRED: "not executed, as its session has expired",
     Outcome.DENIED: "not allowed",
     Outcome.STALE: "too old",
     Outcome.READ_ONLY: "executed as far as the client may only read",

@@ -6,6 +6,7 @@ from random import Random
 from typing import Final, NamedTuple, Protocol
 
 from quorate.auth.authenticator import ClientAuthenticator
+from quorate.client.openings import CHANCE_BITS, OPENING_TICKS, opening_timestamp
 from quorate.client.pacing import Pacing
 from quorate.client.reads import Answered, Reads, ToBeOrdered
 from quorate.client.session import Completed, Failed, SendRequest, Session
@@ -156,7 +157,11 @@ class ClientNode:
         if self._session is not None:
             return
         pacing = Pacing(self._configuration) if self.measures else None
-        self._session = Session(self.authenticator, self._configuration, self._world.now + 1, pacing=pacing)
+        timestamps = self._world.now + 1, 1, 1
+        if self._plan.shares_key:  # random bits keep the processes apart, as in `client.aio`
+            bits = self._random.getrandbits
+            timestamps = opening_timestamp(self._world.now, bits(CHANCE_BITS)), 1 + bits(CHANCE_BITS), OPENING_TICKS
+        self._session = Session(self.authenticator, self._configuration, *timestamps, pacing)
         if self._plan.queries and self._configuration.settings.read_only_path:
             self._reads = Reads(self.authenticator, self._configuration, (self._world.now + 1) * NONCES_A_TICK, pacing)
         self._think()
@@ -269,6 +274,10 @@ class ClientNode:
             match outcome:
                 case SendRequest():
                     self._send(outcome)
+                case Completed(()) if self._plan.shares_key and self.attempt is not None:
+                    self._world.count("request sent again after its session expired")
+                    session.begin(tuple(self.attempt.operations[at] for at in self._known.ordered), self._world.now)
+                    self._settle()
                 case Completed():
                     self._known.results.update(zip(self._known.ordered, outcome.results, strict=False))
                     self._drop_postponed()
@@ -325,7 +334,11 @@ class ClientNode:
             ordered = self._known.ordered
             answered = attempt._replace(request=self._answered if ordered else (0, 0), ordered=ordered)
             self._judge.see_completed(answered, results, self._world.now)
-        self._think()
+        if self._plan.is_recycled:
+            self._session = None
+            self.start()
+        else:
+            self._think()
 
     def _lose_attempt(self) -> None:
         if self.attempt is not None and self.is_correct:

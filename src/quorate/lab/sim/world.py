@@ -203,6 +203,10 @@ class World:
                 self.replicas[replica].greet(peer)
                 self.replicas[peer].greet(replica)
 
+    def processes_of(self, client: bytes) -> list[int]:
+        """The addresses of the processes that have a client's key."""
+        return [node.address for node in self.clients if node.public_key == client]
+
     def address_of(self, client: bytes) -> int | None:
         """The address of a client."""
         return self._addresses.get(client)

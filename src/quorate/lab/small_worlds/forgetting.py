@@ -14,8 +14,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from quorate.core.context import PLACES_PER_SESSION, Core
+from quorate.core.context import Core
 from quorate.core.log import Phase, Slot
+from quorate.core.sessions import waiting_max
 from quorate.core.state import Mode, Timers
 from quorate.core.vouchers import Target, Vouchers
 from quorate.core.waiting import WaitingRequests
@@ -61,7 +62,7 @@ def forget(core: Core) -> None:
         settings = core.settings
         core.waiting = WaitingRequests(
             settings.waiting_requests_max,
-            PLACES_PER_SESSION * settings.sessions_per_client,
+            waiting_max(settings),
             settings.waiting_bytes_per_client_max,
         )
     core.missing = dict.fromkeys(core.missing, 1)

@@ -19,6 +19,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
+from quorate.core.sessions import connections_max
 from quorate.folders.folder import ReplicaFolder
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reasons import Code, Reason
@@ -39,7 +40,7 @@ from quorate.runtime.reception import Refusals
 from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
 
-_OUTDATED_MAX: Final = 16
+_NAMES_MAX: Final = 16
 _REPORT_US: Final = 10_000
 """A report is made at most this often, however often somebody asks."""
 _HANDSHAKE_REASONS: Final = frozenset(refusal.text for refusal in Refusal if refusal is not Refusal.MOVED)
@@ -118,6 +119,7 @@ class Inspector:
             uptime_seconds=(clock.now() - self._started) / 1_000_000,
             links={str(other): self._link_state(other) for other in others},
             client_links=roster.client_link_count(),
+            full_clients=self._full_clients(),
             configuration_read_only=not may_save_configuration(folder.path),
             outdated_clients=self._outdated_clients(),
             dropped_frames=driver.dropped_frames,
@@ -151,13 +153,17 @@ class Inspector:
             reasons.append(Reason(native.why_not, Code.NATIVE_CRASHED))
         return {reason.text: reason.code for reason in reasons if reason.code is not Code.OTHER}
 
+    def _full_clients(self) -> list[str]:
+        limit = connections_max(self._parts.folder.configuration.settings.sessions_per_client)
+        return self._parts.roster.clients_with(limit)[:_NAMES_MAX]
+
     def _outdated_clients(self) -> list[str]:
         """Some of the connected clients that cannot follow a change. After the first change none can connect."""
         configuration = self._parts.folder.configuration
         if configuration.number or not names_halves(configuration):
             return []
         names = {link.peer.name for link in self._parts.roster.client_links() if link.peer.half == NO_HALF}
-        return sorted(names)[:_OUTDATED_MAX]
+        return sorted(names)[:_NAMES_MAX]
 
     def _among_the_others(self, told: Report) -> Report:
         """Add what it hears by its open links, and what follows from that for itself."""
