@@ -46,14 +46,16 @@ def test_nothing_passes_from_one_script_to_the_next():
     assert used.service._keyspace.work.left - new.service._keyspace.work.left in (0, 200_000)  # keeping a new script
 
 
-@pytest.mark.parametrize("state_format", [2, 3])
-def test_a_script_that_returns_a_compile_error_is_not_kept(state_format):
+@pytest.mark.parametrize("state_format", [2, 3, 4])
+def test_a_script_that_returns_a_compile_error_is_kept_from_format_4_on(state_format):
     """The kept scripts are replicated state, so every release must agree on this."""
     subject = Subject(state_format=state_format)
-    for error, exists in ((b"ERR Error compiling script", 0), (b"ERR other", 1)):
+    for error, exists in ((b"ERR Error compiling script", state_format >= 4), (b"ERR other", 1)):
         script = b"return redis.error_reply('%b')" % error
         assert subject.ask("EVAL", script, 0) == b"-%b\r\n" % error
         assert subject.ask("SCRIPT", "EXISTS", sha1(script).hexdigest()) == b"*1\r\n:%d\r\n" % exists
+    assert subject.ask("EVAL", "return (", 0).startswith(b"-ERR Error compiling script")
+    assert subject.ask("SCRIPT", "EXISTS", sha1(b"return (").hexdigest()) == b"*1\r\n:0\r\n"
 
 
 def test_no_setting_of_cjson_outlasts_a_script(subject):
@@ -148,7 +150,7 @@ def test_the_limit_of_memory_does_not_depend_on_earlier_scripts(monkeypatch):
     for subject in (used, new):
         subject.ask("SADD", "s", *range(100))
     for count in range(250, 1500, 125):
-        new.service._interpreter.sandbox._state = None
+        new.service._interpreter.sandbox(new.state_format)._state = None
         replies = {subject.ask("EVAL", script, 0, count) for subject in (used, new)}
         assert len(replies) == 1
         assert used.checkpoint(count) == new.checkpoint(count)

@@ -351,25 +351,27 @@ MAKERS = [
 
 
 @pytest.mark.parametrize("maker", MAKERS)
-def test_long_strings_with_equal_hashes_are_charged(maker):
+@pytest.mark.parametrize(("state_format", "extra"), [(3, 10_000_000), (4, 2_000_000)])
+def test_long_strings_with_equal_hashes_are_charged(maker, state_format, extra):
     """Lua does not hash the bytes before the last. Without a charge these take time with the square of their number."""
     script = "local long = string.rep('x', 1000) for i = 1000, 1999 do local n = " + "{} local _ = {} end return 1"
-    subject, budget = Subject(), Limits().work
+    subject, budget = Subject(state_format=state_format), Limits().work
     many, few = (measure(subject, command("EVAL", script.format(n, maker), 0), budget) for n in ("i", "1000"))
     assert many[2] == few[2] == b":1\r\n"
-    assert many[1] - few[1] > 10_000_000
-    small = with_budget(Subject(), 50_000_000)
+    assert many[1] - few[1] > extra
+    small = with_budget(Subject(state_format=state_format), (many[1] + few[1]) // 2)
     assert b"needs more work" in small.ask("EVAL", script.format("i", maker), 0)
     assert small.ask("EVAL", script.format("i % 9", maker), 0) == b":1\r\n"
 
 
 @pytest.mark.parametrize("reader", ["cjson.decode(ARGV[1])", "for _ in string.gmatch(ARGV[1], '[^,]+') do end"])
-def test_such_strings_are_charged_when_they_are_parts_of_another(reader):
-    subject, budget = Subject(), Limits().work
+@pytest.mark.parametrize(("state_format", "extra"), [(3, 10_000_000), (4, 2_000_000)])
+def test_such_strings_are_charged_when_they_are_parts_of_another(reader, state_format, extra):
+    subject, budget = Subject(state_format=state_format), Limits().work
     texts = [b"[%b]" % b",".join(b'"%b%d."' % (b"x" * 200, 1000 + i % n) for i in range(1000)) for n in (1000, 1)]
     many, few = (measure(subject, command("EVAL", f"{reader} return 1", 0, text), budget) for text in texts)
     assert many[2] == few[2] == b":1\r\n"
-    assert many[1] - few[1] > 10_000_000
+    assert many[1] - few[1] > extra
 
 
 @pytest.mark.parametrize("size", [60, 500])

@@ -36,7 +36,8 @@ def measure(subject, commands, budget=BUDGET):
 
 @cache
 def seconds_of_a_unit():
-    subject, script = with_budget(Subject()), command("EVAL", "for i = 1, 1e9 do redis.call('set', i, i) end", 0)
+    subject = with_budget(Subject(state_format=3))  # its prices are frozen, so the threshold does not move
+    script = command("EVAL", "for i = 1, 1e9 do redis.call('set', i, i) end", 0)
     return sorted(measure(subject, script)[0] for _ in range(5))[2] / BUDGET
 
 

@@ -169,7 +169,7 @@ def _run_batch(service, seeds, is_troubled):
         replies.update(service.execute(encode_operation(Pipeline(0, random.choice([2, 3]), script)), context))
         replies.update(service.request_budget)
         if is_troubled and seed % 37 == 0:
-            service._interpreter.sandbox._state = None
+            service._interpreter.sandbox(context.state_format)._state = None
     return replies.hexdigest()[:16]
 
 

@@ -38,8 +38,7 @@ class Interpreter(Protocol):
     def run(self, call: Call, command: Command, arguments: list[bytes]) -> bytes:
         """The reply to a command, which takes so many arguments. Raises CommandError and OutOfWork."""
 
-    @property
-    def sandbox(self) -> Sandbox:
+    def sandbox(self, state_format: int) -> Sandbox:
         """Where scripts run."""
 
 

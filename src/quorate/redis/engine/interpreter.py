@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
 from quorate import features
@@ -151,16 +150,21 @@ class Interpreter:
     find = staticmethod(command_named)
     run = staticmethod(_run_one)
 
+    def __init__(self) -> None:
+        self._sandboxes: dict[int, Sandbox] = {}
+
     def check(self, call: Call, command: Command, arguments: list[bytes]) -> None:
         """Raise CommandError unless the client may run the command."""
         check_command(command, arguments, call.prefixes)
 
-    @cached_property
-    def sandbox(self) -> Sandbox:
+    def sandbox(self, state_format: int) -> Sandbox:
         """Where scripts run. Only who runs them pays for the import of Lua."""
-        from quorate.redis.engine.scripts.lua_script import Sandbox
+        if state_format not in self._sandboxes:
+            from quorate.redis.engine.scripts.lua_prices import prices_in
+            from quorate.redis.engine.scripts.lua_script import Sandbox
 
-        return Sandbox()
+            self._sandboxes = {state_format: Sandbox(prices_in(state_format))}  # frees that of the previous format
+        return self._sandboxes[state_format]
 
 
 def is_query(arguments: list[bytes]) -> bool:

@@ -207,6 +207,11 @@ def log10(x: float) -> float:
     return _logarithm_in(x, _LOG_10)
 
 
+def is_small_integer(exponent: float) -> bool:
+    """Whether `power` multiplies, and needs no series."""
+    return exponent.is_integer() and abs(exponent) <= _EXACT_POWERS
+
+
 def power(x: float, y: float) -> float:
     """*x* to the power of *y*."""
     if y == 0 or x == 1:
@@ -216,7 +221,7 @@ def power(x: float, y: float) -> float:
     sign, x = copysign(1.0, x) if y % 2 == 1 else 1.0, abs(x)
     if x in (0, 1, inf) or isinf(y):
         return sign * (1.0 if x == 1 else inf if (x > 1) == (y > 0) else 0.0)
-    if y.is_integer() and abs(y) <= _EXACT_POWERS:  # these may lie exactly between two doubles
+    if is_small_integer(y):  # these may lie exactly between two doubles
         up, down = x.as_integer_ratio()[:: 1 if y > 0 else -1]
         return sign * _quotient(up ** int(abs(y)), down ** int(abs(y)))
     up, down = y.as_integer_ratio()

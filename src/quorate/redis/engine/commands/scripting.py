@@ -99,11 +99,17 @@ def _run(call: Call, arguments: list[bytes], source: bytes | None, *, may_write:
     may_write = may_write and b"no-writes" not in flags
     if source.startswith(b"#!"):
         check_memory(call, flags)
-    reply = run_script(call, Script(body, digest), (keys, rest), may_write)
-    # The state format fixes this test: a valid script that returns such an error is not kept either.
-    if is_new and not reply.startswith(b"-ERR Error compiling script") and call.keyspace.scripts.get(digest) is None:
+    script = Script(body, digest)
+    reply = run_script(call, script, (keys, rest), may_write)
+    if is_new and call.keyspace.scripts.get(digest) is None and _has_compiled(call, script, reply):
         _keep(call, source)
     return reply
+
+
+def _has_compiled(call: Call, script: Script, reply: bytes) -> bool:
+    if call.keyspace.clock.state_format < features.TYPED_REFUSALS:
+        return not reply.startswith(b"-ERR Error compiling script")  # even if a valid script has returned this
+    return not check_script(call, script)  # cached, and already paid for
 
 
 def _digest_of(call: Call, source: bytes) -> bytes:

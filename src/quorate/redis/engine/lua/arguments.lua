@@ -31,7 +31,7 @@ local function number_of(value, place, count)
     if kind == "number" then
         return value
     elseif kind == "string" then
-        charge(100 + 5 * #value)
+        charge(100 + PRICE.parsed_byte * #value)
     end
     return tonumber(value or false) or place and expected("number", value, place, count)
 end

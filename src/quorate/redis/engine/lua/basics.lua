@@ -41,13 +41,13 @@ end
 
 function box.charged.tonumber(value, base)
     if type(value) == "string" and #value > 16 then
-        charge(5 * #value)
+        charge(PRICE.parsed_byte * #value)
     end
     return tonumber(value, base)
 end
 
 local checked_tonumber = for_scripts(function(...)
-    charge(5 * box.size_of({ ... }, 2))
+    charge(PRICE.parsed_byte * box.size_of({ ... }, 2))
     return tonumber(...)
 end, "tonumber")
 
@@ -186,7 +186,7 @@ local create = for_scripts(function(body)
 end, "create")
 
 local function resume(...)
-    charge(200)
+    charge(PRICE.resume)
     return settle(coroutine.resume(...))
 end
 
@@ -217,7 +217,7 @@ globals.coroutine = box.read_only({
 ---------------------------------------------------------------------------------------------------------- modules
 
 local function charge_steps(steps)
-    charge(10 * steps)
+    charge(PRICE.module_step * steps)
 end
 
 local function ask_for_module(question, ...)

@@ -5,7 +5,7 @@ local guards, charge, reserve, error, select, type = box.guards, box.charge, box
 
 local NUMBER_AS_TEXT = 200 -- converting a number takes as long as joining so many bytes
 local JOINED_BYTE = 2
-local HASHED_WELL = 128 -- bytes. For a shorter string, counting would take longer than it usually saves
+local HASHED_WELL = PRICE.uncounted_result -- bytes
 local MANY_STRINGS = 200000
 local byte = string.byte
 
@@ -19,10 +19,10 @@ end
 
 guards["guard numbers"] = function(one, other)
     if type(one) == "string" then
-        charge(100 + 5 * #one)
+        charge(100 + PRICE.parsed_byte * #one)
     end
     if other and type(other) == "string" then
-        charge(100 + 5 * #other)
+        charge(100 + PRICE.parsed_byte * #other)
     end
 end
 
@@ -92,5 +92,5 @@ function box.noted(text, ...)
 end
 
 guards["guard values"] = function(...)
-    charge(30 * select("#", ...))
+    charge(PRICE.passed_value * select("#", ...))
 end

@@ -8,7 +8,7 @@ local OUT_OF_WORK, OUT_OF_MEMORY, HOST_FAILED = 1, 2, 3
 local INSTRUCTION = 8 -- in the units of `quorate.redis.engine.work`, as all work
 local LOOK_EVERY = 1000 -- instructions
 local LOOK = LOOK_EVERY * INSTRUCTION
-local QUESTION = 2000
+local QUESTION = PRICE.host_call
 local SHORT = 4096 -- bytes. The next look is soon enough for such a string
 
 local left, over, empty_kilobytes, kilobytes_max
@@ -63,7 +63,7 @@ local function settle(...)
     local is_well, problem = ...
     if not is_well then
         -- The call that had no room on the stack may have been the hook's.
-        charge(LOOK + (type(problem) == "string" and 4 * #problem or 0))
+        charge(LOOK + (type(problem) == "string" and PRICE.error_byte * #problem or 0))
         if problem == "not enough memory" then
             ask("free memory") -- Lua has no limit, so the machine is short of it, or the script only says so
         end

@@ -4,8 +4,8 @@ local box = ...
 local ask, bad_argument, charge, for_scripts, number_of = box.ask, box.bad_argument, box.charge, box.for_scripts, box.number_of
 local floor, format, select, type = math.floor, string.format, select, type
 
-local COMPUTED = 30000
-local LONG_DIVISION = 10000
+local COMPUTED = PRICE.math_call
+local LONG_DIVISION = PRICE.long_division
 local EXACT_MAX = 2 ^ 53
 local NOT_CONSTANT = "guard power" -- see `quorate.redis.engine.lua_source.without_constant_powers`
 
@@ -71,7 +71,7 @@ end, "pow")
 for _, name in ipairs({ "abs", "ceil", "deg", "floor", "frexp", "ldexp", "max", "min", "modf", "rad", "sqrt" }) do
     local plain, takes_two = math[name], name == "ldexp"
     local checked = for_scripts(function(...)
-        charge(5 * box.size_of({ ... }, select("#", ...)))
+        charge(PRICE.math_byte * box.size_of({ ... }, select("#", ...)))
         return plain(...)
     end, name)
     numbers[name] = function(...)

@@ -41,7 +41,7 @@ local function run_command(...)
     if reply == "+OK\r\n" then
         return { ok = "OK" }
     elseif #reply > 256 then
-        reserve(#reply, 2)
+        reserve(#reply, PRICE.reply_byte)
     end
     return (read_reply(reply, 1))
 end
@@ -62,7 +62,7 @@ local function single_field(name)
             return { err = "ERR wrong number or type of arguments" }
         end
         if name == "err" then
-            reserve(2 * #text, 1)
+            reserve(2 * #text, PRICE.error_reply_byte)
             text = sub(text, 1, 1) == "-" and sub(text, 2) or text
             text = find(text, " ", 1, true) and text or "ERR " .. text
         end
@@ -92,7 +92,7 @@ function redis.sha1hex(...)
         fail("ERR wrong number of arguments")
     end
     local text = is_text((...)) and text_of((...), 1) or ""
-    charge(3 * #text)
+    charge(PRICE.sha1_byte * #text)
     return ask("sha1", text)
 end
 
@@ -140,7 +140,7 @@ function redis.acl_check_cmd(...)
         end
         words[index] = text_of(words[index], index)
     end
-    reserve(box.size_of(words, count) + 200 * count, 3)
+    reserve(box.size_of(words, count) + 200 * count, PRICE.acl_byte)
     local allowed = ask("allowed", words)
     if allowed == 0 then
         fail("ERR Invalid command passed to redis.acl_check_cmd()")

@@ -27,7 +27,7 @@ read_reply = function(text, at)
             return false, after
         end
         local value = sub(text, after, after + size - 1)
-        if size > 128 then
+        if size > PRICE.uncounted_result then
             made(value)
         end
         if kind == "=" then
@@ -81,7 +81,7 @@ local function write_line(mark, text)
 end
 
 local function write_text(text)
-    reserve(2 * #text, 1)
+    reserve(2 * #text, PRICE.copied_byte)
     return "$" .. #text .. "\r\n" .. text .. "\r\n"
 end
 

@@ -24,7 +24,7 @@ for _, name in ipairs({ "lower", "upper", "reverse" }) do
     local plain = string[name]
     charged[name] = function(text)
         text = text_of(text, 1)
-        reserve(BUFFERED * #text, 2)
+        reserve(BUFFERED * #text, PRICE.mapped_byte)
         return noted(plain(text))
     end
     strings[name] = for_scripts(charged[name], name)
@@ -33,17 +33,17 @@ end
 for _, name in ipairs({ "format", "char" }) do
     local plain = string[name]
     strings[name] = for_scripts(function(...)
-        reserve(BUFFERED * box.size_of({ ... }, select("#", ...)), 1)
+        reserve(BUFFERED * box.size_of({ ... }, select("#", ...)), PRICE.format_input_byte)
         local result = plain(...)
-        charge(10 * #result)
+        charge(PRICE.format_output_byte * #result)
         return noted(result)
     end, name)
 end
 
 function charged.sub(text, first, last)
     local part = sub(text, first, last)
-    if #part > 64 then
-        reserve(#part, 1)
+    if #part > PRICE.uncounted_part then
+        reserve(#part, PRICE.copied_byte)
         noted(part)
     end
     return part
@@ -54,7 +54,7 @@ strings.sub = for_scripts(function(text, first, last)
 end, "sub")
 
 local function counted(...)
-    charge(30 * select("#", ...))
+    charge(PRICE.passed_value * select("#", ...))
     return ...
 end
 box.counted = counted
@@ -69,7 +69,7 @@ strings.rep = for_scripts(function(text, count)
     if text == "" or not (count >= 1) then
         return "" -- Lua itself would count up to two billion for nothing
     end
-    reserve(#text * count, 5)
+    reserve(#text * count, PRICE.repeated_byte)
     return noted(rep(text, count))
 end, "rep")
 
@@ -78,7 +78,7 @@ function charged.find(text, pattern, init, is_plain)
     local first, last, one, two = find(text, pattern, init, is_plain)
     local passed = (last or is_plain and #text or 0) - (init or 1)
     if passed > 16 then
-        charge(10 * passed)
+        charge(PRICE.scanned_byte * passed)
     end
     return first, last, one, two
 end

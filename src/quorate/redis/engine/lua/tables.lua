@@ -5,7 +5,7 @@ local charge, check_writable, counted, for_scripts, int_of = box.charge, box.che
 local compare = box.guards["guard compare"]
 local concat, insert, rawget, remove, select, type, unpack = table.concat, table.insert, rawget, table.remove, select, type, unpack
 
-local MOVED = 15 -- the work of moving an element
+local MOVED = PRICE.moved_element -- the work of moving an element
 local NUMBER_BYTES_MAX = 24
 local PLACE_MAX = 2 ^ 29 -- Lua 5.1 counts places in 32 bits, and writes beyond its stack if that overflows
 
@@ -41,7 +41,7 @@ function box.charged.table.concat(list, separator, first, last)
             break
         end
     end
-    box.reserve(3 * size, 2) -- Lua joins the pieces several times
+    box.reserve(3 * size, PRICE.concat_byte) -- Lua joins the pieces several times
     return box.noted(concat(list, separator, first, last))
 end
 tables.concat = for_scripts(box.charged.table.concat, "concat")
@@ -77,7 +77,7 @@ local function in_lua(callback)
         box.expected("function", callback, 2)
     end
     return function(one, other)
-        charge(50)
+        charge(PRICE.callback)
         return (callback(one, other))
     end
 end

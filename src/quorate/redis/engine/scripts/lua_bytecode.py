@@ -21,11 +21,15 @@ from typing import Final
 class Op(IntEnum):
     """The instructions that matter here."""
 
-    MOVE, LOADK, GETGLOBAL, GETTABLE, SETTABLE = 0, 1, 5, 6, 9
+    MOVE, LOADK, GETGLOBAL, GETTABLE, SETTABLE, NEWTABLE = 0, 1, 5, 6, 9, 10
     ADD, SUB, MUL, DIV, MOD, POW, UNM = range(12, 19)
     CONCAT, JMP, LT, LE, CALL, TAILCALL = 21, 22, 24, 25, 28, 29
-    FORLOOP, FORPREP, SETLIST, VARARG = 31, 32, 34, 37
+    FORLOOP, FORPREP, TFORLOOP, SETLIST, CLOSURE, VARARG = 31, 32, 33, 34, 36, 37
 
+
+Padding = tuple[tuple[int, int], ...]
+"""Slow instructions, and how many no-ops precede each. Lua counts all instructions alike, and a no-op adds to that
+count in much less time than a guard would."""
 
 _JUMPS: Final = frozenset({Op.JMP, Op.FORLOOP, Op.FORPREP})
 _HEADER_BYTES: Final = 12
@@ -48,9 +52,9 @@ class Unsafe(Exception):
     """The code cannot be guarded."""
 
 
-def guarded(bytecode: bytes, is_trusted: bool = False) -> bytes:
+def guarded(bytecode: bytes, is_trusted: bool = False, padding: Padding = ()) -> bytes:
     """The code with guards. Quorate's own modules are trusted, and only pay for `..`. Raises Unsafe."""
-    copier = _Copier(bytecode, _TRUSTED if is_trusted else _GUARDS)
+    copier = _Copier(bytecode, _TRUSTED if is_trusted else _GUARDS, dict(padding))
     return copier.take(_HEADER_BYTES) + copier.function(is_main=True)
 
 
@@ -177,12 +181,16 @@ _GUARDS: Final[_Guards] = {
 }
 
 
-def _rewritten(code: array[int], function: _Function, guards: _Guards) -> tuple[array[int], list[int]]:
+def _rewritten(
+    code: array[int], function: _Function, guards: _Guards, padding: dict[int, int]
+) -> tuple[array[int], list[int]]:
     """The new code, and for each old instruction, and for the end, where it begins there."""
     new, starts, jumps, is_data = array("I"), [], [], False
     for number, word in enumerate(code):
         starts.append(len(new))
         op = -1 if is_data else word & 63
+        if op in padding:
+            new.extend([_wide(Op.JMP, 0, _NO_JUMP)] * padding[op])
         if op in guards:
             new.extend(guards[op](function, word, word >> 6 & 255, word >> 23, word >> 14 & 511))
         else:
@@ -199,9 +207,10 @@ def _rewritten(code: array[int], function: _Function, guards: _Guards) -> tuple[
 class _Copier:
     """Reads bytecode, and gives it back with guards."""
 
-    def __init__(self, bytecode: bytes, guards: _Guards) -> None:
+    def __init__(self, bytecode: bytes, guards: _Guards, padding: dict[int, int]) -> None:
         self._bytecode = bytecode
         self._guards = guards
+        self._padding = padding
         self._place = 0
 
     def take(self, size: int) -> bytes:
@@ -232,7 +241,7 @@ class _Copier:
             raise Unsafe(f"a function with ... may have at most {_NAMED_MAX} named parameters")
         code = self._words()
         function = _Function(registers, [self._constant() for _ in range(self._int())], is_main)
-        code, starts = _rewritten(code, function, self._guards)
+        code, starts = _rewritten(code, function, self._guards, self._padding)
         inner = [self.function() for _ in range(self._int())]
         lines = [_INT.pack(line) * (starts[at + 1] - starts[at]) for at, line in enumerate(self._words())]
         variables = [

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from functools import cache
 from importlib.resources import files
@@ -11,16 +12,12 @@ from lupa import lua51
 
 from quorate.redis.engine.scripts.free_memory import require_free_memory
 from quorate.redis.engine.scripts.lua_bytecode import Unsafe, guarded
+from quorate.redis.engine.scripts.lua_prices import FORMAT_3, Prices
 from quorate.redis.engine.scripts.lua_source import ZERO_BYTE, has_misread_zero, without_constant_powers
 
 _KEPT_BYTES_MAX: Final = 32 << 20
 _AROUND_A_RESULT: Final = 300
 
-_START: Final = 300_000
-_A_BYTE: Final = 100
-_A_LEXED_BYTE: Final = 1000
-_A_BYTE_OF_BYTECODE: Final = 300
-"""The work of compiling. Only a source with `^` or a zero byte goes through the lexer."""
 _JUMPING: Final = (b"and", b"or", b"break", b"elseif")
 """Lua needs time with the square of the number of these, if they are in one statement."""
 _DUMP: Final = b"local chunk, problem = loadstring(...) return chunk and string.dump(chunk) or '', problem or ''"
@@ -61,17 +58,23 @@ def _dump(source: bytes, name: bytes) -> tuple[bytes, bytes]:
 
 
 @cache
-def own_file(name: str, pays_for_strings: bool) -> bytes:
+def own_file(name: str, pays_for_strings: bool, prices: Prices = FORMAT_3) -> bytes:
     """A file of the folder `lua`, as bytecode."""
-    bytecode, problem = _dump((files("quorate.redis.engine") / "lua" / f"{name}.lua").read_bytes(), b"=sandbox")
+    source = (files("quorate.redis.engine") / "lua" / f"{name}.lua").read_bytes()
+    for file, old, new in prices.patches:
+        if file == name:
+            assert old in source, (name, old)
+            source = source.replace(old, new)
+    source = re.sub(rb"PRICE\.(\w+)", lambda found: b"%r" % getattr(prices, found[1].decode()), source)
+    bytecode, problem = _dump(source, b"=sandbox")
     assert bytecode, problem
     return guarded(bytecode, is_trusted=True) if pays_for_strings else bytecode
 
 
-def compile_script(source: bytes, name: bytes, spend: Callable[[int], None]) -> Compiled:
+def compile_script(source: bytes, name: bytes, prices: Prices, spend: Callable[[int], None]) -> Compiled:
     """Compile a client's script, which error messages call *name*. *spend* is told of work before it is done."""
     is_lexed = b"^" in source or b"\0" in source
-    work = _START + len(name) + len(source) * (_A_LEXED_BYTE if is_lexed else _A_BYTE)
+    work = prices.compilation + len(name) + len(source) * (prices.lexed_byte if is_lexed else prices.source_byte)
     work += 2 * sum(map(source.count, _JUMPING)) ** 2
     spend(work)
     if source.startswith(b"\x1b"):
@@ -79,12 +82,12 @@ def compile_script(source: bytes, name: bytes, spend: Callable[[int], None]) -> 
     bytecode, problem = _dump(source, name)
     if bytecode and b"^" in source:
         bytecode, problem = _dump(without_constant_powers(source), name)
-    guarding = _A_BYTE_OF_BYTECODE * len(bytecode)
+    guarding = prices.bytecode_byte * len(bytecode)
     spend(guarding)
     try:
         if bytecode and has_misread_zero(source):
             raise Unsafe(ZERO_BYTE)
-        return Compiled(bytecode and guarded(bytecode), problem, work + guarding)
+        return Compiled(bytecode and guarded(bytecode, padding=prices.padding), problem, work + guarding)
     except Unsafe as error:
         return Compiled(b"", str(error).encode(), work + guarding)
 

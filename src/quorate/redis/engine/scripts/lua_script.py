@@ -22,6 +22,7 @@ from quorate.redis.engine.limits import SCRIPT_MEMORY
 from quorate.redis.engine.scripts.free_memory import require_free_memory
 from quorate.redis.engine.scripts.lua_compiler import CompiledScripts, compile_script, new_state, own_file
 from quorate.redis.engine.scripts.lua_numbers import Random, operate, pack, unpack
+from quorate.redis.engine.scripts.lua_prices import Prices
 from quorate.redis.engine.work import OutOfMemory, OutOfWork, Work
 
 _GARBAGE_MAX: Final = 8 << 20
@@ -36,7 +37,8 @@ _HASHED_BYTES: Final = 32
 _EARLY: Final = 64
 _A_COMPARISON: Final = 8
 """The work of comparing two strings that differ in their first `_EARLY` bytes."""
-_PARTS: Final = ("limits", "arguments", "guards", "replies", "redis", "strings", "tables", "numbers", "basics")
+_SERIES: Final = {b"acos": 2, b"asin": 2, b"atan2": 2, b"tan": 2, b"power": 3}
+"""The time of a function of `portable_math` in power series, if it is not one."""
 _MODULES: Final = ("bit", "cjson", "cmsgpack", "library", "patterns", "struct")
 _OUT_OF_WORK, _OUT_OF_MEMORY = 1, 2
 """Why the sandbox has ended a script."""
@@ -60,7 +62,8 @@ class Surroundings(Protocol):
 class _Host:
     """Answers the sandbox. Only text and numbers pass, and no exception: it ends the script, and is raised later."""
 
-    def __init__(self) -> None:
+    def __init__(self, prices: Prices) -> None:
+        self._prices = prices
         self.surroundings: Any = None
         self.failure: BaseException | None = None
         self.random: Random | None = None
@@ -69,8 +72,9 @@ class _Host:
         """The reply to a command, and the work that is left then. Many words come in a table."""
         try:
             work = self.surroundings.work
-            work.left = left
-            reply = self.surroundings.execute(protocol, [*words] if len(words) > 1 else _listed(words))
+            listed = [*words] if len(words) > 1 else _listed(words)
+            work.left = left - self._prices.listed_word * max(len(listed) - _LISTED_MAX, 0)
+            reply = self.surroundings.execute(protocol, listed)
             if len(reply) > _LONG:
                 require_free_memory(2 * SCRIPT_MEMORY)
             return reply, work.left
@@ -94,8 +98,14 @@ class _Host:
 
     def _compile(self, source: bytes, name: bytes) -> bytes:
         """Bytecode begins with the escape character. Anything else is the problem."""
-        compiled = compile_script(source, name, self.surroundings.work.spend)
+        compiled = compile_script(source, name, self._prices, self.surroundings.work.spend)
         return compiled.bytecode or b" " + compiled.problem
+
+    def _compute(self, name: bytes, *texts: bytes) -> object:
+        numbers = [*map(float, texts)]
+        if not (name == b"power" and portable_math.is_small_integer(numbers[1])):
+            self.surroundings.work.spend(self._prices.math_series * _SERIES.get(name, 1))
+        return getattr(portable_math, name.decode())(*numbers)
 
     def _draw(self) -> int:
         self.random = self.random or Random(self.surroundings.seed())
@@ -123,11 +133,11 @@ _ANSWERS: Final[dict[bytes, Callable[..., object]]] = {
     b"bit": lambda _, name, *numbers: operate(name, numbers),
     b"pack": lambda _, *values: pack(*values),
     b"unpack": lambda _, *values: _unpack(*values),
-    b"math": lambda _, name, *texts: getattr(portable_math, name.decode())(*map(float, texts)),
+    b"math": _Host._compute,
 }
 
 
-def _work_of_equal_hashes(texts: set[bytes]) -> int:
+def _work_of_equal_hashes(texts: set[bytes], prices: Prices) -> int:
     """The work of giving these keys and arguments to Lua, which hashes at most 32 bytes of a string and compares it
     with all earlier ones of the same hash. A comparison is short if they differ early, and else may read them whole.
 
@@ -140,15 +150,18 @@ def _work_of_equal_hashes(texts: set[bytes]) -> int:
     for (size, _), alike in by_hash.items():
         if len(alike) > 1:
             differ_early = len({text[:_EARLY] for text in alike}) == len(alike)
-            work += len(alike) ** 2 // 2 * (_A_COMPARISON + (0 if differ_early else size // 8))
+            work += (
+                len(alike) ** 2 // 2 * (_A_COMPARISON + (0 if differ_early else size // prices.compared_bytes_per_unit))
+            )
     return work
 
 
 class Sandbox:
     """Runs the scripts of one service, one at a time."""
 
-    def __init__(self) -> None:
-        self._host = _Host()
+    def __init__(self, prices: Prices) -> None:
+        self.prices = prices
+        self._host = _Host(prices)
         self._compiled = CompiledScripts()
         self._state: Any = None
         self._main: Any = None
@@ -161,7 +174,7 @@ class Sandbox:
         is_paid = digest in work.paid_for
         if compiled is None:
             name = b"@user_function" if is_library else b"@user_script"
-            compiled = compile_script(source, name, (lambda _: None) if is_paid else work.spend)
+            compiled = compile_script(source, name, self.prices, (lambda _: None) if is_paid else work.spend)
             self._compiled.keep(digest, compiled)
         elif not is_paid:
             work.spend(compiled.work)
@@ -188,7 +201,7 @@ class Sandbox:
         size = sum(map(len, keys)) + sum(map(len, arguments))
         work.spend(_START + _AN_ARGUMENT * (len(keys) + len(arguments)) + _A_BYTE * size)
         if len(keys) + len(arguments) > _LISTED_MAX:
-            work.spend(_work_of_equal_hashes({*keys, *arguments}))
+            work.spend(_work_of_equal_hashes({*keys, *arguments}, self.prices))
         if is_alone or self._state is None:
             self._begin_anew()
         if size + len(bytecode) > _LONG:
@@ -222,7 +235,8 @@ class Sandbox:
         self._loaded.clear()
         require_free_memory(2 * SCRIPT_MEMORY)
         state = new_state()
-        parts = state.table_from([own_file(name, False) for name in _PARTS])
-        modules = state.table_from({name.encode(): own_file(name, True) for name in _MODULES})
-        self._main = state.execute(own_file("sandbox", False), self._host.command, self._host.answer, parts, modules)
+        parts = state.table_from([own_file(name, False, self.prices) for name in self.prices.parts])
+        modules = state.table_from({name.encode(): own_file(name, True, self.prices) for name in _MODULES})
+        sandbox = own_file("sandbox", False, self.prices)
+        self._main = state.execute(sandbox, self._host.command, self._host.answer, parts, modules)
         self._state = state

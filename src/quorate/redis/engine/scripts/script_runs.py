@@ -53,7 +53,8 @@ def check_script(call: Call, script: Script) -> bytes:
     if not call.is_counted:
         return _run_old(call, False, lambda lua: lua.check(script.source))
     call.keyspace.denied_scripts.check(call.client)
-    return call.interpreter.sandbox.compile(script.source, script.digest, False, call.work)[1]
+    sandbox = call.interpreter.sandbox(call.keyspace.clock.state_format)
+    return sandbox.compile(script.source, script.digest, False, call.work)[1]
 
 
 def run_script(call: Call, script: Script, given: Given | None, may_write: bool) -> bytes:
@@ -68,7 +69,7 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
             return _run_old(call, may_write, lambda lua: lua.evaluate(source, digest, *given, protocol))
         return _run_old(call, may_write, lambda lua: lua.call(source, function, *given, protocol))
     call.keyspace.denied_scripts.check(call.client)
-    sandbox = call.interpreter.sandbox
+    sandbox = call.interpreter.sandbox(call.keyspace.clock.state_format)
     bytecode, problem = sandbox.compile(source, digest, function is not None, work)
     if problem:
         return problem
@@ -77,7 +78,7 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
     before = work.left, work.largest_split
 
     def run(is_alone: bool) -> bytes:
-        inside = _Inside(call.for_script(call.scripts), may_write)
+        inside = _Inside(call.for_script(call.scripts), may_write, sandbox.prices.undoable_write)
         reply = sandbox.run(inside, (digest, bytecode, function), given, protocol, is_alone)
         if given is not None and len(reply) > LONGEST_NUMBER:
             call.check_room(reply)  # else what it has taken would reach nobody
@@ -115,9 +116,10 @@ def _run_old(call: Call, may_write: bool, run: Callable[[OldLuaScript], bytes]) 
 class _Inside:
     """What a script may do. Satisfies `lua_script.Surroundings`."""
 
-    def __init__(self, call: Call, may_write: bool) -> None:
+    def __init__(self, call: Call, may_write: bool, write_price: int = 0) -> None:
         self._call = call
         self._may_write = may_write
+        self._write_price = write_price
         self.work = call.work
 
     def execute(self, protocol: int, words: list[bytes]) -> bytes:
@@ -129,6 +131,8 @@ class _Inside:
             is_write = Kind.WRITE in command.kind
             if is_write and not self._may_write:
                 raise CommandError("ERR Write commands are not allowed from read-only scripts.")
+            if is_write:
+                call.work.owe(self._write_price)
             if command.name in GROWING:  # a script can make arguments that are much larger than its request
                 call.work.grow(sum(map(len, words)) + ELEMENT_BYTES * len(words))
             reply = call.interpreter.run(call, command, words)

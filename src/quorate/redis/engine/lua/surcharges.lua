@@ -1,0 +1,61 @@
+-- From state format 4 on, these functions pay for work that neither their instructions nor their sizes show.
+
+local box = ...
+local charge, globals, gmatch, made, type = box.charge, box.globals, string.gmatch, box.guards["guard made"], type
+local strings = box.viewed[globals.string]
+
+local PARSED_NUMBER = 100
+local NAMED_VALUE = 150
+local REPETITION = 3
+local QUOTED_BYTE = 4
+local LONG_FLOAT = 8000 -- up to 400 digits
+
+-- The wrappers end in tail calls, so errors still name the line of the script.
+local format, rep, tonumber, tostring = strings.format, strings.rep, globals.tonumber, globals.tostring
+
+local function conversion(letter, value)
+    local is_text = type(value) == "string"
+    if letter == "s" or letter == "q" then
+        return not is_text and box.NUMBER_TO_TEXT or letter == "q" and QUOTED_BYTE * #value or 0
+    end
+    local number = box.number_of(value) or 0
+    if letter == "d" or letter == "x" then
+        return 0
+    end
+    return (number > 1e20 or number < -1e20) and LONG_FLOAT or box.NUMBER_TO_TEXT
+end
+
+function strings.format(...)
+    local values, place, layout = { ... }, 1, ...
+    if type(layout) == "string" then
+        charge(#layout)
+        for letter in gmatch(layout, "%%[-+ #.0-9]*(.)") do
+            if letter ~= "%" then
+                place = place + 1
+                charge(conversion(letter, values[place]))
+            end
+        end
+    end
+    return format(...)
+end
+
+function strings.rep(text, count)
+    local times = text ~= "" and box.number_of(count) or 0
+    charge(times > 0 and REPETITION * times or 0)
+    return rep(text, count)
+end
+
+function globals.tonumber(...)
+    charge(PARSED_NUMBER)
+    return tonumber(...)
+end
+
+function globals.tostring(value)
+    if type(value) == "number" then
+        local text = tostring(value)
+        made(text)
+        return text
+    end
+    charge(type(value) == "string" and 0 or NAMED_VALUE)
+    return tostring(value)
+end

@@ -1,0 +1,133 @@
+"""What Lua code is charged in each state format, in the units of `work`. `benchmarks.lua_prices` measures the fit.
+
+The sandbox's own instructions count as work too, so in a released format its bytecode must not change. A Lua file
+therefore names a price as `PRICE.name`, and the compiler replaces that with the number.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from quorate import features
+from quorate.redis.engine.scripts.lua_bytecode import Op, Padding
+
+_BASE: Final = ("limits", "arguments", "guards")
+_LIBRARIES: Final = ("replies", "redis", "strings", "tables", "numbers", "basics")
+
+
+class Prices(NamedTuple):
+    """The prices that differ between formats. The defaults are those of format 3."""
+
+    # Charged by the Lua files
+    acl_byte: float = 3
+    callback: int = 50
+    concat_byte: float = 2
+    copied_byte: float = 1
+    error_byte: float = 4
+    error_reply_byte: float = 1
+    format_input_byte: float = 1
+    format_output_byte: float = 10
+    host_call: int = 2000
+    long_division: int = 10_000
+    mapped_byte: float = 2
+    math_byte: float = 5
+    math_call: int = 30_000
+    module_step: int = 10
+    moved_element: int = 15
+    parsed_byte: float = 5
+    passed_value: int = 30
+    repeated_byte: float = 5
+    reply_byte: float = 2
+    resume: int = 200
+    scanned_byte: float = 10
+    sha1_byte: float = 3
+
+    # Strings up to these lengths are not checked for hash collisions
+    uncounted_part: int = 64
+    uncounted_result: int = 128
+
+    # Charged by Python
+    bytecode_byte: int = 300
+    compared_bytes_per_unit: int = 8
+    compilation: int = 300_000
+    lexed_byte: int = 1000
+    listed_word: int = 0
+    math_series: int = 0
+    source_byte: int = 100
+    undoable_write: int = 0
+
+    padding: Padding = ()
+    parts: tuple[str, ...] = (*_BASE, *_LIBRARIES)
+    """The Lua files of the sandbox, in the order in which they run."""
+    patches: tuple[tuple[str, bytes, bytes], ...] = ()
+    """Replacements in the files that older formats share: the file, the old text and the new text."""
+
+
+_PATCHES_4: Final = (
+    # A string that exceeds the CPU's caches is slower to copy.
+    ("limits", b"(size * work)", b"(size * (size > 2 ^ 19 and work + math.min(work * size / 2 ^ 22, 0.5) or work))"),
+    # The search for a single byte is one call of memchr.
+    ("strings", b"4 + #pattern / 16", b"#pattern == 1 and 1 / 64 + #text / 2 ^ 28 or 1.5 + #pattern / 64"),
+    # Status and error replies allocate a table.
+    ("redis", b"return { [name]", b"charge(100) return { [name]"),
+    # Both call sprintf. Modules charge in steps.
+    ("cjson", b"function new()", b"function new() charge(5000)"),
+    ("cjson", b"encode_number(number)", b"encode_number(number) charge(100)"),
+    # Most keys and short values need no escapes.
+    ("cjson", b"string.gsub(text, ", b"(#text < 32 and not find(text, '[^#-.0-Z_-z]') and text or string.gsub(text, "),
+    ("cjson", b", ESCAPES)", b", ESCAPES))"),
+    # Garbage is never collected, so new tables for each value or position would use up a script's memory.
+    ("cmsgpack", b"{ 204, 205, 206, 207 }, { 1, 2, 4, 8 }", b"INTEGERS, SIZES"),
+    ("cmsgpack", b"{ 217, 218, 219 }, { 1, 2, 4 }", b"STRINGS, SIZES"),
+    (
+        "cmsgpack",
+        b"local NESTING_MAX",
+        b"local INTEGERS, STRINGS, SIZES = { 204, 205, 206, 207 }, { 217, 218, 219 }, { 1, 2, 4, 8 } local NESTING_MAX",
+    ),
+    ("patterns", b"items.captures = level", b"items.captures, items.first, items.last = level, {}, {}"),
+    ("patterns", b"local first, last = {}, {}", b"local first, last = items.first, items.last"),
+)
+
+FORMAT_3: Final = Prices()
+FORMAT_4: Final = Prices(
+    acl_byte=1,
+    callback=20,
+    concat_byte=1 / 24,
+    copied_byte=1 / 32,
+    error_byte=1 / 4,
+    error_reply_byte=1 / 64,
+    format_input_byte=1 / 128,
+    format_output_byte=1 / 32,
+    host_call=1500,
+    long_division=500,
+    mapped_byte=3 / 8,
+    math_byte=1 / 4,
+    math_call=2500,
+    module_step=4,
+    moved_element=7,
+    parsed_byte=3 / 4,
+    passed_value=12,
+    repeated_byte=1,
+    reply_byte=1 / 8,
+    resume=100,
+    scanned_byte=5,
+    sha1_byte=1,
+    uncounted_part=31,
+    uncounted_result=31,
+    bytecode_byte=120,
+    compared_bytes_per_unit=64,
+    compilation=100_000,
+    lexed_byte=400,
+    listed_word=1000,
+    math_series=5000,
+    source_byte=40,
+    undoable_write=4000,
+    padding=((Op.GETGLOBAL, 2), (Op.TFORLOOP, 3), (Op.NEWTABLE, 14), (Op.CLOSURE, 12)),
+    parts=(*_BASE, "string_guards", *_LIBRARIES, "surcharges"),
+    patches=_PATCHES_4,
+)
+
+
+def prices_in(state_format: int) -> Prices:
+    """The prices of a format that counts work."""
+    return FORMAT_4 if state_format >= features.MEASURED_LUA_PRICES else FORMAT_3
