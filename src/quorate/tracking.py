@@ -64,7 +64,11 @@ class Tracker:
 
 def tracker_of(service: object) -> Tracker | None:
     """None: the service's reads cannot be tracked. A proxy may have state of its own, so `__getattr__` is not asked."""
-    return getattr(service, "read_tracker", None) if "read_tracker" in dir(service) else None
+    try:
+        tracker: Tracker | None = object.__getattribute__(service, "read_tracker")
+    except AttributeError:
+        return None
+    return tracker
 
 
 def has_own_state(service: object, base: type) -> bool:

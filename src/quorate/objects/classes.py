@@ -56,7 +56,7 @@ from quorate.objects.evolution.inherited_migrations import Link, chains_of
 from quorate.objects.methods import READS, Method
 from quorate.objects.surroundings import hash_of, is_of_older_format, needs_surroundings, pretend
 from quorate.objects.values import codec
-from quorate.objects.values.hints import Given, Misfit, Type, classes_of, record_of, type_of
+from quorate.objects.values.hints import Given, Misfit, Type, are_simple, classes_of, record_of, type_of
 from quorate.objects.values.instances import is_written_out, layout_of, module_of
 from quorate.objects.values.records import annotations_of, class_variables_of, maker_of
 from quorate.objects.values.scopes import OpenScope, classes_in
@@ -212,6 +212,11 @@ class Kind:
     def types(self) -> dict[str, Type]:
         """What these say."""
         return {name: type_of(hint) for name, hint in self.hints.items()}
+
+    @cached_property
+    def has_simple_fields(self) -> bool:
+        """Whether all are `int`, `str` or `bytes` (`objects.direct`)."""
+        return are_simple(self.types.values())
 
     @cached_property
     def containers(self) -> dict[str, type[Map[Any, Any] | Log[Any]]]:

@@ -6,7 +6,7 @@ happens it drops what it has done, and Python executes the operation.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple, NoReturn
 
@@ -17,9 +17,7 @@ from quorate.objects.checks.decimal_context import note_context
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
-from quorate.objects.values.hints import Scalar, Type
-
-_SIMPLE: Final = (int, str, bytes)
+from quorate.objects.values.hints import SIMPLE, are_simple
 
 
 class Plan(NamedTuple):
@@ -60,7 +58,7 @@ class DirectHost:
 
 def plans_of(served: Served) -> dict[str, dict[str, Plan]]:
     """By the names of their classes and their own, the methods that can be called directly."""
-    simple = (one for one in served.classes.values() if _are_simple(one.kind.types.values()))
+    simple = (one for one in served.classes.values() if one.kind.has_simple_fields)
     return {one.kind.name: _plans(one, served.class_values) for one in simple if served.is_the_only_one(one)}
 
 
@@ -68,7 +66,7 @@ def may_be_direct(served: Served, calls: Sequence[Call]) -> bool:
     """Whether the native extension may execute these calls. It follows from the classes, so all replicas agree."""
     is_one_method = len(calls) == 1 and calls[0].method not in OF_SERVICE
     try:
-        return is_one_method and _are_simple(served.named(calls[0].kind).kind.types.values())
+        return is_one_method and served.named(calls[0].kind).kind.has_simple_fields
     except LookupError:
         return False
 
@@ -76,10 +74,10 @@ def may_be_direct(served: Served, calls: Sequence[Call]) -> bool:
 def _plans(stored: StoredClass, watched: ClassValues) -> dict[str, Plan]:
     fields, plans = [(name, one.hint) for name, one in stored.kind.types.items()], {}
     for name, method in stored.kind.methods.items():
-        if _are_simple(method.types.values()) and not (
+        if are_simple(method.types.values()) and not (
             method.is_async or method.is_decorated or method.keywords or name == "__iter__"
         ):
-            defaults = {name: value for name, value in method.defaults.items() if type(value) in _SIMPLE}
+            defaults = {name: value for name, value in method.defaults.items() if type(value) in SIMPLE}
             parameters = [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]
             row = stored.kind.cls, f"{stored.name}/", stored.header, fields
             is_watched = not stored.kind.is_built_in
@@ -94,7 +92,3 @@ def _call_watched(watched: ClassValues, function: Callable[..., Any], *arguments
         return call_nested(function, *arguments)
     finally:
         watched.refuse_changes(context)
-
-
-def _are_simple(types: Iterable[Type]) -> bool:
-    return all(isinstance(one, Scalar) and one.hint in _SIMPLE for one in types)

@@ -59,7 +59,9 @@ def child_of(node: bytes, child: int) -> bytes:
 
 def encode_bucket(rows: dict[bytes, bytes]) -> bytes:
     """Equal rows give equal bytes, and no rows give none."""
-    return _encode(dict(sorted(rows.items()))) if rows else b""
+    if len(rows) > 1:
+        rows = dict(sorted(rows.items()))
+    return _encode(rows) if rows else b""
 
 
 def decode_bucket(leaf: bytes) -> dict[bytes, bytes]:

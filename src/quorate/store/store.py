@@ -43,9 +43,8 @@ class Store:
     def get(self, key: bytes) -> bytes | None:
         """The value of a row; None: there is none."""
         _check_key(key)
-        self.tracker.read_key(key)
         value = layout.decode_bucket(self.tree.read(layout.path_of_row(key))).get(key)
-        self._charge(value or b"")
+        self._note_read(key, value or b"")
         return value
 
     def __contains__(self, key: bytes) -> bool:
@@ -65,16 +64,14 @@ class Store:
     def read_block(self, number: int) -> bytes:
         """A block as it was written. One that was never written is empty."""
         _check_number(number)
-        self.tracker.read_key(_BLOCK % number)
         block = self.tree.read(layout.path_of_block(number))
-        self._charge(block)
+        self._note_read(_BLOCK % number, block)
         return block
 
     def block_digest(self, number: int) -> bytes:
         """The same as `digest_of(number, read_block(number))`, but the block is not read."""
         _check_number(number)
-        self.tracker.read_key(_BLOCK % number)
-        self._charge(b"")
+        self._note_read(_BLOCK % number, b"")
         return self.tree.digest_of_leaf(layout.path_of_block(number))
 
     @staticmethod
@@ -86,31 +83,34 @@ class Store:
         """Replace a block. An empty one takes no room."""
         _check_number(number)
         _check_bytes("a block", data, self.BLOCK_BYTES)
-        self._note_change(_BLOCK % number, data)
-        self.tracker.change_key(_BLOCK % number)
+        self._note_change(b"", _BLOCK % number, data)
         self.tree.write(layout.path_of_block(number), data)
 
     def _change_row(self, key: bytes, value: bytes | None) -> bool:
-        self._note_change((b"delete " if value is None else b"put ") + key, value or b"")
+        self._note_change(b"delete " if value is None else b"put ", key, value or b"")
         path = layout.path_of_row(key)
         rows = layout.decode_bucket(self.tree.read(path))
         was_there = rows.pop(key, None) is not None
         if value is not None:
             rows[key] = value
         if was_there or value is not None:
-            self.tracker.change_key(key)
             self.tree.write(path, layout.encode_bucket(rows))
         return was_there
 
-    def _note_change(self, what: bytes, data: bytes) -> None:
+    def _note_change(self, verb: bytes, key: bytes, data: bytes) -> None:
         """DISK-7: a replay has to write the same."""
+        what = verb + key
         if self.is_asked:
             raise RuntimeError(f"`only_reads` says that this operation changes nothing, but it does: {what!r}")
         self.checksums[0] = crc32(data, crc32(what, self.checksums[0]))
-        self._charge(data)
-
-    def _charge(self, data: bytes) -> None:
         self.budget[0] -= _ACCESS_WORK + _BYTE_WORK * len(data)
+        if self.tracker.watched:
+            self.tracker.change_key(key)
+
+    def _note_read(self, key: bytes, data: bytes) -> None:
+        self.budget[0] -= _ACCESS_WORK + _BYTE_WORK * len(data)
+        if self.tracker.reads:
+            self.tracker.read_key(key)
 
 
 def _check_key(key: bytes) -> None:

@@ -542,3 +542,11 @@ def classes_of(types: Iterable[Type]) -> Iterator[type]:
             if one.cls not in seen:
                 seen.add(one.cls)
                 waiting += one.fields.values()
+
+
+SIMPLE: Final = (int, str, bytes)
+
+
+def are_simple(types: Iterable[Type]) -> bool:
+    """Whether the native extension reads and writes all these types by itself."""
+    return all(isinstance(one, Scalar) and one.hint in SIMPLE for one in types)

@@ -192,10 +192,9 @@ class RedisService:
             denied, operation = unwrap_restricted(operation, context.state_format)
             source, decoded = decode_sourced(operation, context.state_format)
             operation = b""  # a large one is not needed in memory twice
-            if isinstance(decoded, (Question, Track, Leave)):
+            if not isinstance(decoded, (Pipeline, Transaction, Waiting)):
                 return self._serve_gateway(decoded, context.prefixes)
-            waiting = decoded if isinstance(decoded, Waiting) else None
-            decoded = decoded.pipeline if isinstance(decoded, Waiting) else decoded
+            waiting, decoded = (decoded, decoded.pipeline) if isinstance(decoded, Waiting) else (None, decoded)
             commands = self._parser.parse(decoded.commands, context.state_format)
             if context.state_format >= features.INCREMENTAL_EXPIRY and begun is None:
                 self._keyspace.purge(EXPIRED_KEYS_A_COMMAND * len(commands))
@@ -207,7 +206,8 @@ class RedisService:
                 return self._transaction(decoded, call, commands)
             if waiting is not None and len(commands) == 1:
                 return take_in_turn(call, waiting, commands[0], lambda: run_pipeline(call, commands, False))
-            call.work.owe(len(replies) + sum(map(cost_of_compiled, commands[:done])))
+            if done:
+                call.work.owe(len(replies) + sum(map(cost_of_compiled, commands[:done])))
             return replies + run_pipeline(call, commands[done:], len(decoded.commands) > LONGEST_STRING, done)
         except MalformedMessage as error:
             return CommandError(f"ERR {error}").reply
