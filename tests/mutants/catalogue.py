@@ -173,9 +173,9 @@ MUTANTS = [
     ),
     mutant(
         "an old opening opens a session again",
-        TABLES + "_judge_opening",
-        "request.timestamp > last.timestamp",
-        "request.timestamp != last.timestamp",
+        TABLES + "judge_opening",
+        "request.timestamp > row.opening.timestamp",
+        "request.timestamp != row.opening.timestamp",
         "everything",
         "duplicate-requests",
         budget=200,

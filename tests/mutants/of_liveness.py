@@ -106,7 +106,7 @@ OF_LIVENESS = [
     liveness(
         "replies are repeated as often as anybody likes",
         "core.allowance:may_repeat",
-        "core.now < core.repeated_until.get(client, 0)",
+        "paid_until > core.now + REPEATED_BURST",
         "False",
         "REQ-4",
     ),
