@@ -399,7 +399,7 @@ class DirectCalls:
         stored: array[int],
         host: DirectHost,
         go_on: Callable[[bytes, Context], bytes],
-        raised: Callable[[Exception], bytes],
+        raised: Callable[[Exception, Context], bytes],
     ) -> None: ...
     def execute(self, operation: bytes, context: Context) -> bytes:
         """`ObjectsService.execute`. What is not one call of a known method, on an object that exists, is left to

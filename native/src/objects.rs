@@ -233,7 +233,7 @@ impl DirectCalls {
             }
             Ok(_) => Ok(None),
             Err(error) if error.is_instance_of::<PyException>(py) => {
-                self.raised.bind(py).call1((error.into_value(py),)).map(Some)
+                self.raised.bind(py).call1((error.into_value(py), context)).map(Some)
             }
             Err(error) => Err(error),
         }

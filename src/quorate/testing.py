@@ -39,6 +39,7 @@ from quorate.objects.opened import (
     watched_call,
     written,
 )
+from quorate.objects.tracebacks import LocalAnswer
 from quorate.services.objects import ObjectsService, service_of
 
 __all__ = ["LocalCluster", "TimerFailed"]
@@ -83,6 +84,11 @@ class _Service(ObjectsService):
         self._classes, self._kinds = classes, kinds_in({str(number): cls for number, cls in enumerate(classes)})
         self._served = None
         self._note_force(0)
+
+    def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
+        answer = LocalAnswer(super()._raised(error, index, has_types, state_format))
+        answer.error = error
+        return answer
 
     def allow_patches(self) -> None:
         """What has changed in a class between two calls is the test's doing, and no reason to refuse the next one."""

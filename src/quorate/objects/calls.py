@@ -78,10 +78,20 @@ class RaisedWithTypes(msgspec.Struct, array_like=True, frozen=True, tag=3):
     """See `objects.exceptions`."""
 
 
+Frame = tuple[str, int, str]
+"""A module, a line and a function."""
+
+
+class RaisedWithFrames(RaisedWithTypes, frozen=True, tag=3):
+    """The same with a traceback (`objects.tracebacks`). Older clients ignore the extra field."""
+
+    frames: list[Frame] = []
+
+
 WITH_TYPES: Final = Call("", "", "*3", msgspec.Raw(b"\x90"))
 
 decode_calls: Final = msgspec.msgpack.Decoder(list[Call]).decode
-decode_answer: Final = msgspec.msgpack.Decoder(Returned | Raised | ReturnedWithTypes | RaisedWithTypes).decode
+decode_answer: Final = msgspec.msgpack.Decoder(Returned | Raised | ReturnedWithTypes | RaisedWithFrames).decode
 
 
 def encode(value: Any) -> bytes:

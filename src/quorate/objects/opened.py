@@ -22,6 +22,7 @@ from quorate.objects.calls import (
     WITH_TYPES,
     Call,
     Raised,
+    RaisedWithFrames,
     RaisedWithTypes,
     ReturnedWithTypes,
     decode_answer,
@@ -32,6 +33,7 @@ from quorate.objects.exceptions import read_exception
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.lock_queues import TICKET, WAIT
 from quorate.objects.methods import Method
+from quorate.objects.tracebacks import LocalAnswer, format_frames
 from quorate.objects.values import codec
 from quorate.objects.values.hints import classes_of, type_of
 from quorate.objects.values.scopes import OpenScope, Scope
@@ -276,6 +278,11 @@ def results_of(calls: tuple[Pending[Any], ...], answer: bytes) -> list[Any]:
         call = calls[min(told.index, len(calls) - 1)]
         error = call._error(told)
         error.add_note(f"{call.method.title} raised it at the replicas. Nothing was changed.")
+        if isinstance(answer, LocalAnswer):
+            for name in ("__traceback__", "__cause__", "__context__", "__suppress_context__"):
+                object.__setattr__(error, name, getattr(answer.error, name))
+        elif isinstance(told, RaisedWithFrames) and told.frames:
+            error.add_note(format_frames(told.frames))
         raise error
     has_types = isinstance(told, ReturnedWithTypes)
     return [call._result(value, has_types) for call, value in zip(calls, told.values, strict=True)]

@@ -26,6 +26,7 @@ from quorate.objects.calls import (
     WITH_TYPES,
     Call,
     Raised,
+    RaisedWithFrames,
     RaisedWithTypes,
     Returned,
     ReturnedWithTypes,
@@ -47,6 +48,7 @@ from quorate.objects.growth import outgrows, refuse_growth
 from quorate.objects.rows import GARBAGE, ChangedRows, CountedRows, sweep
 from quorate.objects.served import Served
 from quorate.objects.surroundings import Surroundings, surround
+from quorate.objects.tracebacks import portable_frames
 from quorate.objects.values.messages import equal_everywhere, without_addresses
 from quorate.services.registry import Description
 from quorate.services.table import TableService
@@ -76,6 +78,9 @@ class Versions(Protocol):
 
     def kinds(self, version: str) -> dict[str, Kind]:
         """The classes of a version, whose modules are used from now on. Raises NotReady if it is not here."""
+
+    def sources(self, version: str) -> dict[str, bytes]:
+        """By module the sources of a loaded version that are equal at all replicas."""
 
     def keep_present(self) -> None:
         """Let the present version outlast an edit of its files. Raises OSError."""
@@ -108,8 +113,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if native.is_used:
             from quorate_native import DirectCalls
 
-            host, raised = DirectHost(self.token_floor), partial(self._raised, index=0, has_types=True)
-            self._direct = DirectCalls(self.table, self.stored_checksums, host, self.go_on, raised)
+            host = DirectHost(self.token_floor)
+            self._direct = DirectCalls(self.table, self.stored_checksums, host, self.go_on, self._raised_directly)
             self.execute = self._direct.execute  # type: ignore[method-assign]
 
     def keep_classes(self) -> None:
@@ -151,7 +156,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 refuse_growth(served, calls[has_types:], self.table, rows, self.disk_headroom[0], context)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
-            return self._raised(error, index, has_types, is_older=execution is None)
+            return self._raised(error, index, has_types, context.state_format)
         finally:
             surround(before)
             if not is_direct or opened != self.objects_opened:
@@ -188,13 +193,20 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if isinstance(error, NotReady) or (isinstance(error, MemoryError) and not self.table.is_asked):
             raise error
 
-    def _raised(self, error: Exception, index: int, has_types: bool, is_older: bool = False) -> bytes:
+    def _raised_directly(self, error: Exception, context: Context) -> bytes:
+        return self._raised(error, 0, True, context.state_format)
+
+    def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         """The result of an operation whose call with this number raised."""
         self._raise_own_trouble(error)
         if has_types:
-            return encode_plain(RaisedWithTypes(index, msgspec.Raw(write_exception(error))))
+            written = msgspec.Raw(write_exception(error))
+            if state_format < features.TRACEBACKS or self._versions is None or self._version is None:
+                return encode_plain(RaisedWithTypes(index, written))
+            frames = portable_frames(error, self._versions.sources(self._version))
+            return encode_plain(RaisedWithFrames(index, written, frames))
         arguments = [part if type(part) in _TRAVELS else f"<{type(part).__name__}>" for part in error.args]
-        mend = without_addresses if is_older else partial(equal_everywhere, error=error)
+        mend = without_addresses if state_format < features.TYPED_CLASSES else partial(equal_everywhere, error=error)
         arguments = [mend(part) if type(part) is str else part for part in arguments]
         return encode(Raised(index, type(error).__name__, arguments))
 

@@ -35,6 +35,8 @@ class KeptFiles:
         self.paths: Final = {one: file for one, (file, _) in files.items()}
         """By the name of a module its file."""
         self.sources: Final = dict(files.values())
+        self.digested: Final = {one: text for one, (_, text) in files.items() if is_sealed or one == name}
+        """By module the sources that the version's digest covers, which are therefore equal at all replicas."""
         self.folders: Final = {one for file in self.sources for one in file.parents if one.is_relative_to(root)}
         self._first: Final = path.relative_to(root).as_posix()
         is_complete = len(others) < FILES_MAX

@@ -168,6 +168,10 @@ class Versions:
         modules.use()
         return kinds
 
+    def sources(self, version: str) -> dict[str, bytes]:
+        """By module the sources of a loaded version that are equal at all replicas."""
+        return self._known[version][0].files.digested
+
     def load_again(self) -> None:
         """Load the present version as a running replica would: from its kept source alone, and into a process that has
         imported a version already. Raises NotReady."""
