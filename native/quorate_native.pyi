@@ -65,6 +65,9 @@ class NormalCase:
     def next_deadline(self) -> int | None:
         """When to settle at the latest; None: Python has to say it."""
 
+    def parked_requests(self) -> list[bytes] | None:
+        """`Replica.parked_requests`; None: Python has the state."""
+
     def last_executed(self) -> int | None:
         """`Core.last_executed`; None: Python has the state."""
 
@@ -232,8 +235,8 @@ class Switchboard:
     def let_go(self, link: int) -> None:
         """Close the socket in a process that was forked. The parent process goes on with it."""
 
-    def route(self, client: bytes, reply: bytes) -> int | None:
-        """The open link by which the request to this reply came."""
+    def route(self, client: bytes, is_request: bool, number: int) -> int | None:
+        """`Roster.origin`, for compiled links."""
 
     def note(self, link: int, takes_part: bool) -> None:
         """A client has asked by this link how the replica is, or for something else."""
@@ -336,6 +339,8 @@ class PlainTraffic:
 
     slow_seconds: float
     """How long a command may take without being remarkable."""
+    heavy_bytes: int | None
+    """An operation is remarkable too if it has so many bytes, with its result."""
 
     def __init__(
         self,

@@ -21,7 +21,7 @@ Rows = Iterator[tuple[str, float, str]]
 
 _PAUSE: Final = 0.01
 """A light writer waits so many seconds between its calls."""
-_FORGET_SECONDS: Final = 1.0
+_FORGET_SECONDS: Final = 1.3
 """After so long without other clients, a client is alone."""
 _ITEMS: Final = [f"item{number:012}" for number in range(1000)]
 _SET: Final = f"SET key {'v' * 32}"
@@ -36,7 +36,7 @@ def beside(options: argparse.Namespace, light: Worker, write: Job, neighbours: d
             continue
         heavy.run(job, callers=1)
         is_idle, rounds = job.call == "watch", []
-        warm_up = 1.5 if is_idle else 0.4
+        warm_up = 3.0 if is_idle else 0.4
         for _ in range(options.rounds):
             full = 1.0 if is_idle else heavy.run(job, warm_up=_FORGET_SECONDS, seconds=0.5).rate
             alone = light.run(write, warm_up=0.1, seconds=0.4).mean

@@ -38,7 +38,7 @@ class Job(msgspec.Struct, frozen=True):
     connections: int = 1
     """The callers are spread over so many connections to the cluster, which stay open for later jobs."""
     pipeline: int = 0
-    """If not 0, each caller has a connection to the gateway, and sends so many commands at once."""
+    """If not 0, each caller has a lasting connection to the gateway, and sends so many commands at once."""
 
 
 class Result(msgspec.Struct, frozen=True):
@@ -68,10 +68,8 @@ async def watch(client: AsyncClient, name: str, seconds: float) -> None:
                 pass
 
 
-async def gateway_call(port: int, job: Job, stack: AsyncExitStack) -> Call:
+def gateway_call(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, job: Job) -> Call:
     """The call of one connection to the gateway. An ECHO marks the end of the replies, so they need no parsing."""
-    reader, writer = await asyncio.open_connection(LOOPBACK, port, limit=1 << 26)
-    stack.callback(writer.close)
     commands = encode_command(job.call.encode().split()) * job.pipeline + encode_command([b"ECHO", _END])
 
     async def call() -> None:
@@ -106,17 +104,20 @@ async def measure(job: Job, calls: list[Call]) -> Result:
 async def serve(folder: str, port: int) -> None:
     """Run jobs until the input ends."""
     clients: list[AsyncClient] = []
+    pool: list[tuple[asyncio.StreamReader, asyncio.StreamWriter]] = []
     async with AsyncExitStack() as lasting:
         while line := await asyncio.to_thread(sys.stdin.readline):
             job = msgspec.json.decode(line, type=Job)
             while len(clients) < job.connections:
                 clients.append(await lasting.enter_async_context(quorate.connect(folder, wait_seconds=30)))
-            async with AsyncExitStack() as stack:
-                if job.pipeline:
-                    calls = [await gateway_call(port, job, stack) for _ in range(job.callers)]
-                else:
-                    calls = [direct_call(clients[n % job.connections], job, n) for n in range(job.callers)]
-                print(msgspec.json.encode(await measure(job, calls)).decode(), flush=True)
+            while job.pipeline and len(pool) < job.callers:
+                pool.append(await asyncio.open_connection(LOOPBACK, port, limit=1 << 26))
+                lasting.callback(pool[-1][1].close)
+            if job.pipeline:
+                calls = [gateway_call(*connection, job) for connection in pool[: job.callers]]
+            else:
+                calls = [direct_call(clients[n % job.connections], job, n) for n in range(job.callers)]
+            print(msgspec.json.encode(await measure(job, calls)).decode(), flush=True)
 
 
 if __name__ == "__main__":

@@ -121,8 +121,10 @@ impl OperationQueue {
         Ok(())
     }
 
-    fn take(&mut self, py: Python<'_>) -> PyResult<Carried> {
+    #[pyo3(signature = (limit = None))]
+    fn take(&mut self, py: Python<'_>, limit: Option<usize>) -> PyResult<Carried> {
         let (operations_max, mut room, ..) = self.limits;
+        let operations_max = operations_max.min(limit.unwrap_or(usize::MAX));
         let mut taken = Vec::with_capacity(self.waiting.len().min(operations_max));
         while taken.len() < operations_max {
             let Some(size) = self.waiting.front().map(|first| first.size(py)).filter(|size| *size <= room) else {

@@ -65,6 +65,8 @@ pub struct PlainTraffic {
     usage: Vec<Usage>,
     run_bytes_max: usize,
     slow_seconds: f64,
+    #[pyo3(set)]
+    heavy_bytes: Option<usize>,
     last_number: u64,
     buffer: Vec<u8>,
     on_answer: Py<PyAny>,
@@ -90,6 +92,7 @@ impl PlainTraffic {
             clients: HashMap::new(),
             run_bytes_max,
             slow_seconds: f64::INFINITY,
+            heavy_bytes: None,
             last_number: 0,
             buffer: vec![0; READ_BYTES],
             on_answer,
@@ -210,7 +213,8 @@ impl PlainTraffic {
     }
 
     /// Writes the replies to an operation. Returns the operation if Python has to take note of it, as it failed or was
-    /// slow; and how many bytes were written. None: the client is not served here any more, or not by this operation.
+    /// slow or large; and how many bytes were written. None: the client is not served here any more, or not by this
+    /// operation.
     fn reply(&mut self, client: u64, number: u64, result: &[u8]) -> Option<(Option<Sent>, usize)> {
         let one = self.clients.get_mut(&client)?;
         let sent = one.sent.take_if(|sent| sent.number == number)?;
@@ -220,7 +224,8 @@ impl PlainTraffic {
         let written = one.socket.write(result).unwrap_or(0);
         let count = sent.run.commands.len() as f64;
         let seconds = sent.began.elapsed().as_secs_f64() / count;
-        if seconds >= self.slow_seconds || may_have_error(result) {
+        let is_heavy = self.heavy_bytes.is_some_and(|heavy| sent.commands.len() + result.len() >= heavy);
+        if seconds >= self.slow_seconds || is_heavy || may_have_error(result) {
             return Some((Some(sent), written));
         }
         for command in sent.run.commands {

@@ -103,6 +103,11 @@ class CompiledReplica(Replica):
         number = self.rules.last_executed()
         return super().last_executed if number is None else number
 
+    def parked_requests(self) -> list[bytes]:
+        """The digests of the requests in parked proposals. The compiled rules keep their state."""
+        digests = self.rules.parked_requests()
+        return super().parked_requests() if digests is None else digests
+
     def take(self, frame: bytes, peer: int | None, key: bytes, now: int, wall: int) -> bool:
         """Check a frame that came by the link of the replica *peer*, or of the client with this key, and take it in.
         False: nothing has happened, and it has to be opened."""

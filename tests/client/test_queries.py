@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from quorate import AsyncClient, connect, connect_sync
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.keys import KeyPair
-from quorate.client import coalescer, queries
+from quorate.client import advice, coalescer, queries
 from quorate.client.queries import READS_MAX
 from quorate.client.read_pauses import PAUSE_MAX
 from quorate.client.session import first_interval_of
@@ -21,7 +21,7 @@ from quorate.client.waiting import CLOSED, ClientLimits
 from quorate.config import Settings
 from quorate.errors import RequestFailed, RequestRefused, RequestTimeout
 from quorate.messages.protocol import Reply
-from quorate.messages.reads import READ_OPERATIONS_MAX, Answer, ReadReply
+from quorate.messages.reads import ADVICE_NONCE, READ_OPERATIONS_MAX, Answer, ReadReply
 from quorate.net.alarm import MICROSECONDS
 
 SLOW = Settings(view_change_timeout_ms=3_600_000, view_change_timeout_max_ms=3_600_000)
@@ -63,6 +63,35 @@ def test_what_is_more_than_a_read_has_goes_into_the_next(fake_cluster: Any, run:
         async with fake_cluster(settings=SLOW, has_read_only_path=True) as cluster, connect(cluster.path) as client:
             await asyncio.gather(*(client.query(b"get x") for _ in range(READ_OPERATIONS_MAX + 1)))
             assert [len(read.operations) for read in cluster.replicas[0].reads] == [READ_OPERATIONS_MAX, 1]
+
+    run(scenario())
+
+
+def test_a_throttled_client_keeps_its_messages_short(fake_cluster: Any, run: Any, monkeypatch: Any) -> None:
+    monkeypatch.setattr(advice, "ADVICE_LASTS", 1 << 60)
+
+    async def scenario() -> None:
+        async with fake_cluster(settings=SLOW, has_read_only_path=True) as cluster, connect(cluster.path) as client:
+            for replica in (0, 1):
+                assert not client.is_throttled
+                client._queries.receive_advice(ReadReply(bytes(32), ADVICE_NONCE, 4, (), replica))
+            await asyncio.gather(*(client.query(b"get x") for _ in range(10)))
+            most = max((replica.reads for replica in cluster.replicas), key=len)
+            assert [len(read.operations) for read in most] == [4, 4, 2]
+
+    run(scenario())
+
+
+def test_the_bulk_connection_closes_with_its_client(fake_cluster: Any, run: Any) -> None:
+    async def scenario() -> None:
+        async with fake_cluster(settings=SLOW, has_read_only_path=True) as cluster:
+            async with connect(cluster.path) as client:
+                assert client.bulk() is client
+                while (bulk := client.bulk()) is client:
+                    await asyncio.sleep(0.01)
+                assert await bulk.query(b"get x") == b"got get x"
+            with pytest.raises(RequestRefused, match=CLOSED):
+                await bulk.query(b"get x")
 
     run(scenario())
 

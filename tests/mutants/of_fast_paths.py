@@ -453,7 +453,7 @@ OF_READS = [
     mutant(
         "all reads that wait are answered in one turn",
         READS + "answer_some",
-        "len(core.reads) and operations < READ_OPERATIONS_MAX and size < room(core)",
+        "len(core.reads) and operations < READ_OPERATIONS_MAX and size < room(core) and core.meter.now() < until",
         "len(core.reads)",
         "liars",
         "false-reads",

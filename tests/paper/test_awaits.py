@@ -7,6 +7,7 @@ import pytest
 from quorate.config import Settings
 from quorate.core import awaited, awaits
 from quorate.core.awaits import COMPARED_MAX, KEPT, PAUSE, SAVED_MAX
+from quorate.core.meter import AWAIT, WATCH_SLOWDOWN
 from quorate.messages.reads import Await, ReadReply
 from support.core.awaits import shut_out_from, wait_for_another
 from support.core.group import Group
@@ -35,6 +36,22 @@ def test_ro_9_nothing_is_said_until_the_answer_is_another_one() -> None:
     group.advance(1000)
     assert len(group.answers) == 4, "it is said once"
     assert not any(len(group.core(replica).awaits) for replica in range(4))
+
+
+def test_ro_9_the_watches_of_a_throttled_client_wait_and_others_do_not() -> None:
+    group, time = Group(4, SETTINGS), 50_000
+    meter, heavy = group.core(0).meter, group.clients[0].client_id
+    meter.clock, meter.throttled = lambda: time, {heavy}
+    meter.charge(heavy, AWAIT, 0, 1, began=0)
+    wait_for_another(group, b"old", nonce=1)
+    wait_for_another(group, b"old", nonce=2, client=1)
+    group.advance(50)
+    assert [nonce for replica, nonce, _ in told(group) if replica == 0] == [2]
+
+    time *= WATCH_SLOWDOWN
+    group.advance(50)
+    assert [nonce for replica, nonce, _ in told(group) if replica == 0] == [1, 2]
+    assert [charge[2] for charge in meter.charges] == [0, 2, 1]
 
 
 def test_ro_9_who_knows_an_old_answer_is_told_at_once() -> None:

@@ -325,6 +325,16 @@ def test_ro_8_what_one_turn_answers_is_bounded(operations: int, size: int, in_a_
     assert answers == [(Answer(bytes(size), 0),) * operations] * 20
 
 
+def test_ro_8_a_read_and_a_turn_end_after_a_bounded_time() -> None:
+    group = Group(4, SMALL)
+    asked, meter = answer_with(group, 1), group.core(0).meter
+    meter.clock = lambda: 100_000 * len(asked)
+    wait_at(group, 2, (b"get",) * 5)
+
+    assert [said.answers for said in turn(group)] == [(Answer(bytes(1), 0),) * 3 + (None, None)]
+    assert [charge[2:] for charge in meter.charges] == [(1, 3, 300_000)]
+
+
 def test_ro_8_each_client_has_its_turn() -> None:
     """Of one that asks for much the others see one READ before each of theirs."""
     group = Group(4, SMALL)

@@ -185,6 +185,7 @@ def test_sep_2_a_proposal_that_lacks_a_request_is_no_vote_until_it_comes() -> No
     assert [group.core(number).log.slots[2].phase for number in (1, 2, 3)] == [Phase.EMPTY] * 3
     assert all(not group.core(number).log.slots[2].prepares for number in range(4))
     assert all(2 not in group.core(number).log.pre_prepared_claims for number in (1, 2, 3))
+    assert group.replicas[1].parked_requests() == [group.core(1).auth.open(frame).digest]
 
     group.submit(frame, 1, 2, 3)
     assert totals(group) == [300] * 4

@@ -126,7 +126,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.client": {"client", "errors", "files.large_reads", "files.protocol"},
     "files.calling": {"errors", "files.client", "files.protocol"},
     "files.fuse": {"client", "errors", "files.calling", "files.client", "files.protocol"},
-    "files.nfs": {"errors", "files.client", "files.protocol"},
+    "files.nfs": {"errors", "files.client", "files.protocol", "gateways"},
     "files.paths": {"client", "errors", "files.calling", "files.client", "files.protocol", "services"},
     "files.fsspec": {
         *("client", "errors", "files.client", "files.fsspec_files", "files.fsspec_mapper", "files.paths"),
@@ -217,7 +217,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     },
     "__init__": CORE_PORTS,
     "lab.adversary": {*CORE_PORTS, "effects", "new_view"},
-    "runtime": {*CORE_PORTS, "effects", "replay", "replica", "reserve", "sessions", "tables"},
+    "runtime": {*CORE_PORTS, "effects", "meter", "replay", "replica", "reserve", "sessions", "tables"},
     "compiled_replica": {*CORE_PORTS, "context", "effects", "execution", "log", "replica", "report", "tables"},
 }
 """Which modules of the core the others may know. The simulator looks inside: it judges."""

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from quorate.core.effects import Broadcast, Effect, Persist
+from quorate.core.meter import Meter
 from quorate.core.ports import Opened
 from quorate.errors import InvariantViolation, MalformedMessage
 from quorate.messages.codec import Envelope
@@ -20,6 +21,7 @@ from quorate.runtime.node import TURN_FRAMES_MAX, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.telemetry import Telemetry
+from quorate.runtime.throttle import Throttle
 from quorate.storage.memory import MemoryJournal
 from support.deadlines import scaled
 
@@ -119,6 +121,7 @@ class Bench:
             lambda link, inspect: self.inspected.append(link),
             Telemetry(0, self.clock.now, dict),
             self.clock,
+            Throttle(Meter(), self.roster.origin, list, lambda client, operations: b""),
         )
 
     async def turn(self) -> None:

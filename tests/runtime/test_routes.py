@@ -21,7 +21,7 @@ def test_sess_5_a_reply_goes_to_the_link_that_asked(links):
     ]
 
     def receivers():
-        return [list(roster.receivers(reply, b"")) for _, reply in exchanges]
+        return [list(roster.receivers(reply)) for _, reply in exchanges]
 
     for link, (message, _) in zip(connected, exchanges, strict=False):
         roster.learn_route(link, message)

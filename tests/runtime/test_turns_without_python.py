@@ -14,7 +14,9 @@ from quorate.core import checkpoints
 from quorate.errors import InvariantViolation
 from quorate.messages.digests import answer_digest
 from quorate.messages.protocol import Inspect, Inspection, NewKey, PrePrepare, Reply, Status
-from quorate.messages.reads import Await, Read, ReadReply
+from quorate.messages.reads import ADVICE_NONCE, Await, Read, ReadReply
+from quorate.net.alarm import microseconds_now
+from quorate.runtime import accounts
 from quorate.storage.votes import NEW_FILE
 from support.needs import NO_NATIVE
 
@@ -67,6 +69,33 @@ def test_most_turns_need_no_python(tmp_path: Path) -> None:
             seat.clients[0].say(seat.request(0, session, timestamp, b"add 1"))
             assert await seat.answer(0, session, timestamp) == (b"%d" % timestamp,)
         assert seat.turns_of_python - before < 50, "a request takes several turns"
+
+    seat.play(script)
+    assert seat.failures == []
+
+
+def test_a_heavy_link_waits_unless_a_backup_forwards_its_request(tmp_path: Path, monkeypatch: Any) -> None:
+    for name in ("WINDOW", "PRESENT", "ACTIVE", "DEBT_MAX"):
+        monkeypatch.setattr(accounts, name, 1 << 32)
+    seat = Seat(tmp_path)
+
+    async def script() -> None:
+        heavy, light = await seat.open_session(0), await seat.open_session(1)
+        books, link = seat.assembly.throttle.accounts, seat.clients[0].link
+        seat.clients[1].say(seat.request(1, light, 1, b"add 1"))
+        await seat.answer(1, light, 1)
+        books.charge(link.peer.public_key, link, 1 << 31, microseconds_now())
+        await eventually(lambda: seat.clients[0].heard(ReadReply))
+        assert seat.clients[0].heard(ReadReply)[0].nonce == ADVICE_NONCE
+        books.charge(link.peer.public_key, link, 1 << 31, microseconds_now())
+
+        await taken_in(seat, 0, request := seat.request(0, heavy, 1, b"add 10"))
+        seat.clients[1].say(seat.request(1, light, 2, b"add 1"))
+        assert await seat.answer(1, light, 2) == (b"2",)
+        assert seat.assembly.replica.core.waiting.get(link.peer.public_key, heavy) is None, "no timer runs for it"
+        seat.replicas[0].say(request)
+        assert await seat.answer(0, heavy, 1) == (b"12",)
+        assert seat.assembly.inspector.report().busiest_clients[0].is_throttled
 
     seat.play(script)
     assert seat.failures == []

@@ -25,7 +25,7 @@ use crate::links::meter::Rate;
 use crate::links::routes::BROADCAST_MAX;
 use crate::links::tls::Tls;
 use crate::poller::Poller;
-use crate::wire::Digest;
+use crate::wire::{Digest, REPLY};
 
 /// So much is read of a link at once.
 const READ_BYTES: usize = 256 << 10;
@@ -185,15 +185,15 @@ impl Switchboard {
 }
 
 impl Switchboard {
-    /// The open link by which the request to this reply came.
-    fn route(&mut self, key: &Digest, reply: &[u8]) -> Option<u64> {
-        let link = self.directory.routes.get_mut(&Peer::Client(*key))?.find(reply)?;
+    /// `Roster.origin`.
+    fn route(&mut self, key: &Digest, is_request: bool, number: u64) -> Option<u64> {
+        let link = self.directory.routes.get_mut(&Peer::Client(*key))?.find(is_request, number)?;
         self.links.contains_key(&link).then_some(link)
     }
 
     /// Queues a reply for `Roster.receivers`. Returns how many drop it.
     pub fn send_to_client(&mut self, key: &Digest, frame: &[u8]) -> usize {
-        if let Some(link) = self.route(key, frame) {
+        if let Some(link) = routes::header(frame).and_then(|(kind, number)| self.route(key, kind == REPLY, number)) {
             return usize::from(!self.send(link, frame));
         }
         if self.directory.client(key).len() > BROADCAST_MAX {

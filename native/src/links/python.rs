@@ -140,8 +140,8 @@ impl Switchboard {
     }
 
     #[pyo3(name = "route")]
-    fn route_from_python(&mut self, client: &[u8], reply: &[u8]) -> Option<u64> {
-        self.route(client.try_into().ok()?, reply)
+    fn route_from_python(&mut self, client: &[u8], is_request: bool, number: u64) -> Option<u64> {
+        self.route(client.try_into().ok()?, is_request, number)
     }
 
     fn counters(&self, link: u64) -> (u64, u64, u64, u64, u64, u64) {

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::wire::{place_of, Envelope, Reader, AWAIT, READ, READ_REPLY, REPLY, REQUEST};
+use crate::wire::{place_of, Envelope, Reader, AWAIT, READ, REPLY, REQUEST};
 
 /// `routes.BROADCAST_MAX`.
 pub const BROADCAST_MAX: usize = 64;
@@ -50,17 +50,17 @@ impl Routes {
         }
     }
 
-    pub fn find(&mut self, frame: &[u8]) -> Option<u64> {
-        match header(frame)? {
-            (REPLY, place) => self.sessions.get(place),
-            (READ_REPLY, nonce) => self.reads.get(nonce).or_else(|| self.awaits.get(nonce)),
-            _ => None,
+    pub fn find(&mut self, is_request: bool, number: u64) -> Option<u64> {
+        if is_request {
+            self.sessions.get(number)
+        } else {
+            self.reads.get(number).or_else(|| self.awaits.get(number))
         }
     }
 }
 
 /// The kind of a message, and the number that a request has in common with its reply.
-fn header(frame: &[u8]) -> Option<(u64, u64)> {
+pub fn header(frame: &[u8]) -> Option<(u64, u64)> {
     let mut reader = Reader::new(Envelope::read(frame)?.payload);
     reader.array(usize::MAX)?;
     let kind = reader.natural()?;

@@ -11,8 +11,10 @@ use sha2::{Digest as _, Sha256};
 
 use super::batch::{Batch, Request};
 use super::effects::{Effect, Trace};
+use super::meter::Kind;
 use super::state::{AgreedTime, Answered, Execution, Phase, Results, Tentative, TIME_MAX};
 use super::{Grant, Replica, Turn};
+use crate::clocks;
 use crate::python::{get, set, Object};
 use crate::redis::HotCommands;
 use crate::state::sha256;
@@ -360,6 +362,7 @@ impl Replica {
 
     /// The loop of `execution.run`: the results of the operations.
     fn execute_operations(&self, py: Python<'_>, number: u64, request: &Request, grant: &Grant) -> PyResult<Results> {
+        let began = clocks::monotonic();
         let operations = wire::Request::read(&request.payload).expect("the request was read before").operations;
         let mut results = Collected::new(self.python.settings.reply_bytes_max, self.state.state_format);
         let (commands, mut context, mut place) = (self.commands(py, grant)?, None, 0);
@@ -398,6 +401,7 @@ impl Replica {
             self.check_headroom(py)?;
             place += 1;
         }
+        self.python.objects.meter.charge(py, &request.client, Kind::Request, request.session, place, began)?;
         Ok(results.end())
     }
 

@@ -3,6 +3,7 @@
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyTuple};
 
+use super::meter::Meter;
 use super::waiting::Limits;
 use crate::execution::Execution;
 use crate::headroom::{Budget, Headroom};
@@ -129,6 +130,7 @@ pub struct Objects {
     pub execution: Option<Py<Execution>>,
     pub headroom: Headroom,
     pub budget: Option<Budget>,
+    pub meter: Meter,
     pub log: Py<PyAny>,
     pub waiting: Py<PyAny>,
     pub timers: Py<PyAny>,
@@ -217,6 +219,7 @@ impl Objects {
             commands: commands.and_then(|commands| commands.cast_into().ok()).map(Bound::unbind),
             execution: execution.and_then(|execution| execution.cast_into().ok()).map(Bound::unbind),
             service: service.unbind(),
+            meter: Meter::of(get!(core, meter)),
             headroom: Headroom::of(&get!(get!(tables, disks), headroom))?,
             waiting: get!(core, waiting).unbind(),
             timers: get!(core, timers).unbind(),

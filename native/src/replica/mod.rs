@@ -17,6 +17,7 @@ mod execution;
 mod give_back;
 mod known;
 mod lent;
+mod meter;
 mod ordered;
 mod pace;
 mod places;
@@ -175,6 +176,15 @@ impl NormalCase {
         Ok(replica.is_here.then_some(replica.state.last_executed))
     }
 
+    /// `Replica.parked_requests`; None: Python has the state.
+    fn parked_requests<'py>(&self, py: Python<'py>) -> PyResult<Option<Vec<Bound<'py, PyBytes>>>> {
+        let replica = self.replica()?;
+        let state = &replica.state;
+        let parked = state.parked.iter().filter_map(|number| state.log.slots[number].parked.as_ref());
+        let entries = parked.flat_map(|parked| &parked.proposal.entries);
+        Ok(replica.is_here.then(|| entries.map(|entry| PyBytes::new(py, entry.digest())).collect()))
+    }
+
     /// Gives the state back to the objects of Python, if it is here, but for the contents of the log. While a turn is
     /// taken, and after a failure, somebody who only wants to look sees the state as it was before.
     fn give_back(&self, py: Python<'_>) -> PyResult<()> {
@@ -218,6 +228,7 @@ impl NormalCase {
         let mut replica = self.replica()?;
         let (mut left, mut users, mut has_come): (Vec<LeftOver<'py>>, _, _) = (Vec::new(), Vec::new(), false);
         let mut failure = None;
+        let throttled = replica.python.objects.meter.throttled(py)?;
         sockets.receive(frames_max, |link, peer, frame| {
             if failure.is_some() {
                 return; // a rule is broken
@@ -227,7 +238,11 @@ impl NormalCase {
                 Peer::Replica(id) => (Some(*id), &[][..]),
                 Peer::Client(key) => (None, &key[..]),
             };
-            match replica.take(py, frame, id, key, now, wall) {
+            let may_wait = match &throttled {
+                Some(throttled) if id.is_none() => throttled.contains(PyBytes::new(py, key)),
+                _ => Ok(false),
+            };
+            match may_wait.and_then(|may_wait| Ok(!may_wait && replica.take(py, frame, id, key, now, wall)?)) {
                 Ok(true) if id.is_none() => users.push(link),
                 Ok(true) => (),
                 Ok(false) => match left.last_mut() {

@@ -7,7 +7,9 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use super::effects::Effect;
+use super::meter::Kind;
 use super::{Replica, Turn};
+use crate::clocks;
 use crate::python::{call, Object};
 use crate::redis::HotCommands;
 use crate::wire::{self, Digest, Writer, READ_OPERATIONS_MAX, READ_REPLY};
@@ -112,6 +114,7 @@ impl Replica {
         read: &wire::Read<'_>,
         room: &mut usize,
     ) -> PyResult<Option<Vec<u8>>> {
+        let began = clocks::monotonic();
         let mut reply = Writer::with_capacity(64 * read.operations.len() + 64);
         reply.array(6).natural(READ_REPLY).bytes(read.client).natural(read.nonce).natural(self.state.last_executed);
         reply.array(read.operations.len());
@@ -124,6 +127,7 @@ impl Replica {
             reply.array(2).bytes(&result).natural(self.state.changed_at);
         }
         reply.natural(self.python.settings.replica);
+        self.python.objects.meter.charge(py, read.client, Kind::Read, read.nonce, read.operations.len(), began)?;
         Ok(Some(reply.data))
     }
 

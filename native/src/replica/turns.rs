@@ -25,6 +25,8 @@ const LONG_TURN: i64 = 20_000;
 const TURNS_AHEAD_MAX: usize = 16;
 /// `switchboard.FRAMES_MAX`.
 const FRAMES_MAX: usize = 256;
+/// `accounts.REVIEW_INTERVAL`.
+const REVIEW_INTERVAL: i64 = 25_000;
 
 #[pyclass(frozen, module = "quorate_native")]
 pub struct Turns {
@@ -51,6 +53,8 @@ struct Desk {
     told: (i32, u64),
     /// How many turns were taken, and how many of them needed no Python.
     counts: (u64, u64),
+    /// When the driver has to settle the clients' accounts at the latest.
+    accounts_due: i64,
 }
 
 /// What has to be known of Python's last turn. All times are microseconds.
@@ -199,7 +203,7 @@ impl Turns {
     fn take_whole_turn(&self, slf: &Bound<'_, Self>, calm: Calm, began: i64, is_due: bool) -> PyResult<()> {
         let py = slf.py();
         match self.take_turn(py, calm, began, is_due) {
-            Ok(None) => self.send(slf),
+            Ok(None) => self.send(slf).and_then(|()| self.settle_accounts(py, began)),
             Ok(Some(left)) => {
                 let arguments = (left.frames, left.users, began);
                 self.driver.bind(py).call_method1(intern!(py, "go_on"), arguments).map(|_| ())
@@ -209,6 +213,16 @@ impl Turns {
                 Err(error)
             }
         }
+    }
+
+    /// While nobody is throttled the charges of many turns are booked together, which saves calls of Python.
+    fn settle_accounts(&self, py: Python<'_>, time: i64) -> PyResult<()> {
+        let is_due = time >= self.desk().accounts_due;
+        if !is_due && self.rules.get().lent.python.objects.meter.throttled(py)?.is_none() {
+            return Ok(());
+        }
+        self.desk().accounts_due = time + REVIEW_INTERVAL;
+        self.call(py, "settle_accounts")
     }
 
     /// Returns what is left to Python. None: nothing.

@@ -331,19 +331,27 @@ async def follow_passwords(users: Users, folders: dict[bytes, Path], seconds: fl
 async def follow_longest_string(
     client: AsyncClient, limits: ScanLimits, is_known: asyncio.Event, was_set: asyncio.Event
 ) -> None:
-    """Accept strings as long as the cluster's setting proto-max-bulk-len says. Ask every second, and after each
-    CONFIG SET at this gateway. An AWAIT (RO-9) would make the replicas compare the answer after each batch."""
+    """Accept strings as long as the cluster's setting proto-max-bulk-len says. Ask when it has changed, and after
+    each CONFIG SET at this gateway. A gateway that polled would count as active, and have heavy clients throttled."""
     question = encode_operation(Pipeline(0, 2, encode_command([b"CONFIG", b"GET", LONGEST])))
     before_pieces = encode_command([LONGEST, b"%d" % limits.argument_bytes])
     while True:
         was_set.clear()
-        with suppress(RequestFailed):
+        try:
             answer = await client.query(question)
+        except RequestFailed:
+            change = asyncio.sleep(1.0)
+        else:
             if answer.startswith(b"*2\r\n") and (limits.are_pieces_known or answer != before_pieces):
                 limits.allow(int(split_arguments(answer)[1]))
             is_known.set()
-        with suppress(TimeoutError):
-            await asyncio.wait_for(was_set.wait(), 1.0)
+            change = client.until_changed(question, answer)
+        waits = asyncio.create_task(change), asyncio.create_task(was_set.wait())
+        try:
+            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            for wait in waits:
+                wait.cancel()
 
 
 async def _follow_cluster(client: AsyncClient, server: RespServer) -> None:

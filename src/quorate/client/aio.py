@@ -42,7 +42,7 @@ from quorate.errors import ClusterUnreachable as ClusterUnreachable
 from quorate.folders.folder import client_folder_of, is_behind, load_client
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import SEPARATE_BYTES, BackupPieces, Inspection, Reply
-from quorate.messages.reads import ReadReply
+from quorate.messages.reads import ADVICE_NONCE, ReadReply
 from quorate.messages.tree import Path
 from quorate.net.alarm import microseconds_now
 from quorate.net.links import LinkLimits
@@ -90,6 +90,7 @@ class AsyncClient:
         """Is told of each later configuration."""
         self._has_moved = asyncio.Event()
         self._is_closed = False
+        self._bulk: AsyncClient | None = None
         self._loop = asyncio.get_running_loop()
         self._asks_directly = configuration.settings.read_only_path
         self._made_of = (key_pair, limits, link_limits, credentials)
@@ -289,6 +290,8 @@ class AsyncClient:
         self._awaits.follow(configuration.replica_count)
         self.access.follow(configuration)
         vars(self).pop("large_answers", None)
+        if self._bulk is not None:
+            self._bulk.follow(configuration)
         self.when_moved(configuration)
         self._has_moved.set()
         self._has_moved = asyncio.Event()
@@ -311,7 +314,20 @@ class AsyncClient:
     @property
     def waiting_operations(self) -> int:
         """How many operations wait to be sent."""
-        return self._coalescer.waiting_operations + self._queries.waiting_operations
+        in_bulk = 0 if self._bulk is None else self._bulk.waiting_operations
+        return self._coalescer.waiting_operations + self._queries.waiting_operations + in_bulk
+
+    @property
+    def is_throttled(self) -> bool:
+        """Whether the replicas find this connection heavy beside others."""
+        return self._coalescer.advice.limit(microseconds_now()) is not None
+
+    def bulk(self) -> AsyncClient:
+        """A second connection for heavy work, so that the replicas throttle that without delaying this one. The first
+        call opens it, and it closes with this client. While it reaches fewer replicas, this client is returned."""
+        if self._bulk is None and not self._is_closed:
+            self._bulk = self._twin()
+        return self if self._bulk is None or len(self._bulk.connected) < len(self.connected) else self._bulk
 
     @property
     def counters(self) -> dict[str, int]:
@@ -326,16 +342,19 @@ class AsyncClient:
         self._queries.close()
         self._coalescer.close()
         self._replicas.close()
+        if self._bulk is not None:
+            self._bulk.close()
 
     async def wait_closed(self) -> None:
         """Wait until the links are closed, after `close`."""
         await self._replicas.wait_closed()
+        if self._bulk is not None:
+            await self._bulk.wait_closed()
 
     @asynccontextmanager
     async def again(self) -> AsyncIterator[AsyncClient]:
         """Another client with the same key and limits, for another event loop. It does not wait for links."""
-        key_pair, limits, link_limits, credentials = self._made_of
-        client = AsyncClient(key_pair, self.configuration, limits, link_limits, credentials)
+        client = self._twin()
         try:
             yield client
         finally:
@@ -345,6 +364,12 @@ class AsyncClient:
     def let_go(self) -> None:
         """Close the copies of the links in a process that was forked. The parent process goes on with them."""
         self._replicas.let_go()
+        if self._bulk is not None:
+            self._bulk.let_go()
+
+    def _twin(self) -> AsyncClient:
+        key_pair, limits, link_limits, credentials = self._made_of
+        return AsyncClient(key_pair, self.configuration, limits, link_limits, credentials)
 
     def _reach(self) -> Reach:
         quorums = quorums_of(self.configuration.replica_count)
@@ -441,6 +466,9 @@ class AsyncClient:
                 verified = self._authenticator.open(frame)
                 assert isinstance(verified, Reply)
                 self.access.receive(verified)
+        elif isinstance(message, ReadReply) and message.nonce == ADVICE_NONCE:
+            self._authenticator.open(frame)
+            self._queries.receive_advice(message)
         elif isinstance(message, ReadReply):
             for asker in (self._queries, self._awaits, self._single_reads):
                 if asker.awaits(message):

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from quorate.client.advice import Advice
 from quorate.client.gathering import Gathering
 from quorate.client.operation_queue import append_if_it_fits, moved_to, offer, queue_of
 from quorate.client.session import Completed, Failed, SendRequest, Session
@@ -102,6 +103,7 @@ class Coalescer:
         """Takes an operation that may change something, if others were submitted in the same turn of the event loop.
         Returns False if it is for `submit`."""
         self._dispatch_handle: asyncio.Handle | None = None
+        self.advice = Advice(configuration.replica_count)
         self._gathering = Gathering()
         self._do_writes_wait = False
         self._moved_at = 0
@@ -237,6 +239,7 @@ class Coalescer:
     def follow(self, configuration: ClusterConfiguration, mailbox: Mailbox | None) -> None:
         """Go on in a later configuration. `recall` comes before, with the keys of the earlier one."""
         self._mailbox, self._refusal = mailbox, None
+        self.advice = Advice(configuration.replica_count)
         self._sessions_max = configuration.settings.sessions_per_client
         self._queue = moved_to(queue_of(configuration, self._limits), self._queue)
         self.put = self._queue.put
@@ -279,7 +282,7 @@ class Coalescer:
             lane = self._free_lane(now)
             if lane is None:
                 return
-            lane.carried = self._queue.take()
+            lane.carried = self._queue.take(self.advice.limit(now))
             lane.writes, self._do_writes_wait = self._do_writes_wait, self._do_writes_wait and bool(self._queue)
             if lane.carried:
                 self._moved_at = lane.begun_at = now

@@ -62,10 +62,12 @@ class OperationQueue:
         self._waiting.append(waiting)
         self.bytes += len(waiting.operation) + OPERATION_HEADER_BYTES
 
-    def take(self) -> Sequence[Waiting]:
-        """Take the first operations, as many as one message carries, without those that nobody waits for any more."""
+    def take(self, limit: int | None = None) -> Sequence[Waiting]:
+        """Take the first operations, as many as one message carries and at most *limit*, without those that nobody
+        waits for any more."""
         taken: list[Waiting] = []
         operations_max, room, _, _ = self.limits
+        operations_max = operations_max if limit is None else min(limit, operations_max)
         waiting = self._waiting
         while waiting and len(taken) < operations_max:
             first = waiting[0]

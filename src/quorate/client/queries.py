@@ -149,6 +149,14 @@ class Queries:
         self._reads.receive(reply, microseconds_now())
         self._settle()
 
+    def receive_advice(self, advice: ReadReply) -> None:
+        """Take in verified advice. The first limit ends a pause, as READs may have failed only for their size."""
+        now = microseconds_now()
+        was_free = self._coalescer.advice.limit(now) is None
+        self._coalescer.advice.receive(advice, now)
+        if was_free and self._coalescer.advice.limit(now) is not None:
+            self._pause = ReadPause()
+
     def take_in(self, answered: Sequence[int], replies: Sequence[ReadReply]) -> None:
         """Take in what `Mailbox.take` says: the nonces of READs whose callers have their results, and answers that need
         the rules here."""
@@ -183,8 +191,15 @@ class Queries:
         self._reads.follow(configuration)
         self._settle()
 
+    def _has_room(self) -> bool:
+        """Whether another READ may leave. A throttled client has one at a time: each replica would work through a
+        queue at its own pace, and so answer from another state."""
+        if not self._carried:
+            return True
+        return len(self._carried) < READS_MAX and self._coalescer.advice.limit(microseconds_now()) is None
+
     def _schedule(self) -> None:
-        if self._dispatch_handle is None and len(self._carried) < READS_MAX:
+        if self._dispatch_handle is None and self._has_room():
             self._dispatch_handle = self._loop.call_soon(self._dispatch)
 
     def _dispatch(self) -> None:
@@ -194,10 +209,11 @@ class Queries:
             self._schedule()
             return
         self._queue.shut()
-        while self._queue and len(self._carried) < READS_MAX:
-            taken = self._queue.take()
+        while self._queue and self._has_room():
+            now = microseconds_now()
+            taken = self._queue.take(self._coalescer.advice.limit(now))
             if taken:
-                self._begin(taken, microseconds_now())
+                self._begin(taken, now)
         self._settle()
 
     def _begin(self, taken: Sequence[Waiting], now: int) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import Final, NamedTuple
 
+from quorate.core.meter import Meter
 from quorate.messages.reads import Await
 from quorate.tracking import EVERYTHING, UNTRACKED, Tracker
 
@@ -35,7 +36,8 @@ class Awaits:
 
     *tracker* is the service's; None: it has none."""
 
-    def __init__(self, tracker: Tracker | None = None) -> None:
+    def __init__(self, tracker: Tracker | None = None, meter: Meter | None = None) -> None:
+        self.meter: Final = meter or Meter()
         self._is_tracked: Final = tracker is not None
         self.tracker: Final = tracker or Tracker()
         self.tracker.watched.clear()  # the service outlives a configuration's core
@@ -88,15 +90,14 @@ class Awaits:
         return bool(self._stale or self.tracker.changed) or has_untracked_change or now >= self._sweep_at
 
     def take(self, changed_at: int, now: int) -> Awaited | None:
-        """The next one to be compared; None: all are compared. The caller goes on with `depend` or `remove`."""
+        """The next one to be compared; None: none may run now. The caller goes on with `depend` or `remove`."""
         if now >= self._sweep_at:
             self._sweep(now)
         if changed_at != self._compared_at:
             self._compared_at = changed_at
             self.tracker.change(UNTRACKED)
         self._collect_changes()
-        while self._stale:
-            client = next(iter(self._stale))
+        while (client := next(filter(self.meter.may_watch, self._stale), None)) is not None:
             nonces = self._stale.pop(client)
             nonce, _ = nonces.popitem(last=False)
             if nonces:

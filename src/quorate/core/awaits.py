@@ -23,6 +23,7 @@ from typing import Final
 from quorate.core import admission, reads
 from quorate.core.awaited import Awaited
 from quorate.core.context import MILLISECOND, Core
+from quorate.core.meter import AWAIT
 from quorate.core.ports import Context, Opened
 from quorate.messages.digests import answer_digest
 from quorate.messages.reads import Answer, Await, ReadReply
@@ -84,11 +85,13 @@ def compare(core: Core, message: Await) -> int:
 
 def look(core: Core, message: Await, context: Context) -> Answer | None:
     """The present answer. What the service reads for it becomes the AWAIT's dependencies."""
+    began = core.meter.now()
     core.awaits.tracker.start()
     try:
         return reads.look(core, message.operation, context)
     finally:
         core.awaits.depend(message, core.awaits.tracker.stop())
+        core.meter.charge(message.client, AWAIT, message.nonce, 1, began)
 
 
 def tell(core: Core, message: Await, *, has_changed: bool) -> None:

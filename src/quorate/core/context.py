@@ -19,6 +19,7 @@ from quorate.core.large_results import LargeResults
 from quorate.core.links import Links
 from quorate.core.log import MessageLog, OpenBatch
 from quorate.core.members import Members
+from quorate.core.meter import Meter
 from quorate.core.parts import Parted
 from quorate.core.ports import Authenticator, Entropy, Service
 from quorate.core.quorum import primary_of, quorums_of
@@ -110,9 +111,10 @@ class Core:
             self.settings.waiting_bytes_per_client_max,
         )
         self.waiting = WaitingRequests(*room)
+        self.meter: Final = Meter()
         self.large_results = LargeResults()
         self.reads = WaitingReads(*room)
-        self.awaits = Awaits(tracker_of(service))
+        self.awaits = Awaits(tracker_of(service), self.meter)
         self.guard = Guard()
         self.replay = Replay()
         self.checkpoints = Checkpoints()

@@ -22,6 +22,7 @@ from quorate.core.disk_table import DiskReport
 from quorate.core.effects import CloseLinks
 from quorate.core.guard import raise_own_trouble
 from quorate.core.log import OpenBatch, Phase
+from quorate.core.meter import REQUEST
 from quorate.core.normal_case import answer_executed, may_be_undone
 from quorate.core.ports import Context
 from quorate.core.replies import send_reply
@@ -272,10 +273,12 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
         return Execution(request, core.tables.open_session(request, sequence_number, index))
     verdict = core.tables.judge(request)
     if verdict.is_new:
+        began = core.meter.now()
         outcome, results = run(core, request, sequence_number)
         digest = core.tables.record(request, outcome, results)
         if digest is not None:
             core.large_results.put(request, digest, results)
+        core.meter.charge(request.client, REQUEST, request.session, len(results), began)
         verdict = Verdict(True, outcome, results)
     return Execution(request, verdict)
 

@@ -21,12 +21,15 @@ from typing import Final
 from quorate.core import admission
 from quorate.core.context import MILLISECOND, Core
 from quorate.core.execution import only_reads
+from quorate.core.meter import READ
 from quorate.core.ports import Context, Opened
 from quorate.core.waiting import WaitingRead
 from quorate.messages.reads import READ_BYTES_MAX, READ_OPERATIONS_MAX, Answer, Read, ReadReply
 
 OFF: Final = "the read-only path is off"
 WRITES: Final = "an operation in it may change something"
+WORK_MAX: Final = 250 * MILLISECOND
+"""A READ ends after so much work, and so does a turn's reading. By default its client waits no longer."""
 
 
 def on_read(core: Core, opened: Opened) -> None:
@@ -85,10 +88,11 @@ def can_be_answered(core: Core) -> bool:
 
 def answer_some(core: Core) -> None:
     """RO-8: answer READs, of each client in turn, until they have as many operations or bytes of results together as
-    one READ may have. The others wait for the next turn, which comes at once.
+    one READ may have, or have taken as long. The others wait for the next turn, which comes at once.
     """
     operations = size = 0
-    while len(core.reads) and operations < READ_OPERATIONS_MAX and size < room(core):
+    until = core.meter.now() + WORK_MAX
+    while len(core.reads) and operations < READ_OPERATIONS_MAX and size < room(core) and core.meter.now() < until:
         read = core.reads.take()
         operations += len(read.operations)
         size += answer(core, read)
@@ -101,19 +105,23 @@ def room(core: Core) -> int:
 
 def answer(core: Core, read: Read) -> int:
     """READ-REPLY, unless the client was revoked meanwhile. Returns the size of the results. Once there is no room
-    left for results, the remaining operations are declined (RO-8)."""
+    or time left, the remaining operations are declined (RO-8)."""
     grant = core.tables.access.grant(read.client)
     if grant is None:
         return 0
     # Equal everywhere: states differ, answers must not.
     context = Context(read.client, 0, b"", 0, grant.prefixes, core.tables.state_format)
     answers: list[Answer | None] = []
-    size = 0
+    size, limit, began = 0, room(core), core.meter.now()
     for operation in read.operations:
-        found = look(core, operation, context) if size < room(core) else None
+        found = look(core, operation, context)
         size += 0 if found is None else len(found.result)
-        answers.append(found if size <= room(core) else None)
-    core.reply(ReadReply(read.client, read.nonce, core.last_executed, tuple(answers), core.replica_id))
+        answers.append(found if size <= limit else None)
+        if size >= limit or core.meter.now() - began >= WORK_MAX:
+            break
+    declined = (None,) * (len(read.operations) - len(answers))
+    core.reply(ReadReply(read.client, read.nonce, core.last_executed, (*answers, *declined), core.replica_id))
+    core.meter.charge(read.client, READ, read.nonce, len(answers), began)
     return size
 
 

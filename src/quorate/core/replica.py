@@ -122,6 +122,11 @@ class Replica:
         """The highest sequence number that is committed and executed."""
         return self._core.last_executed
 
+    def parked_requests(self) -> list[bytes]:
+        """The digests of the requests in parked proposals, which may be waiting for them (SEP-2)."""
+        proposals = (self._core.log.slots[number].parked for number in self._core.parked)
+        return [digest for parked in proposals if parked is not None for digest in parked.batch.digests]
+
     def receive(self, opened: Opened, now: int, wall: int) -> None:
         """Take in one authentic message. Call `settle` after one or more of these, to draw the conclusions."""
         core = self._core

@@ -30,6 +30,7 @@ class AsyncFiles:
         self._caller = caller or this_process()
         self._timeout = timeout
         self._large_reads = LargeReads(client, self._send)
+        self._bulk: AsyncFiles | None = None
 
     async def run(
         self,
@@ -46,6 +47,13 @@ class AsyncFiles:
         and its class says whether a retry is safe."""
         call = Call(operation, caller or self._caller, tuple(after), lease, token)
         return cast(R, await (self._large_reads.read(call) if is_large(call) else self._send(call)))
+
+    def bulk(self) -> AsyncFiles:
+        """The same over the client's connection for heavy work."""
+        client = self._client.bulk()
+        if self._bulk is None and client is not self._client:
+            self._bulk = AsyncFiles(client, self._caller, self._timeout)
+        return self if self._bulk is None or client is self._client else self._bulk
 
     async def _send(self, call: Call) -> Result:
         send = self._client.query if call.only_reads else self._client.invoke

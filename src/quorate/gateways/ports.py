@@ -32,6 +32,17 @@ class Notifier(Protocol):
         """Return when *operation*, which only reads, probably has another answer than *answer*."""
 
 
+def bulk_of(invoker: Invoker) -> Invoker:
+    """The client for heavy connections (`AsyncClient.bulk`), if *invoker* has one."""
+    bulk = getattr(invoker, "bulk", None)
+    return invoker if bulk is None else bulk()
+
+
+def is_throttled(invoker: Invoker) -> bool:
+    """Whether *invoker* says that the replicas throttle it."""
+    return getattr(invoker, "is_throttled", False)
+
+
 async def until_changed(invoker: Invoker, operation: bytes, answer: bytes) -> None:
     """Return when it is time to ask again, since *operation* may have another answer by now."""
     if isinstance(invoker, Notifier):

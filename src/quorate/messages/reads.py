@@ -18,6 +18,12 @@ then only one replica sends them (DIG-1)."""
 AWAIT_BYTES_MAX: Final = 4096
 """An operation whose answer is awaited has at most so many bytes, as every replica keeps it."""
 
+ADVICE_NONCE: Final = 2**63 - 1
+"""No READ has this nonce. A READ-REPLY with it advises a heavy client to put at most `sequence_number` operations into
+a message. Older clients ignore it, whereas they would count a new type of message as malformed."""
+ADVICE_LASTS: Final = 300_000
+"""Microseconds."""
+
 
 class Read(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=20):
     """READ: operations that only read. Each replica answers from its own state, without ordering them.

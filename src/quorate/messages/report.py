@@ -54,6 +54,14 @@ class Refused(Struct, frozen=True):
     count: Natural
 
 
+class ClientWork(Struct, frozen=True):
+    """How much of a replica's time a client has used in about the last ten seconds."""
+
+    name: str
+    share: Annotated[float, Meta(ge=0, le=1)]
+    is_throttled: bool
+
+
 class Heard(Struct, frozen=True):
     """The last word of another replica."""
 
@@ -126,6 +134,8 @@ class Report(Struct, frozen=True, kw_only=True):
     configuration_read_only: bool = False
     outdated_clients: list[str] = []
     dropped_frames: Natural = 0
+    busiest_clients: list[ClientWork] = []
+    throttled_messages: Natural | None = None
     storage_trouble: str | None = None
     votes_lost: str | None = None
     refused: list[Refused] = []

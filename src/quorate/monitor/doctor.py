@@ -13,6 +13,7 @@ from quorate.messages.reasons import Code
 from quorate.messages.report import CHANGING_VIEW, JOINING, NORMAL
 from quorate.monitor import diagnosis, disks
 from quorate.monitor.answers import Answer, NoAnswer, Replica
+from quorate.monitor.busiest import describe_busiest
 from quorate.monitor.certificates import bad_certificates, refused_client
 from quorate.monitor.diagnosis import Terms
 from quorate.monitor.health import Health, assess, describe_lag, describe_report, may_vote, suggest_disaster_recovery
@@ -157,7 +158,8 @@ def _margin(case: _Case) -> Trial:
 
 def _progress(case: _Case) -> Trial:
     problems = [*diagnosis.stalled(case.replicas, case.terms), *diagnosis.restless(case.replicas, case.quorums)]
-    return Trial(case.evidence.ordering.is_known, _all("now", problems) + case.evidence.ordering.findings)
+    notes = _all("note", describe_busiest(case.answering, case.quorums.weak))
+    return Trial(case.evidence.ordering.is_known, _all("now", problems) + case.evidence.ordering.findings + notes)
 
 
 def _lag(case: _Case) -> Trial:

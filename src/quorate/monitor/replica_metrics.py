@@ -33,6 +33,7 @@ _GAUGES: Final = {
 _COUNTERS: Final = {
     "view_changes": ("view_changes", "Views that it has left."),
     "dropped_frames": ("dropped_frames", "Messages that found no open link, or a full queue."),
+    "throttled_messages": ("throttled_messages", "Messages of heavy clients that it has held back."),
     "turns": ("turns", "Turns of the protocol, if it has the native extension."),
     "native_turns": ("native_turns", "Turns that needed none of Python's rules."),
 }

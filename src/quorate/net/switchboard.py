@@ -89,10 +89,10 @@ class Switchboard:
         """The link with this number."""
         return self._links[number]
 
-    def route(self, client: bytes, reply: bytes) -> Link | None:
-        """The open link by which the request to this reply came."""
-        number = self.sockets.route(client, reply)
-        return None if number is None else self._links[number]
+    def route(self, client: bytes, is_request: bool, number: int) -> Link | None:
+        """`Roster.origin`, for compiled links."""
+        link = self.sockets.route(client, is_request, number)
+        return None if link is None else self._links[link]
 
     def dismiss(self, number: int) -> None:
         """Forget a link, and close it if it is open."""

@@ -18,7 +18,9 @@ from quorate.core.replay import stored_by
 from quorate.core.replica import Replica
 from quorate.folders.folder import ReplicaFolder
 from quorate.messages.members import Member, Membership, decode_members
+from quorate.messages.reads import ADVICE_NONCE, ReadReply
 from quorate.messages.report import Disk, Heard
+from quorate.net.alarm import microseconds_now
 from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
 from quorate.net.links import LinkHandler
 from quorate.net.switchboard import switchboard_if_compiled
@@ -44,6 +46,7 @@ from quorate.runtime.ports import Clock, SystemClock
 from quorate.runtime.reachability import Reachability
 from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
+from quorate.runtime.throttle import Throttle
 
 
 class Fittings:
@@ -116,17 +119,11 @@ class Assembly:
         self.lookout: Final = self._lookout(clock)
         parts = Parts(folder, self.replica, self.authenticator, roster, refusals, driver, clock, found, self.lookout)
         self._monitors: Final = Monitors(folder.path, clock.now, self.telemetry.say)
-        self.inspector: Final = Inspector(parts, self._heard, self._monitors)
-        self.node: Final = Node(
-            fittings.core_of(self),
-            driver,
-            roster,
-            fittings.reception_of(self, refusals),
-            self.inspector.answer,
-            self.telemetry,
-            clock,
-            self.switchboard,
-        )
+        meter = self.replica.core.meter
+        meter.clock = microseconds_now
+        self.throttle: Final = Throttle(meter, roster.origin, self.replica.parked_requests, self._advice)
+        self.inspector: Final = Inspector(parts, self._heard, self._monitors, self.throttle)
+        self.node: Final = self._node(fittings, refusals)
         self.handler: Final = fittings.handler_of(self)
 
     @property
@@ -215,6 +212,22 @@ class Assembly:
         )
         replica.core.guard.attempts = attempts
         return replica
+
+    def _node(self, fittings: Fittings, refusals: Refusals) -> Node:
+        return Node(
+            fittings.core_of(self),
+            self.driver,
+            self.roster,
+            fittings.reception_of(self, refusals),
+            self.inspector.answer,
+            self.telemetry,
+            fittings.clock,
+            self.throttle,
+            self.switchboard,
+        )
+
+    def _advice(self, client: bytes, operations: int) -> bytes:
+        return self.authenticator.seal(ReadReply(client, ADVICE_NONCE, operations, (), self.folder.replica_id))
 
     def _heard(self) -> dict[int, Heard]:
         return self.node.heard()

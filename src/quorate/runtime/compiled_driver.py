@@ -41,6 +41,9 @@ class TurnTaker(Protocol):
     def set_alarm(self, deadline: int) -> None:
         """Take a turn at this time at the latest."""
 
+    def settle_accounts(self) -> None:
+        """Book the work that was done for clients."""
+
     def stop(self) -> None:
         """No more turns."""
 
@@ -136,6 +139,10 @@ class CompiledDriver(Outlet):
     def set_alarm(self, deadline: int) -> None:
         """Take a turn at this time at the latest."""
         self.node.set_alarm(deadline)
+
+    def settle_accounts(self) -> None:
+        """Book the work that was done for clients."""
+        self.node.settle_accounts()
 
     def stop(self) -> None:
         """A rule is broken."""

@@ -79,7 +79,7 @@ class Outlet:
                 if isinstance(reply, BackupPieces):
                     links = self._roster.backing_up(reply.client)
                 else:
-                    links = self._roster.receivers(reply, frame)
+                    links = self._roster.receivers(reply)
                 for link in links:
                     self._send(link, frame)
             else:

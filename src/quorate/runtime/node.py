@@ -26,6 +26,7 @@ from quorate.runtime.ports import Clock, Link
 from quorate.runtime.reception import Reception
 from quorate.runtime.schedule import Colleagues
 from quorate.runtime.telemetry import Telemetry
+from quorate.runtime.throttle import CHARGED, Throttle
 
 TURN_FRAMES_MAX: Final = 256
 """One turn handles so many frames. The rest waits for the next, so that a flood of false signatures delays the
@@ -75,16 +76,16 @@ class Node:
         inspect: Callable[[Link, Inspect], None],
         telemetry: Telemetry,
         clock: Clock,
+        throttle: Throttle,
         switchboard: Switchboard | None = None,
     ) -> None:
-        self._core = core
-        self._driver = driver
-        self._roster = roster
-        self._reception = reception
-        self._inspect = inspect
+        self._core, self._driver, self._roster = core, driver, roster
+        self._reception, self._inspect = reception, inspect
         self._telemetry = telemetry
         self._clock = AwakeClock(clock)
         self._inbox = Inbox()
+        self._throttle = throttle
+        self._release_alarm = Alarm(self._schedule, self._clock.now)
         self._colleagues = Colleagues()
         self._hearing = Hearing()
         self._newcomers: set[int] = set()
@@ -133,6 +134,7 @@ class Node:
         """No more turns."""
         self._call_soon = None
         self._alarm.stop()
+        self._release_alarm.stop()
         if isinstance(self._driver, CompiledDriver):
             self._driver.end_quick_turns(None)
 
@@ -174,6 +176,7 @@ class Node:
         self._roster.remove(link)
         self._colleagues.forget(link.peer.replica_id)
         self._inbox.discard(link)
+        self._throttle.discard(link)
         if link.close_code is Code.FRAME_TOO_LARGE:
             self._reception.refusals.count(link.peer.name, Reason(FRAME_TOO_LARGE, link.close_code))
         self._telemetry.link_changed("link-closed", link.peer, {"reason": reason})
@@ -191,6 +194,16 @@ class Node:
     def set_alarm(self, deadline: int) -> None:
         """Take a turn at this time at the latest."""
         self._alarm.set(deadline)
+
+    def settle_accounts(self) -> None:
+        """Book the work that was done for clients, and plan the turn for the frames that are held back."""
+        now = self._clock.now()
+        self._throttle.settle(now)
+        due = self._throttle.next_release(now)
+        if due is not None and due <= now:
+            self._schedule()
+        else:
+            self._release_alarm.set(due)
 
     def _ring(self) -> None:
         if not (isinstance(self._driver, CompiledDriver) and self._driver.turns.ring()):
@@ -223,27 +236,8 @@ class Node:
         self._clock.woke(self._deadline, began)
         now = self._clock.now()
         wall = self._clock.wall()
-        for link, frame in self._inbox.take(TURN_FRAMES_MAX):
-            peer, needs_route = link.peer, link.peer.replica_id is None and not link.is_compiled
-            if not needs_route and self._core.take(frame, peer.replica_id, peer.public_key, now, wall):
-                continue
-            opened = self._reception.open(link, frame)
-            if opened is None:
-                continue
-            if isinstance(opened.message, Inspect):
-                self._roster.looks_on(link)
-                self._inspect(link, opened.message)
-                continue
-            if needs_route:
-                self._roster.learn_route(link, opened.message)
-            if peer.replica_id is None:
-                self._roster.takes_part(link)
-            if peer.replica_id is None and isinstance(opened.message, FetchBackup):
-                self._roster.backs_up(link)
-            if isinstance(opened.message, Status):
-                self._colleagues.hear(opened.message, now)
-                self._hearing.hear(opened.message, now)
-            self._core.receive(opened, now, wall)
+        for link, frame in self._throttle.admit(self._inbox.take(TURN_FRAMES_MAX), now):
+            self._take_frame(link, frame, now, wall)
         self._tell_of_links(now)
         self._tell_of_outside(now, wall)
         effects = self._core.settle(now, wall)
@@ -254,10 +248,40 @@ class Node:
             self._core.worked(left_out)
         self._deadline = self._core.next_deadline()
         self._alarm.set(self._deadline)
+        self.settle_accounts()
         if self._inbox:
             self._schedule()
         elif isinstance(self._driver, CompiledDriver) and not self._is_turn_due and self._deadline is not None:
             self._driver.begin_quick_turns(self._clock, self._deadline, self._alarm.deadline)
+
+    def _take_frame(self, link: Link, frame: bytes, now: int, wall: int) -> None:
+        peer = link.peer
+        needs_route = peer.replica_id is None and not link.is_compiled
+        if not needs_route and self._core.take(frame, peer.replica_id, peer.public_key, now, wall):
+            return
+        began = self._throttle.meter.now()
+        opened = self._reception.open(link, frame)
+        if opened is not None:
+            self._receive(link, opened, needs_route, now, wall)
+        if peer.replica_id is None and (opened is None or type(opened.message) in CHARGED):
+            self._throttle.charge_reception(link, began, now)
+
+    def _receive(self, link: Link, opened: Opened, needs_route: bool, now: int, wall: int) -> None:
+        peer = link.peer
+        if isinstance(opened.message, Inspect):
+            self._roster.looks_on(link)
+            self._inspect(link, opened.message)
+            return
+        if needs_route:
+            self._roster.learn_route(link, opened.message)
+        if peer.replica_id is None:
+            self._roster.takes_part(link)
+        if peer.replica_id is None and isinstance(opened.message, FetchBackup):
+            self._roster.backs_up(link)
+        if isinstance(opened.message, Status):
+            self._colleagues.hear(opened.message, now)
+            self._hearing.hear(opened.message, now)
+        self._core.receive(opened, now, wall)
 
     def _tell_of_outside(self, now: int, wall: int) -> None:
         while self._timed_actions:

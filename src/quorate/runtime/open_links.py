@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from itertools import chain
 
+from quorate.core.sessions import place_of
 from quorate.messages.protocol import Message, Reply
 from quorate.messages.reads import ReadReply
 from quorate.runtime.ports import Link
@@ -14,7 +15,7 @@ from quorate.runtime.routes import BROADCAST_MAX, Routes
 class Roster:
     """The open links, found by the peer."""
 
-    def __init__(self, native_route: Callable[[bytes, bytes], Link | None] | None = None) -> None:
+    def __init__(self, native_route: Callable[[bytes, bool, int], Link | None] | None = None) -> None:
         self._native_route = native_route
         self._routes: dict[bytes, Routes] = {}
         """By client, for the links that Python reads."""
@@ -103,11 +104,17 @@ class Roster:
             self._routes[key] = Routes()
         self._routes[key].learn(message, link)
 
-    def receivers(self, reply: Reply | ReadReply, frame: bytes) -> Iterable[Link]:
+    def origin(self, client: bytes, is_request: bool, number: int) -> Link | None:
+        """The open link by which the request with this place came, or the READ or AWAIT with this nonce."""
+        link = self._routes[client].find(is_request, number) if client in self._routes else None
+        if link in self._others:
+            return link
+        return None if self._native_route is None else self._native_route(client, is_request, number)
+
+    def receivers(self, reply: Reply | ReadReply) -> Iterable[Link]:
         """SESS-5: the links that get a reply."""
-        link = self._routes[reply.client].find(reply) if reply.client in self._routes else None
-        if link not in self._others:
-            link = None if self._native_route is None else self._native_route(reply.client, frame)
+        number = place_of(reply.session, reply.timestamp) if isinstance(reply, Reply) else reply.nonce
+        link = self.origin(reply.client, isinstance(reply, Reply), number)
         if link is not None:
             return (link,)
         return self.audience(reply.client) if len(self._clients.get(reply.client, ())) <= BROADCAST_MAX else ()

@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import Final
 
 from quorate.core.sessions import place_of
-from quorate.messages.protocol import Message, Reply, Request
-from quorate.messages.reads import Await, Read, ReadReply
+from quorate.messages.protocol import Message, Request
+from quorate.messages.reads import Await, Read
 from quorate.runtime.ports import Link
 
 BROADCAST_MAX: Final = 64
@@ -56,8 +56,6 @@ class Routes:
         elif type(message) is Await:
             self._awaits.put(message.nonce, link)
 
-    def find(self, reply: Reply | ReadReply) -> Link | None:
-        """The link for a reply. It may be closed by now."""
-        if isinstance(reply, Reply):
-            return self._sessions.get(place_of(reply.session, reply.timestamp))
-        return self._reads.get(reply.nonce) or self._awaits.get(reply.nonce)
+    def find(self, is_request: bool, number: int) -> Link | None:
+        """The link of a request's place, or of a nonce. It may be closed by now."""
+        return self._sessions.get(number) if is_request else self._reads.get(number) or self._awaits.get(number)

@@ -156,3 +156,24 @@ def test_the_end_does_not_wait_for_the_cluster(run):
         assert not [task for task in asyncio.all_tasks() if "_Connections" in repr(task)]
 
     run(scenario())
+
+
+def test_a_connection_with_large_calls_is_heavy_only_beside_another(run):
+    async def tell(record):
+        return b"%d" % server.IS_HEAVY.get()
+
+    async def is_heavy(connection, size):
+        reader, writer = connection
+        writer.write(framed(bytes(size)))
+        return await reader.readexactly(5) == framed(b"1")
+
+    async def scenario():
+        [port] = free_ports(1)
+        async with server.listening(tell, LOOPBACK, port, ALL_PORTS):
+            copying, listing = [await asyncio.open_connection(LOOPBACK, port) for _ in range(2)]
+            calls = [(copying, 60_000), (copying, 60_000), (listing, 100), (copying, 60_000), (listing, 100)]
+            assert [await is_heavy(*call) for call in calls] == [False, False, False, True, False]
+            for _, writer in copying, listing:
+                writer.transport.abort()
+
+    run(scenario())

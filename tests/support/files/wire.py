@@ -25,6 +25,9 @@ class Direct:
     def __init__(self):
         self.machine, self.calls, self.failure = Machine(), 0, None
 
+    def bulk(self):
+        return self
+
     async def invoke(self, operation, timeout):
         self.calls += 1
         if self.failure:

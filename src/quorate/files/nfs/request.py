@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from contextlib import suppress
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Final, TypeVar
 
@@ -22,6 +23,8 @@ VERIFIER_BYTES: Final = 8
 READ_BYTES_MAX: Final = 128 << 10
 """Of a read or a listing. Results above 256 KiB, attributes included, would have to be ordered."""
 _HANDLE_BYTES_MAX: Final = 64
+IS_HEAVY: Final = ContextVar("is_heavy", default=False)
+"""Whether this task's call came by a heavy connection (`gateways.weight`)."""
 
 
 @dataclass
@@ -79,7 +82,8 @@ class Request:
 
         A client repeats a call that got no reply, perhaps to a new gateway. The token gets it the first answer."""
         token = b"" if isinstance(operation, Query) else self._handle.mount + words(self._call.xid)
-        return await self.export.files.run(operation, self._call.caller, after=after, token=token)
+        files = self.export.files.bulk() if IS_HEAVY.get() else self.export.files
+        return await files.run(operation, self._call.caller, after=after, token=token)
 
     def _read_handle(self) -> Handle:
         return self.export.handles.open(self.arguments.opaque(_HANDLE_BYTES_MAX))

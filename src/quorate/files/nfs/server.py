@@ -10,8 +10,9 @@ from typing import Any, Final
 
 from quorate.errors import RequestFailed
 from quorate.files.nfs import rpc
-from quorate.files.nfs.request import READ_BYTES_MAX
+from quorate.files.nfs.request import IS_HEAVY, READ_BYTES_MAX
 from quorate.files.nfs.xdr import Malformed
+from quorate.gateways.weight import Weight
 
 CONNECTIONS_MAX: Final = 256
 IN_PROGRESS_BYTES_MAX: Final = 8 << 20
@@ -52,6 +53,7 @@ class _Connections:
         self._writers: set[asyncio.StreamWriter] = set()
         self._tasks: set[asyncio.Task[None]] = set()
         self._has_warned = False
+        self._last_light: asyncio.StreamWriter | None = None
 
     def accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer = writer.get_extra_info("peername")
@@ -83,25 +85,30 @@ class _Connections:
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Read no further while there is no room, or while the client does not take its replies."""
+        weight = Weight()
         try:
             while not writer.is_closing():
                 await writer.drain()
                 record = await _read_record(reader)
                 size = max(len(record), READ_BYTES_MAX)  # a short call may have a long reply
                 await self._room.take(size)
-                self._start(self._reply(record, size, writer))
+                if not weight.is_heavy:
+                    self._last_light = writer
+                IS_HEAVY.set(self._last_light is not writer)  # a mount that is alone must not compete with itself
+                self._start(self._reply(record, size, writer, weight))
         except (Malformed, EOFError, OSError) as error:
             _log.debug("nfs-connection-ended", extra={"fields": {"reason": str(error)}})
         finally:
             self._writers.discard(writer)
             writer.transport.abort()
 
-    async def _reply(self, record: bytes, size: int, writer: asyncio.StreamWriter) -> None:
+    async def _reply(self, record: bytes, size: int, writer: asyncio.StreamWriter, weight: Weight) -> None:
         """Without a reply the connection is cut. The client then repeats the call with its xid, which is safe. An
         error would be wrong: the call may have been executed."""
         reply = None
         try:
             reply = await self._answer(record)
+            weight.note(len(record), len(reply))
         except Malformed as error:
             _log.debug("nfs-connection-ended", extra={"fields": {"reason": str(error)}})
         except RequestFailed as error:

@@ -17,6 +17,7 @@ from typing import Any, Final, TypeVar
 from msgspec import Struct
 
 from quorate.config import Settings
+from quorate.core.meter import Meter
 from quorate.core.quorum import Quorums
 from quorate.core.replay import Replay
 from quorate.core.replica import Replica
@@ -40,8 +41,8 @@ def copy_of(value: T) -> T:
     return _copy(value)  # type: ignore[no-any-return]
 
 
-_shared: Final[set[type]] = {*_ATOMS, type, SymbolicAuthenticator, Settings, Quorums, Replay}
-"""Types whose values never change, so copies may share them. A `Replay` without a disk notes nothing."""
+_shared: Final[set[type]] = {*_ATOMS, type, SymbolicAuthenticator, Settings, Quorums, Replay, Meter}
+"""Types whose values never change, so copies may share them. `Replay` and `Meter` have no disk or clock here."""
 
 
 class _Copiers(dict[type, _Treatment]):
@@ -132,7 +133,7 @@ class _Valuers(dict[type, _Treatment]):
         if issubclass(kind, Struct):
             name, fields = kind.__name__, kind.__struct_fields__
             return lambda value: (name, *(_value(getattr(value, field)) for field in fields))
-        if kind in (Timers, Pace, Reach, Replay):
+        if kind in (Timers, Pace, Reach, Replay, Meter):
             return lambda value: None
         if not kind.__module__.startswith("quorate."):
             raise TypeError(f"no rule what the value of a {kind.__name__} is")

@@ -12,12 +12,13 @@ from typing import Final, Protocol, cast
 from quorate import system
 from quorate.address import Address
 from quorate.errors import RequestFailed, RequestTimeout
-from quorate.gateways.ports import Invoker
+from quorate.gateways.ports import Invoker, bulk_of, is_throttled
+from quorate.gateways.weight import Weight
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.blocking import Place, is_nothing
 from quorate.redis.gateway.blocking_invoker import BlockingInvoker
-from quorate.redis.gateway.connection import NO_WORK_LEFT, OUTPUT_BYTES_MAX, TOO_LARGE, Connection
+from quorate.redis.gateway.connection import NO_WORK_LEFT, OUTPUT_BYTES_MAX, PIPELINE_BYTES_MAX, TOO_LARGE, Connection
 from quorate.redis.gateway.express import PLAIN_ANSWERS, Express
 from quorate.redis.gateway.failures import describe_failure
 from quorate.redis.gateway.giving_back import GivingBack
@@ -53,6 +54,10 @@ class Server(Protocol):
     roster: Roster
     waiting_room: WaitingRoom
     is_stopping: bool
+
+    @property
+    def client_count(self) -> int:
+        """How many clients are connected."""
 
     def has_room(self, address: str) -> bool:
         """Whether another client may come."""
@@ -90,10 +95,12 @@ class Client(asyncio.Protocol):
         "_on_answer",
         "_place",
         "_plain_answers",
+        "_sent_bytes",
         "_server",
         "_timer",
         "_transport",
         "session",
+        "weight",
     )
 
     _transport: asyncio.Transport
@@ -123,6 +130,8 @@ class Client(asyncio.Protocol):
         """What reads the socket and answers in the place of this object; None: nothing does."""
         self._plain_answers = 0
         """How many operations with nothing but plain commands were answered one after the other."""
+        self.weight = Weight()
+        self._sent_bytes = 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -298,7 +307,7 @@ class Client(asyncio.Protocol):
         """Let compiled code serve the client while it wants nothing special."""
         self._plain_answers = 0
         is_busy = self._has_ended or self._is_read_paused or self._is_write_paused or self._transport.is_closing()
-        if is_busy or self._transport.get_write_buffer_size() or not self._connection.is_ordinary:
+        if is_busy or self._is_heavy or self._transport.get_write_buffer_size() or not self._connection.is_ordinary:
             return
         if self._transport.get_extra_info("sslcontext") is None:
             express = self._server.express(self.session.user)
@@ -309,6 +318,8 @@ class Client(asyncio.Protocol):
     def _receive_answer(self, answer: asyncio.Future[bytes]) -> None:
         """The operation in progress has a result, or has failed."""
         self._answer, failure = None, _failure_of(answer)
+        if failure is None:
+            self.weight.note(self._sent_bytes, len(answer.result()))
         self._conclude(answer.result() if failure is None else None, failure)
         self._plain_answers += 1
         if self._plain_answers == PLAIN_ANSWERS:
@@ -397,7 +408,7 @@ class Client(asyncio.Protocol):
             return
         connection = self._connection
         while not self._is_write_paused:
-            operation = connection.next_operation()
+            operation = connection.next_operation(self._pipeline_bytes())
             if output := connection.take_output():
                 self._transport.write(output)
             if operation is None:
@@ -409,7 +420,7 @@ class Client(asyncio.Protocol):
 
     def _submit(self, operation: bytes) -> asyncio.Future[bytes] | None:
         """Submit *operation*. None: it failed at once, and the client was told."""
-        self.session.asked_at = perf_counter()
+        self.session.asked_at, self._sent_bytes = perf_counter(), len(operation)
         only_reads, invoker = self._connection.is_reading, self._carrier_of(operation)
         try:
             answer = self._server.pause.submit(invoker, operation, self._answer_seconds, only_reads, self._is_allowed)
@@ -423,8 +434,17 @@ class Client(asyncio.Protocol):
     def _is_allowed(self) -> bool:
         return not self._connection.refusal_by_now()
 
+    @property
+    def _is_heavy(self) -> bool:
+        return self.weight.is_heavy and self._server.client_count > 1
+
+    def _pipeline_bytes(self) -> int:
+        if self._is_heavy and is_throttled(bulk_of(self.session.user.invoker)):
+            return self.weight.throttled_bytes
+        return PIPELINE_BYTES_MAX
+
     def _carrier_of(self, operation: bytes) -> Invoker:
-        own = self.session.user.invoker
+        own = bulk_of(self.session.user.invoker) if self._is_heavy else self.session.user.invoker
         carrier = self._server.carrier_of(own, operation, is_generous=self._connection.is_generous)
         if not self._connection.is_blocking:
             return carrier

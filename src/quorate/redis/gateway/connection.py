@@ -321,7 +321,7 @@ class Connection:
         self._output_bytes = 0
         return joined
 
-    def next_operation(self) -> bytes | None:
+    def next_operation(self, pipeline_bytes: int = PIPELINE_BYTES_MAX) -> bytes | None:
         """Answer what the gateway answers itself, up to the next operation. None: there is none now.
 
         It also returns None after many answers. Then write them, and call it again.
@@ -333,7 +333,7 @@ class Connection:
             if self._singly:
                 session.begin_command()
                 return self._start_pipeline(self._singly.popleft())
-            if session.is_plain and (run := scanner.take_run(PIPELINE_BYTES_MAX)):
+            if session.is_plain and (run := scanner.take_run(pipeline_bytes)):
                 session.begin_command()
                 return self._start_pipeline(run)
             scanner.is_authenticated = session.is_authenticated

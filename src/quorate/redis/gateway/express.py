@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final, Protocol, runtime_checkable
 from quorate import native
 from quorate.errors import RequestFailed
 from quorate.gateways.ports import Invoker
+from quorate.gateways.weight import HEAVY_BYTES, Weight
 from quorate.redis.engine.catalogue import COMMANDS
 from quorate.redis.gateway.connection import PIPELINE_BYTES_MAX, TOO_LARGE
 from quorate.redis.gateway.forms import SPECIAL_NAMES
@@ -56,6 +57,7 @@ class Passenger(Protocol):
     """What the express needs of a client."""
 
     session: Session
+    weight: Weight
 
     @property
     def is_aboard(self) -> bool:
@@ -151,6 +153,7 @@ class Express:
         del self._traffic  # it knows this object, so neither would ever be freed
 
     def _turn(self) -> None:
+        self._traffic.heavy_bytes = HEAVY_BYTES if len(self._clients) > 1 else None
         submitted, left = self._traffic.turn()
         if submitted:
             self._invoker.submit_all(submitted, self._answer_seconds)
@@ -160,13 +163,17 @@ class Express:
     # The invoker calls these while it hands out results. So what may submit something new comes later.
 
     def _note_later(self, number: int, commands: bytes, result: bytes, seconds: float) -> None:
-        """An operation was slow, or has failed in part."""
-        self._loop.call_soon(self._note, self._clients[number].session, commands, result, seconds)
+        """An operation was slow or large, or has failed in part."""
+        self._loop.call_soon(self._note, self._clients[number], commands, result, seconds)
 
-    def _note(self, session: Session, commands: bytes, result: bytes, seconds: float) -> None:
+    def _note(self, client: Passenger, commands: bytes, result: bytes, seconds: float) -> None:
+        session = client.session
         session.asked_at = perf_counter() - seconds
         self._roster.journal.note(session, commands, result)
         self._roster.journal.statistics.native_commands += len(names_of(commands))
+        client.weight.note(len(commands), len(result))
+        if client.weight.is_heavy and len(self._clients) > 1:
+            client.leave_express()
 
     def _hand_back(self, number: int, result: bytes | None, failure: RequestFailed | None) -> None:
         """A client that is aboard does not read its replies, and *result* is the rest of one; or its operation has

@@ -23,7 +23,7 @@ from quorate.core.sessions import connections_max
 from quorate.folders.folder import ReplicaFolder
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reasons import Code, Reason
-from quorate.messages.report import CONNECTED, STRANGERS, Heard, Refused, Report
+from quorate.messages.report import CONNECTED, STRANGERS, ClientWork, Heard, Refused, Report
 from quorate.net.handshake import NO_HALF, Refusal, names_halves
 from quorate.net.links import Dialer
 from quorate.objects.code.versions import kept_versions
@@ -37,12 +37,14 @@ from quorate.runtime.moving import may_save_configuration, unwrapped
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
 from quorate.runtime.reception import Refusals
+from quorate.runtime.throttle import Throttle
 from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
 
 _NAMES_MAX: Final = 16
 _REPORT_US: Final = 10_000
 """A report is made at most this often, however often somebody asks."""
+_BUSIEST_MAX: Final = 5
 _HANDSHAKE_REASONS: Final = frozenset(refusal.text for refusal in Refusal if refusal is not Refusal.MOVED)
 
 
@@ -63,7 +65,10 @@ class Parts(NamedTuple):
 class Inspector:
     """Answers INSPECT."""
 
-    def __init__(self, parts: Parts, heard: Callable[[], Mapping[int, Heard]], monitors: Monitors) -> None:
+    def __init__(
+        self, parts: Parts, heard: Callable[[], Mapping[int, Heard]], monitors: Monitors, throttle: Throttle
+    ) -> None:
+        self._throttle = throttle
         self._parts = parts
         self._heard = heard
         self._monitors = monitors
@@ -106,9 +111,9 @@ class Inspector:
 
     def report(self) -> Report:
         """How this replica is."""
-        folder, replica, _, roster, refusals, driver, clock, found, lookout = self._parts
+        folder, replica, _, _, refusals, driver, clock, found, lookout = self._parts
         others = [other for other in range(folder.configuration.replica_count) if other != folder.replica_id]
-        told = self._among_the_others(self.brief_report())
+        told = self._with_clients(self._among_the_others(self.brief_report()))
         wall, (turns, native_turns) = clock.wall(), driver.turn_counts or (None, None)
         return replace(
             told,
@@ -118,10 +123,7 @@ class Inspector:
             pid=os.getpid(),
             uptime_seconds=(clock.now() - self._started) / 1_000_000,
             links={str(other): self._link_state(other) for other in others},
-            client_links=roster.client_link_count(),
-            full_clients=self._full_clients(),
             configuration_read_only=not may_save_configuration(folder.path),
-            outdated_clients=self._outdated_clients(),
             dropped_frames=driver.dropped_frames,
             votes_lost=found.votes_lost if replica.core.succession.has_lost_votes else None,
             refused=refusals.rows() + self._refused_handshakes(),
@@ -144,6 +146,24 @@ class Inspector:
             conditions=lookout.conditions,
             codes=self._codes(),
         )
+
+    def _with_clients(self, told: Report) -> Report:
+        return replace(
+            told,
+            client_links=self._parts.roster.client_link_count(),
+            full_clients=self._full_clients(),
+            outdated_clients=self._outdated_clients(),
+            busiest_clients=self._busiest_clients(),
+            throttled_messages=self._throttle.held_messages,
+        )
+
+    def _busiest_clients(self) -> list[ClientWork]:
+        accounts, access = self._throttle.accounts, self._parts.replica.core.tables.access
+        return [
+            ClientWork(grant.name, round(share, 4), key in accounts.throttled)
+            for key, share in accounts.busiest(_BUSIEST_MAX)
+            if (grant := access.grant(key)) is not None
+        ]
 
     def _codes(self) -> dict[str, str]:
         reasons = self._parts.refusals.reasons()

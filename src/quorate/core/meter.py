@@ -1,0 +1,43 @@
+"""Measures the time that the service works for each client. No result depends on it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container
+from typing import Final
+
+Charge = tuple[bytes, int, int, int, int]
+"""The client, the kind of message, its session or nonce, the number of operations, and microseconds."""
+REQUEST, READ, AWAIT = range(3)
+WATCH_SLOWDOWN: Final = 6
+"""The watches of throttled clients get one part in so many of the time. That is half of their share, so their
+messages still get through."""
+WATCH_CREDIT: Final = 10_000
+"""Microseconds in which they did not run that they may catch up on."""
+
+
+class Meter:
+    """The core has no clock, so nothing is measured until a runtime sets `clock`. It then has to empty `charges`."""
+
+    def __init__(self) -> None:
+        self.clock: Callable[[], int] | None = None
+        self.charges: list[Charge] = []
+        self.throttled: Container[bytes] = ()
+        """The clients that are heavy, or have a heavy connection."""
+        self._watches_resume_at = 0
+
+    def now(self) -> int:
+        """Microseconds. Unlike `Core.now`, they advance during a turn."""
+        return 0 if self.clock is None else self.clock()
+
+    def charge(self, client: bytes, kind: int, number: int, operations: int, began: int) -> None:
+        """The service has worked on a message since *began*."""
+        if self.clock is None:
+            return
+        work = self.clock() - began
+        self.charges.append((client, kind, number, operations, work))
+        if kind == AWAIT and client in self.throttled:
+            self._watches_resume_at = max(self._watches_resume_at, began - WATCH_CREDIT) + WATCH_SLOWDOWN * work
+
+    def may_watch(self, client: bytes) -> bool:
+        """Whether a watch of this client may run now. No message starts it, so the runtime cannot hold it back."""
+        return client not in self.throttled or self.now() >= self._watches_resume_at

@@ -1,0 +1,36 @@
+"""Which connections of a gateway are heavy. Pure.
+
+Replicas keep an account for each of their own connections, and cannot see the gateway's. So the gateway sends the
+operations of heavy connections through a second client, which the replicas throttle if it really is heavy.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+HEAVY_BYTES: Final = 16 << 10
+LIGHT_BYTES: Final = 4 << 10
+"""A heavy connection is light again only below this, so not after the short end of a pipeline."""
+THROTTLED_BYTES: Final = 32 << 10
+"""While it is throttled, a pipeline is cut into operations that move about so much."""
+
+
+class Weight:
+    """Moving averages of the sizes of one connection's operations and results."""
+
+    __slots__ = ("_received", "_sent", "is_heavy")
+
+    def __init__(self) -> None:
+        self._sent = self._received = 0
+        self.is_heavy = False
+        """Whether the next operation is likely to be large."""
+
+    def note(self, sent: int, received: int) -> None:
+        """An operation of so many bytes has a result of so many."""
+        self._sent, self._received = (self._sent + sent) // 2, (self._received + received) // 2
+        self.is_heavy = self._sent + self._received >= (LIGHT_BYTES if self.is_heavy else HEAVY_BYTES)
+
+    @property
+    def throttled_bytes(self) -> int:
+        """How many bytes of a heavy connection's pipeline move `THROTTLED_BYTES`."""
+        return max(1, THROTTLED_BYTES * self._sent // (self._sent + self._received))

@@ -1,0 +1,134 @@
+"""Who is heavy, and how long heavy clients wait. Pure; times are microseconds.
+
+Example: a report job keeps a replica busy, and a web worker writes now and then. The job is heavy. After each
+millisecond of work for it, it waits for two. When the worker stops, the job gets all the time again.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass
+from heapq import nlargest
+from math import exp, inf
+from typing import Final, Generic, TypeVar
+
+Connection = TypeVar("Connection")
+
+SLOWDOWN: Final = 3
+"""Throttled connections together get one part in so many of the time."""
+HEAVY_CONNECTION: Final = 0.05
+HEAVY_KEY: Final = 0.25
+"""Below these shares of the time nobody is heavy."""
+HEAVIER: Final = 2
+"""A heavy one uses at least so many times as much as somebody else. So equals never throttle each other."""
+WINDOW: Final = 500_000
+REPORT_WINDOW: Final = 10_000_000
+"""The time constants of the moving averages, for the rule and for operators."""
+PRESENT: Final = 1_000_000
+"""For so long after its last message a client makes others heavy, so that they keep their messages short."""
+ACTIVE: Final = 100_000
+"""For so long it also makes them wait."""
+DEBT_MAX: Final = 2_000_000
+REVIEW_INTERVAL: Final = 25_000
+
+
+@dataclass(slots=True)
+class Account:
+    """Sums that decay with `WINDOW`."""
+
+    work: float = 0.0
+    operations: float = 0.0
+    messages: float = 0.0
+    present_until: int = 0
+
+
+class Accounts(Generic[Connection]):
+    """An account for each connection, and one for the work of each key whose connection is unknown or closed."""
+
+    def __init__(self) -> None:
+        self._accounts: defaultdict[tuple[bytes, Connection | None], Account] = defaultdict(Account)
+        self._reported: defaultdict[bytes, float] = defaultdict(float)
+        self._heavy_keys: set[bytes] = set()
+        self.heavy_connections: dict[Connection, Account] = {}
+        self.throttled: set[bytes] = set()
+        """The keys that are heavy, or have a heavy connection."""
+        self._reviewed_at = 0
+        self._contended_until = 0
+        self._paid_until = 0
+
+    def of(self, key: bytes, connection: Connection | None) -> Account:
+        """The account of a connection."""
+        return self._accounts[key, connection]
+
+    def is_heavy(self, key: bytes, connection: Connection | None) -> bool:
+        """Whether the messages of a connection wait for `resume_at`."""
+        return connection in self.heavy_connections or key in self._heavy_keys
+
+    @property
+    def resume_at(self) -> int:
+        """When heavy connections may go on: their debt is paid, or nobody else is active any more."""
+        return min(self._paid_until, self._contended_until)
+
+    def charge(self, key: bytes, connection: Connection | None, work: int, now: int) -> None:
+        """So much work has ended just now."""
+        self._accounts[key, connection].work += work
+        self._reported[key] += work
+        if now < self._contended_until and self.is_heavy(key, connection):
+            self._paid_until = min(max(self._paid_until, now - work) + SLOWDOWN * work, now + DEBT_MAX)
+
+    def note_message(self, key: bytes, connection: Connection | None, operations: int, now: int) -> None:
+        """A request or READ was served. A client that only watches is not active."""
+        account = self._accounts[key, connection]
+        account.operations += operations
+        account.messages += 1
+        account.present_until = now + PRESENT
+        if not self.is_heavy(key, connection):
+            self._contended_until = now + ACTIVE
+
+    def close(self, key: bytes, connection: Connection) -> None:
+        """The key inherits the work of a closed connection, so reconnecting gains nothing."""
+        self.heavy_connections.pop(connection, None)
+        if (closed := self._accounts.pop((key, connection), None)) is not None:
+            self._accounts[key, None].work += closed.work
+
+    def review(self, now: int) -> bool:
+        """Decide anew who is heavy, if that is due. Returns whether it was."""
+        if now < self._reviewed_at + REVIEW_INTERVAL:
+            return False
+        self._decay(now)
+        self._classify(now)
+        return True
+
+    def busiest(self, count: int) -> list[tuple[bytes, float]]:
+        """The keys that have had most work lately, with their shares of the time."""
+        most = nlargest(count, self._reported.items(), key=lambda item: item[1])
+        return [(key, min(1.0, work / REPORT_WINDOW)) for key, work in most]
+
+    def _decay(self, now: int) -> None:
+        passed, self._reviewed_at = now - self._reviewed_at, now
+        factor = exp(-passed / WINDOW)
+        for owner, account in list(self._accounts.items()):
+            account.work *= factor
+            account.operations *= factor
+            account.messages *= factor
+            if now >= account.present_until and account.work < 100:
+                del self._accounts[owner]
+        factor = exp(-passed / REPORT_WINDOW)
+        self._reported = defaultdict(float, {key: work * factor for key, work in self._reported.items() if work > 1})
+
+    def _classify(self, now: int) -> None:
+        present = {owner: account.work for owner, account in self._accounts.items() if now < account.present_until}
+        self.heavy_connections, self.throttled = {}, set()
+        others: defaultdict[bytes, float] = defaultdict(float)
+        for (key, connection), account in self._accounts.items():
+            if connection is not None and account.work >= HEAVY_CONNECTION * WINDOW:
+                # Work of this key from an unknown connection may be this connection's own.
+                least = min((work for owner, work in present.items() if owner != (key, None)), default=inf)
+                if account.work >= HEAVIER * least:
+                    self.heavy_connections[connection] = account
+                    self.throttled.add(key)
+                    continue
+            others[key] += account.work  # without heavy connections, so that light ones do not pay for them
+        least = min((others[key] for key, _ in present if key in others), default=inf)
+        self._heavy_keys = {key for key, work in others.items() if work >= max(HEAVY_KEY * WINDOW, HEAVIER * least)}
+        self.throttled |= self._heavy_keys

@@ -1,0 +1,187 @@
+"""Accounts and the throttle, with a replica whose work takes simulated time."""
+
+from __future__ import annotations
+
+from collections import Counter
+from types import SimpleNamespace
+
+import pytest
+
+from quorate.core.meter import AWAIT, READ, Meter
+from quorate.messages.codec import Envelope, encode, encode_envelope
+from quorate.messages.digests import request_digest
+from quorate.messages.protocol import Inspect, Request
+from quorate.messages.reads import Read
+from quorate.runtime import accounts, throttle
+from quorate.runtime.throttle import Throttle
+
+A, B = b"a" * 32, b"b" * 32
+SECOND = 1_000_000
+A_REQUEST = Request(A, 1, 1, (b"write",))
+
+
+def frame_of(message):
+    return encode_envelope(Envelope(encode(message), b""))
+
+
+class Caller:
+    """A link whose messages have ten operations and take *work*. It pauses after each answer."""
+
+    def __init__(self, key, work, pause=0, in_flight=1):
+        self.peer, self.round_trip = SimpleNamespace(public_key=key), None
+        self.work, self.pause, self.due = work, pause, [0] * in_flight
+        self.advice = []
+        self.send = self.advice.append
+
+
+class Replica:
+    def __init__(self):
+        self.now, self.proposed, self.meter = SECOND, [], Meter()
+        self.throttle = Throttle(self.meter, lambda key, _, link: link, lambda: self.proposed, lambda key, limit: limit)
+
+    def serve(self, key, link, work, kind=READ):
+        self.now += work
+        self.meter.charges.append((key, kind, link, 10, work))
+        self.throttle.settle(self.now)
+
+    def run(self, *callers):
+        """By caller its share of the next two seconds."""
+        began, used, frame = self.now, Counter(), frame_of(A_REQUEST)
+        while self.now < began + 2 * SECOND:
+            arrived = []
+            for caller in callers:
+                while caller.due and caller.due[0] <= self.now:
+                    caller.due.pop(0)
+                    arrived.append((caller, frame))
+            for caller, _ in self.throttle.admit(arrived, self.now):
+                self.serve(caller.peer.public_key, caller, caller.work)
+                used[caller] += caller.work
+                caller.due.append(self.now + caller.pause)
+            due = [caller.due[0] for caller in callers if caller.due]
+            self.now = max(self.now, min([*due, self.throttle.next_release(self.now) or self.now + SECOND]))
+        return {caller: used[caller] / (self.now - began) for caller in callers}
+
+    def shares(self, *callers):
+        self.run(*callers)
+        return self.run(*callers)
+
+
+def light(key=B):
+    return Caller(key, 50, pause=10_000)
+
+
+def in_debt():
+    """A replica, and a link of key A that has to wait."""
+    replica, heavy = Replica(), Caller(A, 0)
+    for _ in range(3):
+        replica.serve(B, None, 10)
+        replica.serve(A, heavy, 50_000)
+    return replica, heavy
+
+
+def test_a_client_alone_gets_everything():
+    replica, heavy = Replica(), Caller(A, 2000)
+    assert replica.shares(heavy) == {heavy: 1}
+    assert (heavy.advice, replica.throttle.held_messages) == ([], 0)
+
+
+@pytest.mark.parametrize("key", [A, B], ids=["same key", "other key"])
+@pytest.mark.parametrize("in_flight", [1, 30])
+def test_a_heavy_connection_gets_a_third_until_it_is_alone_again(key, in_flight):
+    replica, heavy, other = Replica(), Caller(A, 3000, in_flight=in_flight), light(key)
+    shares = replica.shares(heavy, other)
+    assert shares[heavy] == pytest.approx(1 / 3, abs=0.02)
+    assert shares[other] > 50 / 13_100, "it waits for one message at most"
+    assert (heavy.advice[-1], other.advice) == (round(throttle.QUANTUM / 300), [])
+    assert replica.throttle.held_messages > 100
+    assert replica.throttle.accounts.busiest(1)[0][0] == A
+    assert replica.run(heavy)[heavy] > 0.95
+    assert not replica.meter.throttled
+
+
+def test_heavy_connections_share_their_third_by_work():
+    small, large = Caller(A, 1000), Caller(A, 8000)
+    shares = Replica().shares(small, large, light())
+    assert [shares[small], shares[large]] == pytest.approx([1 / 6, 1 / 6], abs=0.03)
+
+
+def test_many_connections_gain_a_key_nothing():
+    crowd = [Caller(A, 1000) for _ in range(50)]
+    shares = Replica().shares(*crowd, light())
+    assert sum(shares[caller] for caller in crowd) == pytest.approx(1 / 3, abs=0.03)
+
+
+def test_reconnecting_gains_a_key_nothing():
+    replica = Replica()
+    for _ in range(10):
+        replica.serve(B, None, 10)
+        replica.serve(A, link := Caller(A, 0), 40_000)
+        replica.throttle.discard(link)
+    assert replica.throttle.accounts.is_heavy(A, Caller(A, 0))
+
+
+@pytest.mark.parametrize("keys", [[A] * 200, [A, A], [A, B]], ids=["200 of one key", "two of one key", "two keys"])
+def test_equals_never_wait(keys):
+    replica = Replica()
+    assert sum(replica.shares(*(Caller(key, 500) for key in keys)).values()) == pytest.approx(1)
+    assert replica.throttle.held_messages == 0
+
+
+@pytest.mark.parametrize(("key", "kind"), [(A, READ), (B, AWAIT)], ids=["its own work", "a watch"])
+def test_what_is_no_company(key, kind):
+    replica, heavy = Replica(), Caller(A, 0)
+    for _ in range(10):
+        replica.serve(key, None, 10, kind)
+        replica.serve(A, heavy, 50_000)
+    assert not replica.meter.throttled
+
+
+def test_a_distant_client_may_send_longer_messages():
+    heavy = Caller(A, 1000)
+    heavy.round_trip = 0.1
+    Replica().run(heavy, light())
+    assert heavy.advice[-1] == 500
+
+
+def test_a_request_that_a_proposal_needs_is_released_at_once():
+    replica, heavy = in_debt()
+    frames = [(heavy, b"garbage"), (heavy, frame_of(Request(A, 2, 1, (b"other",)))), (heavy, frame_of(A_REQUEST))]
+    assert replica.throttle.admit(frames, replica.now) == []
+    replica.proposed = [request_digest(encode(A_REQUEST))] * 2
+    assert replica.throttle.next_release(replica.now) == replica.now
+    assert replica.throttle.admit([], replica.now) == frames[2:]
+    assert replica.throttle.next_release(replica.now) > replica.now
+
+
+def test_status_questions_and_forwarded_requests_never_wait():
+    replica, heavy = in_debt()
+    frames = [(heavy, frame_of(Inspect(A, 1))), (Caller(b"r" * 32, 0), frame_of(A_REQUEST))]
+    assert replica.throttle.admit(frames, replica.now) == frames
+
+
+def test_an_old_read_is_dropped_and_an_old_request_is_not():
+    replica, heavy = in_debt()
+    frames = [(heavy, frame_of(Read(A, 1, (b"read",)))), (heavy, frame_of(A_REQUEST))]
+    assert replica.throttle.admit(frames, replica.now) == []
+    assert replica.throttle.admit([], replica.now + throttle.READ_AGE_MAX) == frames[1:]
+
+
+def test_held_frames_are_bounded_and_end_with_their_link(monkeypatch):
+    monkeypatch.setattr(throttle, "BYTES_PER_KEY_MAX", 3 * throttle.FRAME_OVERHEAD)
+    replica, heavy = in_debt()
+    replica.throttle.admit([(heavy, b"")] * 10, replica.now)
+    assert sum(len(replica.throttle.admit([], replica.now + n * SECOND)) for n in range(1, 11)) == 3
+    replica.throttle.admit([(heavy, b"")], replica.now)
+    replica.throttle.discard(heavy)
+    assert replica.throttle.next_release(replica.now) is None
+
+
+def test_no_wait_is_longer_than_the_largest_debt():
+    replica, heavy = in_debt()
+    replica.serve(A, heavy, 60 * SECOND)
+    replica.serve(B, None, 10)
+    replica.serve(B, None, accounts.REVIEW_INTERVAL)
+    replica.throttle.accounts.charge(A, heavy, 60 * SECOND, replica.now)
+    replica.throttle.admit([(heavy, b"")] * 2, replica.now)
+    assert replica.throttle.admit([], replica.now + accounts.DEBT_MAX)
+    assert replica.throttle.admit([], replica.now + 2 * accounts.DEBT_MAX)
