@@ -41,7 +41,7 @@ class Replica:
 
     def serve(self, key, link, work, kind=READ):
         self.now += work
-        self.meter.charges.append((key, kind, link, 10, work))
+        self.meter.charges.append((key, kind, link, 10, work - 10 * throttle.OPERATION_OVERHEAD))
         self.throttle.settle(self.now)
 
     def run(self, *callers):
@@ -74,7 +74,7 @@ def in_debt():
     """A replica, and a link of key A that has to wait."""
     replica, heavy = Replica(), Caller(A, 0)
     for _ in range(3):
-        replica.serve(B, None, 10)
+        replica.serve(B, None, 50)
         replica.serve(A, heavy, 50_000)
     return replica, heavy
 
@@ -105,6 +105,12 @@ def test_heavy_connections_share_their_third_by_work():
     assert [shares[small], shares[large]] == pytest.approx([1 / 6, 1 / 6], abs=0.03)
 
 
+def test_a_moderate_connection_does_not_wait_with_a_heavy_one():
+    replica, heavy, moderate = Replica(), Caller(A, 2000), Caller(B, 300, pause=2500)
+    assert replica.shares(heavy, moderate, light())[moderate] > accounts.HEAVY_CONNECTION
+    assert list(replica.throttle.accounts.heavy_connections) == [heavy]
+
+
 def test_many_connections_gain_a_key_nothing():
     crowd = [Caller(A, 1000) for _ in range(50)]
     shares = Replica().shares(*crowd, light())
@@ -114,7 +120,7 @@ def test_many_connections_gain_a_key_nothing():
 def test_reconnecting_gains_a_key_nothing():
     replica = Replica()
     for _ in range(10):
-        replica.serve(B, None, 10)
+        replica.serve(B, None, 50)
         replica.serve(A, link := Caller(A, 0), 40_000)
         replica.throttle.discard(link)
     assert replica.throttle.accounts.is_heavy(A, Caller(A, 0))
@@ -131,7 +137,7 @@ def test_equals_never_wait(keys):
 def test_what_is_no_company(key, kind):
     replica, heavy = Replica(), Caller(A, 0)
     for _ in range(10):
-        replica.serve(key, None, 10, kind)
+        replica.serve(key, None, 50, kind)
         replica.serve(A, heavy, 50_000)
     assert not replica.meter.throttled
 
@@ -179,7 +185,7 @@ def test_held_frames_are_bounded_and_end_with_their_link(monkeypatch):
 def test_no_wait_is_longer_than_the_largest_debt():
     replica, heavy = in_debt()
     replica.serve(A, heavy, 60 * SECOND)
-    replica.serve(B, None, 10)
+    replica.serve(B, None, 50)
     replica.serve(B, None, accounts.REVIEW_INTERVAL)
     replica.throttle.accounts.charge(A, heavy, 60 * SECOND, replica.now)
     replica.throttle.admit([(heavy, b"")] * 2, replica.now)

@@ -120,8 +120,10 @@ class Accounts(Generic[Connection]):
         present = {owner: account.work for owner, account in self._accounts.items() if now < account.present_until}
         self.heavy_connections, self.throttled = {}, set()
         others: defaultdict[bytes, float] = defaultdict(float)
+        most = max((work for (_, connection), work in present.items() if connection is not None), default=0)
+        threshold = max(HEAVY_CONNECTION * WINDOW, most / HEAVIER)  # a moderate one is not queued with the heaviest
         for (key, connection), account in self._accounts.items():
-            if connection is not None and account.work >= HEAVY_CONNECTION * WINDOW:
+            if connection is not None and account.work >= threshold:
                 # Work of this key from an unknown connection may be this connection's own.
                 least = min((work for owner, work in present.items() if owner != (key, None)), default=inf)
                 if account.work >= HEAVIER * least:

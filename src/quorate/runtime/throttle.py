@@ -25,6 +25,8 @@ QUANTUM: Final = 1500
 """Microseconds of heavy work that are let in at once."""
 SLACK: Final = 1000
 """No shorter wait is made, as the event loop's timers are late by about as much."""
+OPERATION_OVERHEAD: Final = 3
+"""Microseconds for decoding, authenticating and sending. The meter misses them, and a native GET takes less."""
 FRAME_WORK_MIN: Final = 50
 READ_AGE_MAX: Final = 500_000
 """An older READ is dropped: the other replicas have answered it, or its client has had it ordered."""
@@ -130,7 +132,7 @@ class Throttle:
             self._advise(now)
         for key, kind, number, operations, work in charges:
             link = self._origin(key, kind == REQUEST, number)
-            accounts.charge(key, link, work, now)
+            accounts.charge(key, link, work + OPERATION_OVERHEAD * operations, now)
             if kind != AWAIT:
                 accounts.note_message(key, link, operations, now)
         charges.clear()
