@@ -9,11 +9,13 @@ import shlex
 import time
 from asyncio.subprocess import PIPE
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, Protocol
 
 from quorate.address import Address
 from quorate.admin.listening import Listener
+from quorate.admin.merged_output import MergedOutput
 from quorate.admin.newcomers import retire
 from quorate.admin.standing import Standing, standing_of
 from quorate.admin.start_plan import EXITED, LocalReplicas, StartPlan, plan_start
@@ -32,6 +34,7 @@ from quorate.monitor.health import Health, assess, entered_view
 from quorate.monitor.survey import ask_all
 from quorate.own_command import own_name
 from quorate.runtime.disk.durability import STORAGE_FOLDER
+from quorate.runtime.disk.results_file import highest_noted
 from quorate.runtime.lifetime import environment_for, is_running
 from quorate.services.loading import source_of
 from quorate.services.registry import describe, gateway_name
@@ -91,6 +94,8 @@ class Supervisor:
         self._end: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._is_starting = True
         self._primary = 0
+        self._output = MergedOutput(0)
+        self._relays: list[asyncio.Task[None]] = []
 
     @property
     def _quorums(self) -> Quorums:
@@ -147,6 +152,8 @@ class Supervisor:
         for at in plan.elsewhere:
             text = f"{members[at].name} is not started: no folder in {self._cluster.path} has its key"
             self._emit("replica-elsewhere", text, id=at, name=members[at].name)
+        storage = Path(STORAGE_FOLDER, self._cluster.configuration.incarnation)
+        self._output = MergedOutput(max(highest_noted(folder / storage) for folder in self._cluster.replicas()))
         for at in plan.runnable:
             await self._start_replica(members[at], f"replica {at}", self._metrics_option(at))
         await self._await_replicas(client)
@@ -162,7 +169,9 @@ class Supervisor:
     async def _start_replica(self, member: Member, title: str, metrics: list[str]) -> Child:
         command = LAB_COMMAND if self._is_laboratory else REPLICA_COMMAND
         arguments = [command, str(self._cluster.path / member.name), "--log-level", self._log_level, *metrics]
-        child = self._replicas[member.public_key] = await self._children.start(title, arguments, self._replica_ended)
+        child = await self._children.start(title, [*arguments, "--relay-output"], self._replica_ended, output=PIPE)
+        self._replicas[member.public_key] = child
+        self._relays.append(asyncio.create_task(self._pass_on_output(child)))
         return child
 
     async def _look(self, client: AsyncClient) -> Standing:
@@ -335,6 +344,14 @@ class Supervisor:
             yield f"kill -9 {primary.pid}    # {meaning}"
 
     # ------------------------------------------------------------------------------------------- watching
+
+    async def _pass_on_output(self, replica: Child) -> None:
+        """Show what methods print and log."""
+        assert replica.process.stdout is not None
+        async for line in self._output.new_lines(replica.pid, replica.process.stdout):
+            with suppress(OSError, UnicodeError):  # keep reading, or the replica would block on its pipe
+                text = f"{line.call}: {line.text}"
+                self._emit("output", text, call=line.call, sequence_number=line.sequence_number)
 
     async def _pass_on_gateway(self) -> None:
         """Show what the gateway says, such as the way to mount once more."""

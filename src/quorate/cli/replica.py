@@ -38,6 +38,7 @@ from quorate.runtime.crashes import (
 )
 from quorate.runtime.hand_over import hand_over
 from quorate.runtime.lifetime import begin_anew, use_common_hash_seed
+from quorate.runtime.method_output import capture_method_output
 from quorate.runtime.telemetry import LogFormat, configure_logging
 from quorate.wording import printable
 
@@ -60,10 +61,16 @@ DEFECT = 3
     is_flag=True,
     help="Once removed or replaced, stay live and ready until stopped. For containers that restart after any exit.",
 )
+@click.option("--relay-output", is_flag=True, hidden=True, help="Pass the output of methods to `quorate up`.")
 @passphrase_option
 @transient_errors_as_failures()
 def replica(
-    folder: Path, log_format: LogFormat, log_level: str, metrics: Address | None, idle_after_leaving: bool
+    folder: Path,
+    log_format: LogFormat,
+    log_level: str,
+    metrics: Address | None,
+    idle_after_leaving: bool,
+    relay_output: bool,
 ) -> None:
     """Run the replica of FOLDER until SIGTERM or Ctrl-C.
 
@@ -81,7 +88,7 @@ def replica(
     """
     configure_logging(log_format, log_level)
     try:
-        _run(folder, metrics)
+        _run(folder, metrics, relay_output)
     except HasLeft as left:
         click.echo(printable(str(left)), err=True)
         if idle_after_leaving:
@@ -104,9 +111,10 @@ async def _serve(folder: ReplicaFolder, metrics: Address | None, fittings: _Watc
         return await run_replica(folder, fittings)
 
 
-def _run(folder: Path, metrics: Address | None) -> None:
+def _run(folder: Path, metrics: Address | None, relay_output: bool) -> None:
     loaded = load_replica(folder, ask_passphrase)
     use_common_hash_seed(loaded.configuration.service)
+    capture_method_output(loaded, is_relayed=relay_output)
     log_if_native_is_missing()
     if native.is_used:
         crash = take_crash(loaded.path)

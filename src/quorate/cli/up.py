@@ -150,6 +150,7 @@ def up(
       newcomer-started                    name, pid
       replica-left                        pid
       replica-exited, gateway-exited      pid, exit_code (negative for a signal)
+      output                              call, sequence_number (0 for a read)
       no-quorum, notice, stopped
 
     \b

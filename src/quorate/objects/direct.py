@@ -49,11 +49,12 @@ class DirectHost:
         self.token_floor: Final = token_floor
         self.was_needed = False
 
-    def _leave(self, *_: Any, **__: Any) -> NoReturn:
+    def leave(self, *_: Any, **__: Any) -> NoReturn:
+        """Abandon the direct call, so that Python executes it."""
         self.was_needed = True
         raise _NeedsPython
 
-    next_seed = open = name_of = set_timer = cancel_timer = _leave
+    next_seed = open = name_of = set_timer = cancel_timer = leave
 
 
 def plans_of(served: Served) -> dict[str, dict[str, Plan]]:

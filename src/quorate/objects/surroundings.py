@@ -70,6 +70,22 @@ class _PretendedHost:
         return 0
 
 
+class Called(Protocol):
+    """A client's call, or a timer."""
+
+    @property
+    def kind(self) -> str:
+        """The name of the class."""
+
+    @property
+    def name(self) -> str:
+        """The name of the object."""
+
+    @property
+    def method(self) -> str:
+        """The name of the method."""
+
+
 class Surroundings(msgspec.Struct):
     """The surroundings of an operation."""
 
@@ -77,6 +93,9 @@ class Surroundings(msgspec.Struct):
     host: Host
     generator: Random | None = None
     """One for the whole operation, so that it goes on where it was."""
+    call: Called | None = None
+    """The one that is running, for `objects.output`."""
+    has_output: bool = False
 
     def now(self) -> datetime:
         """The agreed time."""

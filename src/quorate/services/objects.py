@@ -45,6 +45,7 @@ from quorate.objects.execution import Execution, method_of
 from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.growth import outgrows, refuse_growth
+from quorate.objects.output import OUTPUT
 from quorate.objects.rows import GARBAGE, ChangedRows, CountedRows, sweep
 from quorate.objects.served import Served
 from quorate.objects.surroundings import Surroundings, surround
@@ -142,9 +143,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         has_types = execution is not None and calls[:1] == [WITH_TYPES]
         is_direct = served is not None and not self.table.is_asked and may_be_direct(served, calls[has_types:])
         values: list[msgspec.Raw] = []
-        before = surround(Surroundings(context, self if execution is None else execution))
+        before = surround(surroundings := Surroundings(context, self if execution is None else execution))
         try:
             for call in calls[has_types:]:
+                surroundings.call = call
                 if call.method in OF_SERVICE:
                     value = encode(self._of_service(call, context, rows))
                 elif execution is None:
@@ -155,10 +157,17 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             if served is not None and rows.changed:
                 refuse_growth(served, calls[has_types:], self.table, rows, self.disk_headroom[0], context)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
+            if is_outdated(error):
+                OUTPUT.write_traceback(surroundings, error)
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
             return self._raised(error, index, has_types, context.state_format)
+        except BaseException:
+            OUTPUT.discard()
+            raise
         finally:
             surround(before)
+            if surroundings.has_output:
+                OUTPUT.flush(surroundings)
             if not is_direct or opened != self.objects_opened:
                 self.request_budget[0] -= rows.work  # what the native extension may run by itself is free everywhere
         answer = encode_plain(ReturnedWithTypes(values) if has_types else Returned(values))
@@ -259,13 +268,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _fire(self, served: Served, number: int, timer: timers.Timer, context: Context) -> None:
         rows = ChangedRows(self.table)
         execution = Execution(served, self, context, rows)
-        before = surround(Surroundings(context, execution))
+        before = surround(surroundings := Surroundings(context, execution, call=timer))
         try:
             execution.fire(timer)
         except Exception as error:  # noqa: BLE001 - there is no caller
             self._raise_own_trouble(error)
             if is_outdated(error):
                 self._put_off(number, timer, context)
+            OUTPUT.write_traceback(surroundings, error)
             self.on_timer_failure(f"{timer.kind}.{timer.method} of {timer.name!r}", error)
         else:
             if outgrows(self.table, rows, self.disk_headroom[0]) and not served.classes[timer.kind].kind.is_built_in:
@@ -274,6 +284,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 self._write(rows)
         finally:
             surround(before)
+            OUTPUT.flush(surroundings)
 
     @property
     def read_tracker(self) -> Tracker | None:
@@ -283,6 +294,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def revert(self) -> None:
         """Go back to the newest checkpoint, and to the classes that were in force there."""
         self._note_force(0)
+        OUTPUT.rewind()
         super().revert()
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:

@@ -27,6 +27,7 @@ from quorate.net.links import LinkHandler
 from quorate.runtime.assembly import Assembly, Fittings
 from quorate.runtime.bootstrap import run_replica
 from quorate.runtime.lifetime import begin_anew, use_common_hash_seed
+from quorate.runtime.method_output import capture_method_output
 from quorate.runtime.ports import SystemClock
 from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.telemetry import configure_logging, is_watching
@@ -150,7 +151,8 @@ class LabFittings(Fittings):
     show_default=True,
     help="What is logged on standard error.",
 )
-def lab_replica(folder: Path, log_level: str) -> None:
+@click.option("--relay-output", is_flag=True, hidden=True, help="Pass the output of methods to `quorate up`.")
+def lab_replica(folder: Path, log_level: str, relay_output: bool) -> None:
     """Run the replica of FOLDER, of a cluster that was made as a laboratory, until SIGTERM or Ctrl-C.
 
     It does what `quorate replica` does until `quorate attack` turns it. `quorate up --lab` starts these.
@@ -166,6 +168,7 @@ def lab_replica(folder: Path, log_level: str) -> None:
     if not is_laboratory(folder.absolute().parent):
         raise ConfigurationError(f"{folder} is of no laboratory: run `quorate replica {folder}`")
     use_common_hash_seed(loaded.configuration.service)
+    capture_method_output(loaded, is_relayed=relay_output)
     try:
         if uvloop.run(run_replica(loaded, LabFittings(loaded))):
             begin_anew()

@@ -1,0 +1,45 @@
+"""Merges the method output of the replicas of `quorate up`, so that each line appears once."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections import Counter, OrderedDict
+from collections.abc import AsyncIterator
+from typing import Final
+
+import msgspec
+
+from quorate.objects.output import Line
+from quorate.objects.values.messages import without_addresses
+
+_REMEMBERED_MAX: Final = 50_000
+
+
+class MergedOutput:
+    """Takes each line from the replica that prints it first, so any replica may lag or exit. Batches up to
+    *replayed_until* belong to an earlier run, even if a replica has yet to catch up with them."""
+
+    def __init__(self, replayed_until: int) -> None:
+        self._replayed_until: Final = replayed_until
+        self._counts: Final[OrderedDict[int, Counter[int]]] = OrderedDict()
+        """By the hash of a recent line, how often each process has printed it."""
+
+    async def new_lines(self, pid: int, stream: asyncio.StreamReader) -> AsyncIterator[Line]:
+        """The lines of one replica that no other has printed yet."""
+        while not stream.at_eof():
+            try:
+                line = msgspec.convert(json.loads(await stream.readline()), Line)
+            except (ValueError, RecursionError, msgspec.ValidationError):  # printed outside of a method
+                continue
+            if not 0 < line.sequence_number <= self._replayed_until and self._is_first(pid, line):
+                yield line
+
+    def _is_first(self, pid: int, line: Line) -> bool:
+        key = hash(line._replace(text=without_addresses(line.text)))
+        counts = self._counts.setdefault(key, Counter())
+        if len(self._counts) > _REMEMBERED_MAX:
+            self._counts.popitem(last=False)
+        shown = max(counts.values(), default=0)
+        counts[pid] += 1
+        return counts[pid] > shown

@@ -1,0 +1,91 @@
+"""Attributes what methods print and log to their objects, and drops it when a call is executed again.
+
+A call that prints nothing never gets here. `runtime.method_output` connects this module to a replica's streams.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from traceback import walk_tb
+from typing import Final, NamedTuple
+
+from quorate.objects.direct import DirectHost
+from quorate.objects.surroundings import Surroundings
+from quorate.objects.tracebacks import FRAMES_MAX, format_frames
+
+LINE_MAX: Final = 2000
+"""Longer lines are truncated."""
+QUERY_LINES_MAX: Final = 1000
+
+
+class Line(NamedTuple):
+    """One line of a method's output."""
+
+    sequence_number: int
+    """0 in a query."""
+    call: str
+    level: int
+    text: str
+
+
+class MethodOutput:
+    """The output of the methods that run in this process."""
+
+    def __init__(self) -> None:
+        self.emit: Callable[[Line], None] = lambda _: None
+        self.replayed_until = 0
+        """Batches up to this one have been executed before."""
+        self._latest = 0
+        self._partial = ""
+        self._held: Final[list[Line]] = []
+        """A query's lines wait for its end, since it may be abandoned and run again as an ordered call."""
+
+    def write(self, surroundings: Surroundings, text: str, level: int = logging.INFO) -> None:
+        """Take text from the running method."""
+        if isinstance(surroundings.host, DirectHost):
+            surroundings.host.leave()  # Python repeats the call, and knows its object
+        if (call := surroundings.call) is None:
+            return
+        _, _, _, number, *_ = surroundings.context  # the attribute would force a query to be ordered
+        if 0 < number <= self.replayed_until:
+            return
+        surroundings.has_output, self._latest = True, max(self._latest, number)
+        *lines, rest = (self._partial + text).split("\n")
+        self._partial = rest[:LINE_MAX]
+        title = f"{call.kind.rpartition(':')[2]}({call.name!r}).{call.method}"[:LINE_MAX]
+        for line in (Line(number, title, level, one[:LINE_MAX]) for one in lines):
+            if number:
+                self.emit(line)
+            elif len(self._held) < QUERY_LINES_MAX:
+                self._held.append(line)
+
+    def write_traceback(self, surroundings: Surroundings, error: Exception) -> None:
+        """Show where an exception was raised whose frames reach no caller."""
+        frames = [
+            (module, line, frame.f_code.co_name)
+            for frame, line in walk_tb(error.__traceback__)
+            if not (module := str(frame.f_globals.get("__name__"))).startswith("quorate.")
+        ]
+        if frames:
+            self.write(surroundings, f"{format_frames(frames[-FRAMES_MAX:])}\n{type(error).__name__}\n", logging.ERROR)
+
+    def flush(self, surroundings: Surroundings) -> None:
+        """The operation has ended."""
+        if self._partial:
+            self.write(surroundings, "\n")
+        for line in self._held:
+            self.emit(line)
+        self.discard()
+
+    def discard(self) -> None:
+        """The operation was abandoned."""
+        self._partial = ""
+        self._held.clear()
+
+    def rewind(self) -> None:
+        """The service goes back to a checkpoint, and will execute the batches after it again."""
+        self.replayed_until = max(self.replayed_until, self._latest)
+
+
+OUTPUT: Final = MethodOutput()

@@ -1,0 +1,96 @@
+"""Sends what replicated methods print and log to the replica's log, or to `quorate up`."""
+
+from __future__ import annotations
+
+import json
+import logging
+import sys
+import threading
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import partial
+from typing import Any, TextIO
+
+from quorate.folders.folder import ReplicaFolder
+from quorate.nesting import call_nested
+from quorate.objects.output import OUTPUT, Line
+from quorate.objects.surroundings import Surroundings, current_surroundings, surround
+from quorate.runtime.disk.durability import storage_of
+from quorate.runtime.disk.results_file import highest_noted
+from quorate.services.registry import BUILT_IN
+
+
+def capture_method_output(folder: ReplicaFolder, *, is_relayed: bool) -> None:
+    """Call this after `configure_logging`. Output that *is_relayed* goes to standard output, as lines of JSON."""
+    if folder.configuration.service in BUILT_IN:
+        return
+    OUTPUT.replayed_until = highest_noted(storage_of(folder))
+    OUTPUT.emit = partial(_relay, sys.stdout) if is_relayed else partial(_log, folder.replica_id)
+    sys.stdout, sys.stderr = sys.stdout and MethodStream(sys.stdout), sys.stderr and MethodStream(sys.stderr)
+    root = logging.getLogger()
+    for handler in root.handlers:
+        handler.setLevel(root.level)
+        handler.addFilter(lambda record: _origin_of(record) is None)
+    root.addHandler(_MethodHandler())
+    logging.getLogger("quorate").setLevel(root.level)
+    root.setLevel(min(root.level, logging.INFO))
+
+
+def _running_method() -> Surroundings | None:
+    return current_surroundings() if threading.current_thread() is threading.main_thread() else None
+
+
+def _origin_of(record: logging.LogRecord) -> Surroundings | None:
+    return None if record.name.partition(".")[0] == "quorate" else _running_method()
+
+
+class MethodStream:
+    """A text stream that diverts what methods write to it."""
+
+    def __init__(self, stream: TextIO) -> None:
+        self._stream = stream
+
+    def write(self, text: str) -> int:
+        """As `TextIO.write`."""
+        surroundings = _running_method()
+        if surroundings is None or not isinstance(text, str):
+            return self._stream.write(text)
+        call_nested(OUTPUT.write, surroundings, text)  # a replay must reach the recursion limit at the same place
+        return len(text)
+
+    def writelines(self, lines: Iterable[str]) -> None:
+        """As `TextIO.writelines`."""
+        self.write("".join(lines))
+
+    def flush(self) -> None:
+        """As `TextIO.flush`. A broken pipe at one replica must not become the result of a method."""
+        if _running_method() is None:
+            self._stream.flush()
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+
+class _MethodHandler(logging.Handler):
+    def emit(self, record: logging.LogRecord) -> None:
+        if (surroundings := _origin_of(record)) is not None:
+            try:
+                text = f"{record.levelname} {record.name}: {self.format(record)}\n"
+            except Exception:  # noqa: BLE001 - as in every handler, a bad format string does not fail the caller
+                self.handleError(record)
+            else:
+                call_nested(OUTPUT.write, surroundings, text, record.levelno)
+
+
+def _relay(stream: TextIO, line: Line) -> None:
+    with suppress(OSError):
+        print(f"\n{json.dumps(line)}", file=stream, flush=True)  # an import may have left a line unfinished
+
+
+def _log(replica_id: int, line: Line) -> None:
+    fields = {"replica": replica_id, "sequence_number": line.sequence_number, "call": line.call, "text": line.text}
+    surroundings = surround(None)  # logging reports its own failures on standard error
+    try:
+        logging.getLogger("quorate").log(line.level, "method-output", extra={"fields": fields})
+    finally:
+        surround(surroundings)
