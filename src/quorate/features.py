@@ -58,5 +58,6 @@ FAIR_LOCKS: Final = 4  # waiters are served in order, and a free lock is not sto
 DISK_ALARM: Final = 4  # nearly full disks refuse growth, and the first volume fits the disks
 REQUEST_BUDGET: Final = 4  # a request ends at a budget of work (EXEC-3)
 TRACEBACKS: Final = 4  # the exception of a method carries the frames of the user's code
+OBJECT_INSPECTION: Final = 4  # the calls of `quorate objects`
 MEASURED_LUA_PRICES: Final = 4
 TYPED_REFUSALS: Final = 4  # an error that a Redis script returns is never taken for the service's own refusal

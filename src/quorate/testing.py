@@ -28,9 +28,11 @@ from quorate.core.ports import Context
 from quorate.errors import RequestFailed, WatchTimeout
 from quorate.messages.access import STATE_FORMAT
 from quorate.objects.classes import NAMES, kind_of, kinds_in
+from quorate.objects.inspection import PAGE_DEFAULT, SHOW
 from quorate.objects.opened import (
     Pending,
     call_of_all,
+    call_on,
     deletion,
     open_object,
     perform,
@@ -115,7 +117,7 @@ class _Replica:
     def ask(self, client: bytes, operation: bytes, only_reads: bool) -> bytes:
         """The answer to an operation."""
         self.service.allow_patches()
-        context = Context(client, 0, b"", 0, state_format=self.state_format)
+        context = Context(client, 0, b"", 0, state_format=self.state_format, is_administrator=True)
         answer = self.service.query(operation, context) if only_reads else None
         return self.service.execute(operation, self._next_context(client)) if answer is None else answer
 
@@ -235,6 +237,15 @@ class LocalCluster:
     def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:
         """As `Client.delete`."""
         return self.together(deletion(opened))[0]  # type: ignore[no-any-return]
+
+    def show(
+        self, opened: object, *, field: str | None = None, cursor: str | None = None, limit: int = PAGE_DEFAULT
+    ) -> dict[str, Any]:
+        """What an object stores, as in `quorate objects show --json`, but with the classes of its values: `fields`,
+        `containers`, `timers` and `has_all_timers`. Raises LookupError if it is not stored.
+
+        Example: `assert cluster.show(alice)["fields"] == {"balance": 5}`"""
+        return dict(self.together(call_on(opened, SHOW, field, cursor, limit))[0])
 
     def together(self, *calls: Pending[Any], timeout: float | None = INVOKE_SECONDS) -> list[Any]:
         """As `Client.together`."""

@@ -37,7 +37,7 @@ from quorate.runtime.disk.durability import STORAGE_FOLDER
 from quorate.runtime.disk.results_file import highest_noted
 from quorate.runtime.lifetime import environment_for, is_running
 from quorate.services.loading import source_of
-from quorate.services.registry import describe, gateway_name
+from quorate.services.registry import describe, gateway_name, has_classes
 from quorate.wording import printable
 
 PROGRESS_SECONDS: Final = 10.0
@@ -332,6 +332,8 @@ class Supervisor:
             gateway, host, port = self._listener
             yield from gateway.examples(host, port, f"{command} invoke {client} --")
         yield from describe(self._service).examples(command, client)
+        if has_classes(self._service):
+            yield f"{command} objects list {directory}"
         yield f"{command} status {directory}"
         if describe(self._service).load:
             yield f"{command} bench {directory}"

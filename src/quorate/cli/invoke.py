@@ -17,7 +17,9 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
-from quorate.services.registry import describe
+from quorate.errors import RequestFailed
+from quorate.objects.calls import Returned, decode_answer
+from quorate.services.registry import describe, has_classes
 
 REFUSED = 1
 
@@ -63,6 +65,8 @@ def invoke(directory: Path, operation: tuple[str, ...], timeout: float) -> None:
     _, configuration = load_requester(directory, ask_passphrase)
     service = describe(configuration.service)
     result = asyncio.run(_invoke(directory, service.encode([os.fsencode(word) for word in operation]), timeout))
+    if has_classes(configuration.service) and not isinstance(decode_answer(result), Returned):
+        raise RequestFailed("the operation failed: call a method with `quorate objects call`")
     click.echo(service.for_people(result) if sys.stdout.isatty() else service.for_programs(result))
     if service.is_error(result):
         sys.exit(REFUSED)

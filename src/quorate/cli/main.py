@@ -57,6 +57,7 @@ GROUPS: Final = {
     },
     "Use it": {
         "invoke": _Command("quorate.cli.invoke:invoke", "Execute one operation."),
+        "objects": _Command("quorate.cli.objects:objects", "List, show and call replicated objects."),
         "mount": _Command("quorate.cli.mount:mount", "Mount the cluster's files on a folder."),
         "files": _Command("quorate.cli.files:files", "List, copy and remove the cluster's files, without a mount."),
         "bench": _Command("quorate.cli.bench:bench", "Measure throughput and latency."),

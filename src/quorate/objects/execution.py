@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Protocol
 from zlib import crc32
 
+from quorate import features
 from quorate.core.ports import Context
 from quorate.objects import calls, timers
 from quorate.objects.calls import Call
@@ -23,6 +24,7 @@ from quorate.objects.evolution.migrations import ONLY_IN_METHODS
 from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.evolution.upgrade import migrate
 from quorate.objects.format_2.classes import in_format_2
+from quorate.objects.inspection import CLASSES, SHOW, WORDS, bind_words, list_classes, show_object
 from quorate.objects.lock_queues import QUEUE, TICKET, WAIT, QueueRow, has_queue, is_disposable, is_ticket
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
@@ -34,8 +36,6 @@ from quorate.objects.values import codec
 from quorate.objects.values.hints import ANY
 
 _LIVES: Final = b"\0lives"
-_LIFE: Final = b"\0\0life"
-"""With the key of an object: the number by which its timers know it."""
 _TOKEN: Final = b"\0token\0"
 """With the name of a class: the highest `Token` of its deleted objects."""
 _NOT_BY_ITS_NAME: Final = (
@@ -81,11 +81,15 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
     """What a call means. Raises LookupError if nothing."""
     if "\0" in call.name:
         raise LookupError("the name of an object has a zero byte in it")
+    if call.method == CLASSES.name and state_format >= features.OBJECT_INSPECTION:
+        return served.classes[min(served.classes)], CLASSES  # it names no class, and any will do
     stored = served.named(call.kind)
     if call.method == WAIT.name and has_queue(stored.kind, state_format):
         return stored, WAIT
     method = stored.kind.methods.get(call.method) or EVERY.get(call.method)
     if method is None:
+        if call.method == SHOW.name and state_format >= features.OBJECT_INSPECTION:
+            return stored, SHOW
         name = stored.kind.name
         raise LookupError(f"{name} has no method {call.method} at the replicas: is their file an older one?")
     return stored, method
@@ -126,12 +130,17 @@ class Execution:
 
     def _call(self, call: Call, has_types: bool) -> bytes:
         stored, method = method_of(self._served, call, self._context.state_format)
+        if method is CLASSES:
+            return codec.write(list_classes(self._served, self._rows, self._context))
         prefixes = self._context.prefixes
         if prefixes and not stored.key_of(call.name).startswith(prefixes):
             raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
         problem = ""
         if has_types:
             bound, problem = codec.read_arguments(call.arguments, stored.scope, is_strict=stored.is_strict)
+            if type(bound) is dict and WORDS in bound and self._context.state_format >= features.OBJECT_INSPECTION:
+                written = bind_words(method, bound[WORDS], stored.scope)
+                bound, problem = codec.read_arguments(written, stored.scope, is_strict=stored.is_strict)
         else:
             bound = method.read_arguments_format_2(call.arguments, stored.history.signatures.get(call.method, ()))
         self._tickets = {}
@@ -143,15 +152,23 @@ class Execution:
         if stored.is_lenient:
             bound = {name: method.types.get(name, ANY).adapt(value) for name, value in bound.items()}
         write = codec.write if has_types else calls.encode
-        if call.method == NAMES:
-            return write(Names(self._rows, stored.name).after(bound["after"], bound["count"]))
-        if call.method == DELETE:
-            return write(self._delete(stored, call.name))
-        if call.method == FIELDS:
-            return write(as_one_call(self._fields, stored, call.name, has_types))
+        if call.method in EVERY or method is SHOW:
+            return write(self._call_of_every_class(stored, call, bound, has_types))
         if stored.is_neutral and has_types:
             write = self._served.write_for_any_client
         return as_one_call(self._run, stored, call.name, method, bound, write)
+
+    def _call_of_every_class(self, stored: StoredClass, call: Call, bound: dict[str, Any], has_types: bool) -> Any:
+        if call.method == NAMES:
+            return Names(self._rows, stored.name).after(bound["after"], bound["count"])
+        if call.method == DELETE:
+            return self._delete(stored, call.name)
+        if call.method == FIELDS:
+            return as_one_call(self._fields, stored, call.name, has_types)
+        if not self._context.is_administrator:
+            _ = self._context.sequence_number  # a query does not know the client's role, so it is ordered instead
+            raise PermissionError("only an administrator may see what an object stores")
+        return show_object(stored, self._rows, call.name, bound["field"], bound["cursor"], bound["limit"])
 
     def fire(self, timer: Timer) -> None:
         """Make the call of a timer, unless its object was deleted."""
@@ -179,7 +196,7 @@ class Execution:
         as_one_call(self._run, stored, timer.name, method, arguments, lambda _: b"")
 
     def _has_its_object(self, timer: Timer) -> bool:
-        return bool(self._rows.get(f"{timer.kind}/{timer.name}".encode() + _LIFE) == timer.life)
+        return bool(self._rows.get(f"{timer.kind}/{timer.name}".encode() + timers.LIFE) == timer.life)
 
     def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
         self._used, self.hashes, self._changes, self._timer_arguments = {}, {}, self._rows.changes, []
@@ -327,7 +344,7 @@ class Execution:
         for field in stored.history.containers:
             stored.container(rows, key, field).clear()
         rows.put(key, None)
-        rows.put(key + _LIFE, None)
+        rows.put(key + timers.LIFE, None)
         rows.put(key + QUEUE, None)
 
     def _has_queue(self, stored: StoredClass) -> bool:
@@ -374,8 +391,8 @@ class Execution:
         written = found.write_arguments(bound, stored.scope)
         self._timer_arguments.append(bound)
         due = min(max(due, self._context.time + 1), _DUE_MAX)  # not in the past, where it would overtake all others
-        life = rows.get(used.loaded.key + _LIFE) or next_number(rows, _LIVES)
-        rows.put(used.loaded.key + _LIFE, life)
+        life = rows.get(used.loaded.key + timers.LIFE) or next_number(rows, _LIVES)
+        rows.put(used.loaded.key + timers.LIFE, life)
         used.as_it_was = None
         own = timers.stamps_of(found, stored)
         stamps = {name: own[name] for name in bound if name in own}

@@ -29,6 +29,9 @@ class Names:
         """When each was deleted, and the name that was before it then."""
         self._deleted.attach(rows, b"\0deleted\0%b\0" % class_name.encode(), _CONTENTS)
 
+    def __len__(self) -> int:
+        return len(self._names)
+
     def add(self, name: str) -> None:
         """An object was made."""
         self._names[name] = True

@@ -227,6 +227,14 @@ def deletion(opened: Any) -> Pending[bool]:
     return inside.call(EVERY[DELETE], (), {})
 
 
+def call_on(opened: Any, method: Method, *arguments: Any) -> Pending[Any]:
+    """A call of one of Quorate's own methods on an object that `cluster.open` returned."""
+    inside = getattr(opened, "__dict__", {}).get(_OPENED)
+    if not isinstance(inside, _Opened):
+        raise TypeError("pass an object that `cluster.open` returned")
+    return inside.call(method, arguments, {})
+
+
 def watched_call(watched: Any) -> Pending[Any]:
     """The call that is repeated while somebody watches a call, or an object that `cluster.open` returned."""
     if isinstance(watched, Pending):

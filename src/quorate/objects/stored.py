@@ -292,6 +292,13 @@ class StoredClass:
                 fields.misfits[name] = misfit
         return fields
 
+    def read_unconverted(self, row: bytes) -> dict[str, Any]:
+        """The fields of a row as they were written, with stand-ins for their classes. A container is None."""
+        if has_types(row):
+            return dict(codec.read(_read_row(row)[2], Scope()))
+        fields = {name: value for name, value in msgspec.msgpack.decode(row).items() if name != SHAPE}
+        return fields | dict.fromkeys(self.history.containers_of_format_2)
+
     def read_plain(
         self, rows: Rows, key: bytes, row: bytes, mutables: list[Any], replaced: Declared | None
     ) -> dict[str, Any]:
@@ -300,8 +307,7 @@ class StoredClass:
         if has_types(row):
             old: dict[str, Any] = codec.read(_read_row(row)[2], self.scope, mutables, is_plain=True)
         else:
-            old = msgspec.msgpack.decode(row) | dict.fromkeys(self.history.containers_of_format_2)
-            old.pop(SHAPE, None)
+            old = self.read_unconverted(row)
         containers = (name for name in self.history.containers if old.get(name, ...) is None)
         for name in list(containers):
             migrate = partial(self._entry_before, name, replaced)

@@ -29,6 +29,8 @@ _CALL: Final = b"\0timer call\0"
 _AWAITED: Final = b"\0timer methods"
 _SUSPENDED: Final = b"\0timer methods suspended"
 OFFSET: Final = b"\0time offset"
+LIFE: Final = b"\0\0life"
+"""With the key of an object: the number by which its timers know it."""
 _FIRST: Final = _HEAP + encode(0)
 
 _Place = tuple[int, int]
@@ -178,6 +180,17 @@ def some(rows: Rows, most: int) -> Iterator[Timer]:
     """Up to so many of the timers."""
     for index in range(min(rows.get(_HEAP) or 0, most)):
         yield _read_timer(rows.get(_CALL + encode(rows.get(_HEAP + encode(index))[1])))
+
+
+def of_object(rows: Rows, key: bytes, most: int) -> tuple[list[tuple[int, int, Timer]], bool]:
+    """The timers of an object with their agreed times and numbers, earliest first, and whether these are all. Only so
+    many places of the heap are searched."""
+    life, found = rows.get(key + LIFE), []
+    count = 0 if life is None else rows.get(_HEAP) or 0
+    for due, number in sorted(rows.get(_HEAP + encode(index)) for index in range(min(count, most))):
+        if (timer := _read_timer(rows.get(_CALL + encode(number)))).life == life:
+            found.append((due - time_offset(rows), number, timer))
+    return found, count <= most
 
 
 def _count(rows: Rows, timer: Timer, change: int) -> None:

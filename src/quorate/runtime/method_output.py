@@ -17,12 +17,12 @@ from quorate.objects.output import OUTPUT, Line
 from quorate.objects.surroundings import Surroundings, current_surroundings, surround
 from quorate.runtime.disk.durability import storage_of
 from quorate.runtime.disk.results_file import highest_noted
-from quorate.services.registry import BUILT_IN
+from quorate.services.registry import has_classes
 
 
 def capture_method_output(folder: ReplicaFolder, *, is_relayed: bool) -> None:
     """Call this after `configure_logging`. Output that *is_relayed* goes to standard output, as lines of JSON."""
-    if folder.configuration.service in BUILT_IN:
+    if not has_classes(folder.configuration.service):
         return
     OUTPUT.replayed_until = highest_noted(storage_of(folder))
     OUTPUT.emit = partial(_relay, sys.stdout) if is_relayed else partial(_log, folder.replica_id)

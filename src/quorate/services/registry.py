@@ -96,6 +96,11 @@ def describe(name: str) -> Description:
     return cast(Description, import_module(BUILT_IN[name]).DESCRIPTION)
 
 
+def has_classes(name: str) -> bool:
+    """Whether a service consists of replicated classes."""
+    return ":" not in describe(name).service
+
+
 def descriptions() -> dict[str, Description]:
     """All built-in services, by their names."""
     return {name: describe(name) for name in BUILT_IN}

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dis
 import operator
+import re
 import sys
 from collections import UserList
 from collections.abc import (
@@ -218,6 +219,13 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
             self._live.pop(place, None)
             self._rows.put(self._prefix(ends) + encode(place), None)
         self._rows.put(self._head_key, encode(_Ends(places.start, places.stop, ends.prefix)))
+
+    def _page(self, cursor: str | None, count: int) -> tuple[list[tuple[Any, Any]], str | None]:
+        """Indexes and items for `objects.inspection`, and the cursor of the next page."""
+        if cursor is not None and not re.fullmatch("[0-9]{1,18}", cursor):
+            raise LookupError("the cursor of a Log is the index of an item")
+        indexes = range(len(self))[int(cursor or 0) :][:count]
+        return [(index, self[index]) for index in indexes], str(indexes.stop) if indexes.stop < len(self) else None
 
     def _ends(self) -> _Ends:
         row = self._rows.get(self._head_key)

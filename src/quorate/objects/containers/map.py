@@ -6,6 +6,7 @@ PREFIX + place    [value, place before, place after, stamp, key]
 
 from __future__ import annotations
 
+import re
 from collections.abc import (
     ItemsView,
     Iterable,
@@ -175,6 +176,20 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
     @recursive_repr("{...}")
     def __repr__(self) -> str:
         return repr(self.copy())
+
+    def _page(self, cursor: str | None, count: int) -> tuple[list[tuple[Any, Any]], str | None]:
+        """Items for `objects.inspection`, and the cursor of the next page. That needs no class of a key."""
+        head, items = self._head(), list[tuple[Any, Any]]()
+        place = head.first
+        if cursor is not None:
+            place = bytes.fromhex(cursor) if re.fullmatch("([0-9a-f]{2})+", cursor) else ALIAS
+            if place.startswith(ALIAS) or self._entry(head, place) is None:
+                raise LookupError("no entry is at this cursor: start again without it")
+        while place is not None and len(items) < count:
+            entry = self._known(place)
+            items.append((self._key(place, entry), self._value(place, entry)))
+            place = entry.after
+        return items, None if place is None else place.hex()
 
     def _find(self, key: Any, *, is_to_be_set: bool = False) -> tuple[bytes, Entry | None]:
         """The place of a key, and its entry."""

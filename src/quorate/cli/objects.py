@@ -1,0 +1,210 @@
+"""`quorate objects`: list, show and call replicated objects, without their source."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, Final, NoReturn
+
+import click
+import msgspec
+
+from quorate.admin.monitors import load_requester
+from quorate.cli.common.directory import ClusterCommand, directory_argument
+from quorate.cli.common.options import Seconds, json_option
+from quorate.cli.common.output import print_json, print_table, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.values import as_json_value, as_text
+from quorate.client.aio import connect
+from quorate.errors import ConfigurationError, RequestFailed
+from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, Returned, decode_answer, encode_plain
+from quorate.objects.classes import NAMES
+from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW, WORDS
+from quorate.objects.tracebacks import format_frames
+from quorate.objects.values import codec
+from quorate.objects.values.scopes import Scope
+from quorate.services.registry import has_classes
+from quorate.wording import printable
+
+_timeout_option: Final = click.option(
+    "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for an answer."
+)
+_LIMIT: Final = click.IntRange(1, PAGE_MAX)
+
+
+@click.group()
+def objects() -> None:
+    """List, show and call replicated objects. No copy of their source is needed.
+
+    \b
+    Example:  quorate objects list shop
+              quorate objects show shop Event concert
+
+    Exit codes: 0 done; 1 the call raised, was refused or timed out; 2 an argument or DIRECTORY is wrong.
+    """
+
+
+@objects.command("list", cls=ClusterCommand)
+@directory_argument
+@click.argument("kind", metavar="[CLASS]", required=False)
+@click.option("--after", metavar="NAME", help="Continue after this object.")
+@click.option("--limit", default=PAGE_MAX, show_default=True, type=_LIMIT, help="Number of names.")
+@_timeout_option
+@json_option
+@passphrase_option
+def list_objects(
+    directory: Path, kind: str | None, after: str | None, limit: int, timeout: float, as_json: bool
+) -> None:
+    """List the classes and their methods, or the objects of CLASS, oldest first.
+
+    \b
+    Example:  quorate objects list shop Event
+
+    Exit codes: 0 done; 1 there is no such class, or the request was refused or timed out; 2 DIRECTORY is wrong.
+    """
+    if kind is None:
+        _print_classes(_send(directory, timeout, as_json), as_json)
+        return
+    names = _send(directory, timeout, as_json, _call(kind, "", NAMES, {"after": after, "count": limit + 1}))
+    names, has_more = names[:limit], len(names) > limit
+    if as_json:
+        print_json({"names": names, "has_more": has_more})
+        return
+    for name in names:
+        say(printable(name))
+    if has_more:
+        click.echo("there are more: pass the last name to --after", err=True)
+
+
+def _print_classes(classes: list[dict[str, Any]], as_json: bool) -> None:
+    if as_json:
+        print_json({"classes": classes})
+        return
+    rows = []
+    for one in [one for one in classes if one["objects"] or not one["is_built_in"]] or classes:
+        first, *others = [f"{name}({', '.join(parameters)})" for name, parameters in one["methods"].items()] or [""]
+        rows.append([one["name"], "?" if one["objects"] is None else f"{one['objects']:,}", first])
+        rows += [["", "", method] for method in others]
+    print_table(["class", "objects", "methods"], rows, frozenset({"objects"}))
+
+
+@objects.command(cls=ClusterCommand)
+@directory_argument
+@click.argument("kind", metavar="CLASS")
+@click.argument("name")
+@click.option("--field", help="Show only this field.")
+@click.option("--cursor", help="Continue the Map or Log of --field where an earlier page ended.")
+@click.option("--limit", default=PAGE_DEFAULT, show_default=True, type=_LIMIT, help="Entries or timers on a page.")
+@_timeout_option
+@json_option
+@passphrase_option
+def show(directory: Path, kind: str, name: str, timeout: float, as_json: bool, **page: str | int | None) -> None:
+    """Show the stored fields of an object, and its waiting timers. This needs an administrator's key.
+
+    \b
+    Example:  quorate objects show shop Event concert --field bookings --limit 100
+
+    Exit codes: 0 done; 1 there is no such object, or the request was refused or timed out; 2 DIRECTORY is wrong.
+    """
+    view = _send(directory, timeout, as_json, _call(kind, name, SHOW.name, page))
+    if as_json:
+        print_json(as_json_value(view))
+        return
+    for field, value in view["fields"].items():
+        say(f"{field} = {as_text(value)}")
+    for field, container in view["containers"].items():
+        say(f"{field} ({container['count']:,} in all)")
+        for key, value in container["entries"]:
+            say(f"  {as_text(key)}: {as_text(value)}")
+        if container["cursor"] is not None:
+            say(f"  next page: --field {field} --cursor {container['cursor']}")
+    for timer in view["timers"]:
+        arguments = ", ".join(f"{parameter}={as_text(value)}" for parameter, value in timer["arguments"].items())
+        say(f"timer {timer['number']} at {timer['due'].isoformat(timespec='seconds')}: {timer['method']}({arguments})")
+    if not view["has_all_timers"]:
+        say("the object may have more timers")
+
+
+@objects.command(cls=ClusterCommand)
+@directory_argument
+@click.argument("kind", metavar="CLASS")
+@click.argument("name")
+@click.argument("method")
+@click.argument("arguments", nargs=-1)
+@_timeout_option
+@json_option
+@passphrase_option
+def call(
+    directory: Path, kind: str, name: str, method: str, arguments: Sequence[str], timeout: float, as_json: bool
+) -> None:
+    """Call a method once, and print its result.
+
+    An argument is VALUE or PARAMETER=VALUE. A value is JSON or plain text, and is converted to the parameter's
+    annotation. Write -- before a negative number. After a timeout the call may still be executed.
+
+    \b
+    Example:  quorate objects call shop Event concert hold 2 buyer=alice
+
+    Exit codes: 0 the method returned; 1 it raised, or the request was refused or timed out; 2 an argument or DIRECTORY
+    is wrong.
+    """
+    if not name:
+        raise ConfigurationError("NAME is empty: name an object")
+    result = _send(directory, timeout, as_json, _call(kind, name, method, {WORDS: list(map(_parse, arguments))}))
+    if as_json:
+        print_json({"result": as_json_value(result)})
+    else:
+        say(as_text(result))
+
+
+def _parse(word: str) -> tuple[str | None, str, Any]:
+    before, separator, after = word.partition("=")
+    name, text = (before, after) if separator and before.isidentifier() else (None, word)
+    try:
+        return name, text, json.loads(text, parse_constant=str)
+    except (ValueError, RecursionError):
+        return name, text, text
+
+
+def _call(kind: str, name: str, method: str, arguments: dict[str, Any]) -> bytes:
+    try:
+        written = codec.write_arguments(arguments, Scope())
+        return encode_plain([WITH_TYPES, Call(kind, name, method, msgspec.Raw(written))])
+    except (TypeError, UnicodeError) as error:
+        raise ConfigurationError(f"the arguments cannot be sent: {error}") from None
+
+
+def _send(directory: Path, timeout: float, as_json: bool, operation: bytes | None = None) -> Any:
+    """The result of an operation, or without one the classes. Asking for these also detects an older state format."""
+    _, configuration = load_requester(directory, ask_passphrase)
+    if not has_classes(configuration.service):
+        raise ConfigurationError(f"{configuration.service} has no replicated classes: use `quorate invoke`")
+
+    async def invoke() -> bytes:
+        async with connect(directory, wait_seconds=timeout) as client:
+            classes = await client.invoke(_call("", "", CLASSES.name, {}), timeout)
+            if not isinstance(decode_answer(classes), Returned):
+                raise RequestFailed("this command needs state format 4: run `quorate upgrade`")
+            return classes if operation is None else await client.invoke(operation, timeout)
+
+    answer = decode_answer(asyncio.run(invoke()))
+    if isinstance(answer, RaisedWithFrames):
+        _fail(answer, as_json)
+    assert isinstance(answer, Returned)
+    return codec.read(answer.values[0], Scope())
+
+
+def _fail(answer: RaisedWithFrames, as_json: bool) -> NoReturn:
+    kind, _, attributes, (_, arguments), _ = codec.read(answer.error, Scope())
+    message = ", ".join(one if type(one) is str else as_text(one) for one in arguments)
+    notes = list(map(str, attributes.get("__notes__", ())))
+    if as_json:
+        frames = [{"module": module, "line": line, "function": function} for module, line, function in answer.frames]
+        print_json({"error": {"type": kind, "message": message, "notes": notes, "traceback": frames}})
+    else:
+        traceback = format_frames(answer.frames).split("\n") if answer.frames else []
+        click.echo("\n".join(map(printable, [*traceback, f"{kind}: {message}", *notes])), err=True)
+    sys.exit(1)

@@ -1,0 +1,133 @@
+"""The calls behind `quorate objects`, for clients that lack the source of the classes.
+
+Objects are read as they are stored. No code of the user's runs, so one whose migration fails can be shown too.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from typing import Any, Final
+
+from quorate.core.ports import Context
+from quorate.objects import calls, timers
+from quorate.objects.classes import reads
+from quorate.objects.containers import Log, Map
+from quorate.objects.containers.base import Contents
+from quorate.objects.methods import Method
+from quorate.objects.names import Names
+from quorate.objects.rows import Rows
+from quorate.objects.served import Served
+from quorate.objects.stored import StoredClass
+from quorate.objects.values import codec
+from quorate.objects.values.hints import ANY, Type, type_of
+from quorate.objects.values.scopes import Scope
+
+PAGE_DEFAULT: Final = 20
+PAGE_MAX: Final = 1000
+TIMERS_SCANNED_MAX: Final = 10_000
+"""Timers have no index by object."""
+WORDS: Final = "*words"
+"""Replaces the arguments of a call from a command line. Each word is the name of a parameter or None, a text, and the
+value of that text as JSON."""
+_WORDS: Final = type_of(list[tuple[str | None, str, Any]])
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_LATEST: Final = datetime.max.replace(tzinfo=UTC) - _EPOCH
+
+
+class _Inspection:
+    @reads
+    def classes(self) -> Any:
+        """See `list_classes`."""
+
+    @reads
+    def show(self, field: str | None, cursor: str | None, limit: int) -> Any:
+        """See `show_object`."""
+
+
+CLASSES: Final = Method(_Inspection, "*classes", _Inspection.classes)
+SHOW: Final = Method(_Inspection, "*show", _Inspection.show)
+
+
+def list_classes(served: Served, rows: Rows, context: Context) -> list[dict[str, Any]]:
+    """Each class with its methods, and with the number of its objects if the client may list them."""
+    found = []
+    for _, stored in sorted(served.classes.items()):
+        kind, may_list = stored.kind, stored.key_of("").startswith(context.prefixes or b"")
+        found.append(
+            {
+                "name": kind.name if served.is_the_only_one(stored) else kind.full_name,
+                "is_built_in": kind.is_built_in,
+                "objects": len(Names(rows, stored.name)) if may_list else None,
+                # Later releases add methods to the built-in classes, and must give the same answer.
+                "methods": {} if kind.is_built_in else _parameters_of(stored),
+            }
+        )
+    return found
+
+
+def _parameters_of(stored: StoredClass) -> dict[str, list[str]]:
+    return {name: list(method.types) for name, method in sorted(stored.kind.methods.items()) if name[0] != "_"}
+
+
+def show_object(
+    stored: StoredClass, rows: Rows, name: str, field: str | None, cursor: str | None, limit: int
+) -> dict[str, Any]:
+    """An object's fields, or one of them; a page of each `Map` and `Log` among these; and its next timers."""
+    if not 0 < limit <= PAGE_MAX:
+        raise ValueError(f"a page has between 1 and {PAGE_MAX} entries")
+    if cursor is not None and field is None:
+        raise ValueError("a cursor belongs to one field: name that too")
+    key = stored.key_of(name)
+    if (row := rows.get(key)) is None:
+        raise LookupError(f"no {stored.kind.name} {name!r} is stored")
+    fields = stored.read_unconverted(row)
+    if field is not None:
+        if field not in fields:
+            raise LookupError(f"no field {field!r} is stored, only {', '.join(fields) or 'none'}")
+        fields = {field: fields[field]}
+    containers = {
+        one: _page(stored.container(rows, key, one, Contents(one, ANY, ANY, Scope())), cursor, limit)
+        for one, value in fields.items()
+        if value is None and one in stored.history.containers
+    }
+    waiting, is_complete = timers.of_object(rows, key, TIMERS_SCANNED_MAX)
+    return {
+        "fields": {one: value for one, value in fields.items() if one not in containers},
+        "containers": containers,
+        "timers": [_describe_timer(*one) for one in waiting[:limit]],
+        "has_all_timers": is_complete and len(waiting) <= limit,
+    }
+
+
+def _page(container: Map[Any, Any] | Log[Any], cursor: str | None, limit: int) -> dict[str, Any]:
+    entries, following = container._page(cursor, limit)
+    return {"count": len(container), "entries": entries, "cursor": following}
+
+
+def _describe_timer(due: int, number: int, timer: timers.Timer) -> dict[str, Any]:
+    arguments = {name: value for name, value in codec.read(timer.arguments, Scope()).items() if name.isidentifier()}
+    when = _EPOCH + min(timedelta(microseconds=due), _LATEST)
+    return {"number": number, "due": when, "method": timer.method, "arguments": arguments}
+
+
+def bind_words(method: Method, words: Any, scope: Scope) -> bytes:
+    """The written arguments that the words of a command line stand for, by the annotations of the method."""
+    if not _WORDS.fits(words):
+        raise TypeError(f"{method.title}: its arguments cannot be read")
+    positional = [(text, value) for name, text, value in words if name is None]
+    bound = method.bind(positional, {name: (text, value) for name, text, value in words if name is not None})
+    converted = {name: _convert(declared, *bound[name]) for name, declared in method.types.items() if name in bound}
+    return codec.write_arguments(bound | converted, scope)
+
+
+def _convert(declared: Type, text: str, value: Any) -> Any:
+    if declared.hint is bytes:
+        return text.encode()
+    # As a float, a Decimal would lose digits.
+    first = text if type(value) is float and not declared.fits(text) else value
+    for candidate in (first, value, text):
+        with suppress(OverflowError):
+            if declared.fits(converted := declared.read_format_2(calls.encode(candidate))):
+                return converted
+    return value
