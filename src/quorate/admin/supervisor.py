@@ -17,9 +17,10 @@ from quorate.address import Address
 from quorate.admin.listening import Listener
 from quorate.admin.merged_output import MergedOutput
 from quorate.admin.newcomers import retire
+from quorate.admin.reloading import run_upgrade, saved_versions, version_on_disk
 from quorate.admin.standing import Standing, standing_of
 from quorate.admin.start_plan import EXITED, LocalReplicas, StartPlan, plan_start
-from quorate.admin.versions import switch
+from quorate.admin.versions import running_version, switch
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import named_former_replicas, named_replicas
 from quorate.config import Member
@@ -73,9 +74,11 @@ class Supervisor:
         log_level: str,
         is_laboratory: bool = False,
         metrics: Sequence[str] = (),
+        reloads: bool = False,
     ) -> None:
         """*metrics* has an address for each replica and then one for the gateway, or none at all."""
         self._local = local
+        self._reloads = reloads
         self._emit = emit
         self._metrics = metrics
         self._cluster = cluster
@@ -131,19 +134,31 @@ class Supervisor:
 
     async def _work(self) -> None:
         async with connect(self._cluster.client(), wait_seconds=0) as client:
-            await self._start(client)
+            source = source_of(self._service)
+            version = None if source is None else version_on_disk(source)
+            refusal = await self._start(client)
             self._is_starting = False
             examples = "".join(f"  {example}\n" for example in self._examples())
             self._emit("ready", f"\nTry:\n{examples}Ctrl-C stops everything.", directory=str(self._cluster.path))
-            passing_on = asyncio.create_task(self._pass_on_gateway())
+            if refusal is not None:
+                self._warn(refusal)
+            tasks = [asyncio.create_task(self._pass_on_gateway())]
+            if source is not None:
+                tasks.append(asyncio.create_task(self._watch_source(client, source, version)))
             try:
                 await self._watch_views(client)
             finally:
-                passing_on.cancel()
+                for task in tasks:
+                    task.cancel()
+                await asyncio.wait(tasks)
+
+    def _warn(self, text: str) -> None:
+        self._emit("warning", f"warning: {text}")
 
     # ------------------------------------------------------------------------------------------- starting
 
-    async def _start(self, client: AsyncClient) -> None:
+    async def _start(self, client: AsyncClient) -> str | None:
+        """Returns why the cluster does not run the classes on disk, if so."""
         os.environ |= environment_for(self._service)  # else each replica would start twice
         plan, members = self._plan(), named_replicas(self._cluster.configuration)
         for at, (reason, remedy) in plan.blocked.items():
@@ -157,7 +172,7 @@ class Supervisor:
         for at in plan.runnable:
             await self._start_replica(members[at], f"replica {at}", self._metrics_option(at))
         await self._await_replicas(client)
-        await self._use_present_classes(client)
+        refusal = await self._use_present_classes(client)
         if self._listener is not None:
             await self._start_gateway(self._listener)
         if self._is_laboratory:
@@ -165,6 +180,7 @@ class Supervisor:
         if self._metrics:
             urls = [f"http://{self._metrics[place]}" for place in (*plan.runnable, *([-1] if self._listener else []))]
             self._emit("metrics", f"/metrics, /livez and /readyz are at {', '.join(urls)}", urls=urls)
+        return refusal
 
     async def _start_replica(self, member: Member, title: str, metrics: list[str]) -> Child:
         command = LAB_COMMAND if self._is_laboratory else REPLICA_COMMAND
@@ -276,20 +292,20 @@ class Supervisor:
         fields = {"id": replica_id, "name": name, "address": answer.address, "pid": answer.pid}
         self._emit("replica-up", text, **fields, is_primary=is_primary)
 
-    async def _use_present_classes(self, client: AsyncClient) -> None:
-        """If the file with the replicated classes has changed since the last start, switch the cluster to it."""
+    async def _use_present_classes(self, client: AsyncClient) -> str | None:
+        """Switch the cluster to the classes on disk, if they have changed. Returns why that failed, if it did."""
         service = client.configuration.service
         if (path := source_of(service)) is None:
-            return
+            return None
         try:
             switched = await switch(client, service, _SWITCH_SECONDS)
         except QuorateError as error:
             answers = await ask_all(client, _ANSWER_SECONDS)
-            self._emit("notice", describe_failed_switch(assess(client.configuration, answers), error))
-            return
+            return describe_failed_switch(assess(client.configuration, answers), error)
         if switched.is_new:
             name = service if path.stem == "__init__" else f"{service}.py"
             self._emit("notice", f"{name} has changed: the cluster uses version {switched.version} now")
+        return None
 
     def _describe_waiting(self, waiting: set[int]) -> str:
         """Which replicas are not up yet, and how much each of them has to read."""
@@ -346,6 +362,21 @@ class Supervisor:
             yield f"kill -9 {primary.pid}    # {meaning}"
 
     # ------------------------------------------------------------------------------------------- watching
+
+    async def _watch_source(self, client: AsyncClient, source: Path, known: str | None) -> None:
+        """Upgrade to each edit of the classes, or say that the cluster runs older code."""
+        service, directory = self._service, shlex.quote(str(self._cluster.path))
+        remedy = f"run `{own_name()} upgrade {directory} {service}`, or start with --reload"
+        async for version in saved_versions(source, known):
+            try:
+                if self._reloads:
+                    await run_upgrade(self._cluster.client(), service)
+                    running = await running_version(client)
+                    self._emit("reloaded", f"reloaded {service}: the cluster uses version {running}", version=running)
+                elif version != await running_version(client):
+                    self._warn(f"the running code of {service} is older than its files: {remedy}")
+            except (QuorateError, OSError) as error:
+                self._warn(f"{service} has changed, but was not reloaded: {error}")
 
     async def _pass_on_output(self, replica: Child) -> None:
         """Show what methods print and log."""

@@ -96,6 +96,11 @@ async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float
         )
 
 
+async def running_version(client: AsyncClient) -> str:
+    """The version that is in force."""
+    return str(await _ask(client, VERSION))
+
+
 async def pending_version(client: AsyncClient, standing: Standing) -> str | None:
     """The version that enough administrators have approved, if it is not in force."""
     approved = standing.approved_version

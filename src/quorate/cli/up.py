@@ -23,6 +23,7 @@ from quorate.admin.standing import describe_group
 from quorate.admin.start_plan import plan_start
 from quorate.admin.supervisor import Emit, Supervisor
 from quorate.auth.files import is_empty
+from quorate.backup.classes import has_versions
 from quorate.backup.restore import UNFINISHED_FILE
 from quorate.cli.check import warnings_of
 from quorate.cli.common.directory import (
@@ -106,6 +107,7 @@ class Wanted(NamedTuple):
     type=click.Choice(["sync", "async", "memory"]),
     help=f"The durability of a new cluster.  [default: {DEFAULT_DURABILITY}; with --lab: memory]",
 )
+@click.option("--reload", is_flag=True, help="Upgrade the replicated classes whenever one of their files is saved.")
 @click.option("--tls", is_flag=True, help="Use TLS between all processes of a new cluster.")
 @passphrase_option
 @click.option(
@@ -125,6 +127,7 @@ def up(
     fresh: bool,
     service: str | None,
     durability: Durability | None,
+    reload: bool,
     tls: bool,
     lab: bool,
     as_json: bool,
@@ -151,7 +154,8 @@ def up(
       replica-left                        pid
       replica-exited, gateway-exited      pid, exit_code (negative for a signal)
       output                              call, sequence_number (0 for a read)
-      no-quorum, notice, stopped
+      reloaded                            version
+      no-quorum, notice, warning, stopped
 
     \b
     Example:  quorate up --replicas 7 --redis 127.0.0.1:6380
@@ -167,6 +171,8 @@ def up(
     emit = _event_printer(as_json)
     found = _find_cluster(directory, Wanted(replicas, service, durability, lab, tls))
     replicated = (service or DEFAULT_SERVICE) if found is None else found.configuration.service
+    if reload and not has_versions(replicated):
+        raise ConfigurationError(f"--reload needs a module of replicated classes, not {replicated}: leave it out")
     tell_if_native_is_missing()
     for warning in warnings_of(replicated):
         click.echo(printable(f"warning: {warning}"), err=True)
@@ -181,7 +187,8 @@ def up(
         plan_start(cluster.configuration, local).require_quorum()
         cluster = _prepare(cluster, here, fresh, emit)
         addresses = [] if no_metrics or lab else _metrics_addresses(first, cluster.configuration, listener)
-        sys.exit(uvloop.run(_run(partial(Supervisor, cluster, local, emit, listener, log_level, lab, addresses))))
+        make_supervisor = partial(Supervisor, cluster, local, emit, listener, log_level, lab, addresses, reload)
+        sys.exit(uvloop.run(_run(make_supervisor)))
 
 
 def _metrics_addresses(
