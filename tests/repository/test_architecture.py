@@ -60,7 +60,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "runtime": {
         "own_command",
         *("auth", "compiled_replica", "config", "core", "errors", "folders", "messages", "native", "net", "services"),
-        *("folder_sync", "objects", "storage", "store"),
+        *("folder_sync", "nesting", "objects", "storage", "store"),
     },
     "compiled_replica": {"config", "core", "messages", "native"},
     "local": {"errors", "own_command"},

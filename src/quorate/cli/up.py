@@ -171,11 +171,8 @@ def up(
     emit = _event_printer(as_json)
     found = _find_cluster(directory, Wanted(replicas, service, durability, lab, tls))
     replicated = (service or DEFAULT_SERVICE) if found is None else found.configuration.service
-    if reload and not has_versions(replicated):
-        raise ConfigurationError(f"--reload needs a module of replicated classes, not {replicated}: leave it out")
     tell_if_native_is_missing()
-    for warning in warnings_of(replicated):
-        click.echo(printable(f"warning: {warning}"), err=True)
+    _check_classes(replicated, reload)
     gateway = describe(replicated).gateway
     listener = None if no_gateway or gateway is None else _listener(gateway, address)
     kept = durability or ("memory" if lab else DEFAULT_DURABILITY)  # what a traitor keeps is nothing to begin from
@@ -189,6 +186,13 @@ def up(
         addresses = [] if no_metrics or lab else _metrics_addresses(first, cluster.configuration, listener)
         make_supervisor = partial(Supervisor, cluster, local, emit, listener, log_level, lab, addresses, reload)
         sys.exit(uvloop.run(_run(make_supervisor)))
+
+
+def _check_classes(service: str, reload: bool) -> None:
+    if reload and not has_versions(service):
+        raise ConfigurationError(f"--reload needs a module of replicated classes, not {service}: leave it out")
+    for warning in warnings_of(service):
+        click.echo(printable(f"warning: {warning}"), err=True)
 
 
 def _metrics_addresses(

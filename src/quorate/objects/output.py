@@ -70,17 +70,12 @@ class MethodOutput:
         if frames:
             self.write(surroundings, f"{format_frames(frames[-FRAMES_MAX:])}\n{type(error).__name__}\n", logging.ERROR)
 
-    def flush(self, surroundings: Surroundings) -> None:
+    def flush(self, surroundings: Surroundings, *, is_abandoned: bool = False) -> None:
         """The operation has ended."""
         if self._partial:
             self.write(surroundings, "\n")
-        for line in self._held:
+        for line in () if is_abandoned else self._held:
             self.emit(line)
-        self.discard()
-
-    def discard(self) -> None:
-        """The operation was abandoned."""
-        self._partial = ""
         self._held.clear()
 
     def rewind(self) -> None:

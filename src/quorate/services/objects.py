@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import sys
 from array import array
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
@@ -48,7 +49,7 @@ from quorate.objects.growth import outgrows, refuse_growth
 from quorate.objects.output import OUTPUT
 from quorate.objects.rows import GARBAGE, ChangedRows, CountedRows, sweep
 from quorate.objects.served import Served
-from quorate.objects.surroundings import Surroundings, surround
+from quorate.objects.surroundings import Surroundings, current_surroundings, surround
 from quorate.objects.tracebacks import portable_frames
 from quorate.objects.values.messages import equal_everywhere, without_addresses
 from quorate.services.registry import Description
@@ -157,17 +158,12 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             if served is not None and rows.changed:
                 refuse_growth(served, calls[has_types:], self.table, rows, self.disk_headroom[0], context)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
-            if is_outdated(error):
-                OUTPUT.write_traceback(surroundings, error)
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
             return self._raised(error, index, has_types, context.state_format)
-        except BaseException:
-            OUTPUT.discard()
-            raise
         finally:
             surround(before)
             if surroundings.has_output:
-                OUTPUT.flush(surroundings)
+                OUTPUT.flush(surroundings, is_abandoned=not isinstance(sys.exception(), Exception | None))
             if not is_direct or opened != self.objects_opened:
                 self.request_budget[0] -= rows.work  # what the native extension may run by itself is free everywhere
         answer = encode_plain(ReturnedWithTypes(values) if has_types else Returned(values))
@@ -208,6 +204,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         """The result of an operation whose call with this number raised."""
         self._raise_own_trouble(error)
+        if is_outdated(error) and (surroundings := current_surroundings()) is not None:
+            OUTPUT.write_traceback(surroundings, error)
         if has_types:
             written = msgspec.Raw(write_exception(error))
             if state_format < features.TRACEBACKS or self._versions is None or self._version is None:
