@@ -21,7 +21,7 @@ from quorate.runtime.accounts import DEBT_MAX, Accounts
 from quorate.runtime.ports import Link
 
 CHARGED: Final = (Request, Read, Await)
-QUANTUM: Final = 1500
+QUANTUM: Final = 2000
 """Microseconds of heavy work that are let in at once."""
 SLACK: Final = 1000
 """No shorter wait is made, as the event loop's timers are late by about as much."""
