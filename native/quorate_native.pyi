@@ -241,6 +241,9 @@ class Switchboard:
     def note(self, link: int, takes_part: bool) -> None:
         """A client has asked by this link how the replica is, or for something else."""
 
+    def unsent_bytes(self, link: int) -> int:
+        """The bytes that wait to be written."""
+
     def pending_bytes(self, link: int) -> int:
         """How many bytes have come of a frame that is not complete yet."""
 

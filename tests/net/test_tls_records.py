@@ -331,3 +331,26 @@ def test_a_process_that_is_forked_inside_of_tls_lets_the_connection_go(
             assert closed == [1]
 
     run(scenario())
+
+
+@each_kind
+def test_the_unread_replies_of_a_key_are_bounded_together(parties, make_recorder, run, kind):
+    async def scenario():
+        there, limits = make_recorder(), LinkLimits(unsent_bytes_per_key_max=35 << 20)
+        async with connected(parties, kind, there, limits=limits) as (listener, first):
+            first.writer.write(first.proof)
+            smaller = await there.opened()
+            second = RawClient(parties[CLIENT], *await asyncio.open_connection("127.0.0.1", listener.port))
+            await second.shake_hands()
+            second.writer.write(second.proof)
+            await there.until(lambda recorder: recorder.link is not smaller)
+            larger = there.link
+
+            for link, megabytes in (smaller, 24), (larger, 31):
+                assert all(link.send(bytes(1 << 20)) for _ in range(megabytes))
+            await there.until(lambda recorder: recorder.reasons == [links.UNREAD])
+
+            assert (smaller.is_closing, larger.is_closing) == (False, True)
+            second.writer.close()
+
+    run(scenario())

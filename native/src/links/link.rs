@@ -114,6 +114,10 @@ impl Link {
         self.input.pending_bytes()
     }
 
+    pub fn unsent_bytes(&self) -> usize {
+        self.output.unsent_bytes()
+    }
+
     /// Takes bytes that were read from the socket, and decrypted if there is TLS.
     pub fn add(&mut self, data: &[u8]) {
         self.counters.bytes_in += data.len() as u64;

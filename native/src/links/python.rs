@@ -155,6 +155,11 @@ impl Switchboard {
         self.links.get(&link).map_or(0, |link| link.pending_bytes())
     }
 
+    /// The bytes that wait to be written.
+    fn unsent_bytes(&self, link: u64) -> usize {
+        self.links.get(&link).map_or(0, |link| link.unsent_bytes())
+    }
+
     /// Forgets a link, after ending it if that is still to be done.
     fn dismiss(&mut self, link: u64) {
         self.abort(link);

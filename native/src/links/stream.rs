@@ -73,9 +73,13 @@ impl Output {
         self.data.is_empty()
     }
 
+    pub fn unsent_bytes(&self) -> usize {
+        self.data.len() - self.written
+    }
+
     /// Queues a frame. False: there is no room. One frame may always wait, however large.
     pub fn add(&mut self, frame: &[u8]) -> bool {
-        let waiting = self.data.len() - self.written;
+        let waiting = self.unsent_bytes();
         if waiting > 0 && waiting + PREFIX_BYTES + frame.len() > self.bytes_max {
             return false;
         }

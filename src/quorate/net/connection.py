@@ -80,6 +80,9 @@ class _Outbox:
         self._size = 0
         self._handle: asyncio.Handle | None = None
 
+    def __len__(self) -> int:
+        return self._size
+
     def put(self, frame: bytes, at_once: bool = False) -> bool:
         """Queue *frame*, to be written with all others of this turn, or *at_once*. Returns False if there is no
         room."""
@@ -141,6 +144,11 @@ class Link:
     @property
     def counters(self) -> LinkCounters:
         """What went over the link so far."""
+        raise NotImplementedError
+
+    @property
+    def unsent_bytes(self) -> int:
+        """The bytes that wait to be written."""
         raise NotImplementedError
 
     @property
@@ -269,6 +277,11 @@ class StreamLink(Link, asyncio.Protocol):
     def counters(self) -> LinkCounters:
         """What went over the link so far."""
         return self._counters
+
+    @property
+    def unsent_bytes(self) -> int:
+        """The bytes that wait to be written."""
+        return len(self._outbox) + self._transport.get_write_buffer_size()
 
     @property
     def pending_bytes(self) -> int:

@@ -29,6 +29,8 @@ class LinkLimits(NamedTuple):
     """A client may have so many links, one for each process with its key. Further ones are refused."""
     files_max: int = 65_536
     """With so many links in all, clients are refused, so that descriptors are left for storage and other replicas."""
+    unsent_bytes_per_key_max: int = 2 << 30
+    """Maximum of the send buffers of one key together. Beyond it the links with the largest ones are closed."""
 
 
 class Meter:

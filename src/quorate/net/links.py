@@ -56,6 +56,8 @@ __all__ = [
 
 LINKS_OPENED: Final = "links opened"
 REPLACED: Final = "replaced by a newer link of the same peer"
+UNREAD: Final = "its key has too many unread replies"
+_BUFFER_CHECK_SECONDS: Final = 0.5
 _COUNTERS_MAX: Final = 64
 _BACKLOG: Final = 2048
 _OTHERS: Final = "others"
@@ -170,6 +172,7 @@ class Listener:
         """By peer its open links, the oldest first."""
         self._is_closing = False
         self._emptied = asyncio.Event()
+        self._buffer_check: asyncio.TimerHandle | None = None
 
     @property
     def port(self) -> int:
@@ -191,12 +194,25 @@ class Listener:
             else:
                 why = f"cannot be listened on ({_why(error)}): choose an address of this machine"
             raise ConfigurationError(f"{Address(host, port)} {why}") from error
+        self._limit_buffers()
+
+    def _limit_buffers(self) -> None:
+        """The limit of each link is not enough, as a key may have a thousand."""
+        for links in list(self._links.values()):
+            room = self._opener.limits.unsent_bytes_per_key_max
+            for link in sorted(links, key=lambda link: link.unsent_bytes):
+                room -= link.unsent_bytes
+                if room < 0:
+                    link.abort(UNREAD)
+        self._buffer_check = asyncio.get_running_loop().call_later(_BUFFER_CHECK_SECONDS, self._limit_buffers)
 
     def close(self) -> None:
         """Accept nothing more, and close all links after what they have queued."""
         if self._is_closing:
             return
         self._is_closing = True
+        if self._buffer_check is not None:
+            self._buffer_check.cancel()
         if self._server is not None:
             self._server.close()
         for greeting in self._greetings:

@@ -183,6 +183,11 @@ class CompiledLink(Link):
         return self._final_counters or LinkCounters(*self._sockets.counters(self._number))
 
     @property
+    def unsent_bytes(self) -> int:
+        """The bytes that wait to be written."""
+        return self._sockets.unsent_bytes(self._number)
+
+    @property
     def pending_bytes(self) -> int:
         """How many bytes have come of a frame that is not complete yet."""
         return self._sockets.pending_bytes(self._number)
