@@ -167,6 +167,14 @@ def umask() -> int:
     return present
 
 
+def limit_memory_growth(size: int) -> None:
+    """Let this process allocate only so many more bytes. Other systems than Linux get no limit."""
+    if used := _status(Path("/proc/self")).get("VmData"):
+        limit = int(used.split()[0]) * 1024 + size
+        with suppress(ValueError):  # it has a lower limit already
+            resource.setrlimit(resource.RLIMIT_DATA, (limit, limit))
+
+
 def is_mount_point(path: Path) -> bool:
     """Unlike `os.path.ismount`, this finds bind mounts, and does not touch the disk."""
     with suppress(OSError):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from itertools import compress
 from pathlib import Path
 from random import Random
 from typing import Final
@@ -11,15 +12,20 @@ import click
 
 from quorate.admin.versions import path_of
 from quorate.cli.common.output import print_json, say
+from quorate.cli.common.values import as_text
 from quorate.errors import ConfigurationError
+from quorate.objects.calls import decode_calls
 from quorate.objects.checks.determinism import Finding, examine_files, replicated_classes
 from quorate.objects.checks.outline import module_in
 from quorate.objects.checks.samples import sample_call
 from quorate.objects.classes import kinds_in, namesakes_in
 from quorate.objects.code.sources import files_of, imported_by_name, path_below_root, root_of, syntax_errors
+from quorate.objects.values import codec
+from quorate.objects.values.scopes import Scope
 from quorate.service_import import import_service
 from quorate.services.conformance import Finding as Difference
 from quorate.services.conformance import check as run_twice
+from quorate.services.conformance.dry_run import dry_run
 from quorate.services.loading import load_service
 from quorate.services.registry import BUILT_IN
 
@@ -36,7 +42,8 @@ def check(context: click.Context, module: str, quick: bool, as_json: bool) -> No
 
     First the source is read, with your other modules that it imports: clocks, random numbers, files, the order of
     sets, and state outside of the fields. Then two processes execute the same calls, made up from the types of the
-    methods, and their answers are compared. MODULE may be a package.
+    methods, and their answers are compared. A call that needs more than 5 seconds of CPU time or 512 MiB of memory is
+    printed, and ends the run. Methods that never returned are listed. MODULE may be a package.
 
     \b
     Example:  quorate check bank
@@ -47,11 +54,11 @@ def check(context: click.Context, module: str, quick: bool, as_json: bool) -> No
     name, (files, found) = path_below_root(path), _examine(path)
     if quick and not replicated_classes(files):
         raise ConfigurationError(f"{name} has no replicated class: write `@quorate.replicated` above one")
-    differences = [] if quick else _run(module)
+    differences, untested = ([], []) if quick else _run(module)
     found += [] if quick else _not_served(module, path)
     if as_json:
         rows = [finding._asdict() for finding in found]
-        print_json({"file": str(path), "source": rows, "behaviour": differences})
+        print_json({"file": str(path), "source": rows, "behaviour": differences, "untested": untested})
     else:
         for finding in found:
             say(_line_of(finding))
@@ -59,6 +66,8 @@ def check(context: click.Context, module: str, quick: bool, as_json: bool) -> No
             say(difference)
         if not found and not differences:
             say(f"{name}: nothing was found that replicas could disagree about")
+        if untested:
+            say(f"not fully tested, since no made-up call of them returned: {', '.join(untested)}")
     if found or differences:
         context.exit(1)
 
@@ -110,14 +119,26 @@ def _not_served(module: str, path: Path) -> list[Finding]:
     ]
 
 
-def _run(module: str) -> list[str]:
-    """The answers about which two processes disagree."""
+def _run(module: str) -> tuple[list[str], list[str]]:
+    """The problems that made-up calls show, and the methods of which no call returned."""
     load_service(module)  # says what is wrong with the module, if anything is
     kinds = kinds_in(vars(import_service(module)))
     random = Random(1)
     calls = [sample_call(kinds, random) for _ in range(_CALLS)]
-    findings = run_twice(module, [operation for operation, _ in calls], garbage=False)
-    return list(dict.fromkeys(_describe(calls[min(finding.index, _CALLS - 1)][1], finding) for finding in findings))
+    returned, exceeded = dry_run(module, [operation for operation, _ in calls])
+    harmless = calls if exceeded is None else calls[: len(returned)]
+    findings = run_twice(module, [operation for operation, _ in harmless], garbage=False) if harmless else []
+    problems = list(dict.fromkeys(_describe(calls[min(one.index, _CALLS - 1)][1], one) for one in findings))
+    if exceeded is not None:
+        problems.append(_describe_excess(*calls[len(returned)], exceeded))
+    methods = {method.title for kind in kinds.values() if not kind.is_built_in for method in kind.methods.values()}
+    return problems, sorted(methods - {title for _, title in compress(calls, returned)})
+
+
+def _describe_excess(operation: bytes, method: str, limit: str) -> str:
+    arguments = codec.read(decode_calls(operation)[-1].arguments, Scope())
+    call = f"{method}({', '.join(f'{name}={as_text(value)}' for name, value in arguments.items())})"
+    return f"{call}, or a timer before it, needs more than {limit}: bound its work, or a client can stop the cluster"
 
 
 def _describe(method: str, difference: Difference) -> str:
