@@ -1,19 +1,24 @@
 """EXEC-3: a request ends at a budget of work, which all replicas count alike."""
 
+import logging
 from functools import partial
 from random import Random
 
 import pytest
 
+import quorate
 from quorate.budget import budget_of
 from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.core.replica import Replica
 from quorate.files import tools as files
 from quorate.files.engine.service import FileService
+from quorate.objects.calls import Call, encode
+from quorate.objects.classes import kind_of
 from quorate.redis.engine import RedisService
 from quorate.services.conformance.plan import Plan, Step
 from quorate.services.conformance.trial import Trial
+from quorate.services.objects import ObjectsService
 from support.core.group import Group
 from support.core.redis_group import operation
 from support.core.services import Blocks, fastest, objects, sample_redis
@@ -83,6 +88,25 @@ def counts(service, execute, operations):
 def test_classes_count_the_same_without_the_native_extension():
     one, other, operations = objects(), objects(), samples(objects, None, 300)
     assert list(counts(one, one.execute, operations)) == list(counts(other, other.go_on, operations))
+
+
+@quorate.replicated
+class Verbose:
+    entries: quorate.Map[int, list[int]] = quorate.Map()
+
+    def add(self, key: int) -> None:
+        self.entries[key] = [key]
+        logging.getLogger(__name__).debug("now %s", self.entries)
+
+
+def test_the_log_level_of_a_replica_does_not_change_the_count(caplog):
+    operations, counted = [encode([Call(kind_of(Verbose).name, "a", "add", [key])]) for key in range(5)], []
+    for level in logging.INFO, logging.DEBUG:
+        caplog.set_level(level, __name__)
+        service = ObjectsService({kind_of(Verbose).name: kind_of(Verbose)})
+        counted.append(list(counts(service, service.execute, operations)))
+    assert "3: [3], 4: [4]" in caplog.text
+    assert counted[0] == counted[1]
 
 
 @pytest.mark.parametrize("family", TEMPLATES)

@@ -47,6 +47,8 @@ _NOT_MADE: Final = (
     "without `@quorate.reads`"
 )
 _DUE_MAX: Final = 1 << 62
+_ROW_WORK: Final = 10_000
+_BYTE_WORK: Final = 50
 
 _Step = Callable[[StoredClass, Rows, bytes, bytes], bytes]
 
@@ -119,6 +121,12 @@ class Execution:
         """The ticket of the present call, if it has one, by the key of its object."""
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
         self.reply_bytes_max: Final = service.reply_bytes_max
+        self._load_work = 0
+
+    @property
+    def work(self) -> int:
+        """The charge to `quorate.budget`. Reading a container is free, since logging may do it at one replica only."""
+        return self._load_work + _ROW_WORK * len(self._rows.changed)
 
     def call(self, call: Call, *, has_types: bool) -> bytes:
         """The written result of one call."""
@@ -250,6 +258,7 @@ class Execution:
         key, rows = stored.key_of(name), self._rows
         if key not in self._used:
             row = rows.get(key)
+            self._load_work += _ROW_WORK + _BYTE_WORK * len(row or b"")
             loaded = self._new(stored, name) if row is None else self._up_to_date(stored, key, row)
             for field in stored.kind.tokens if row is None else ():
                 loaded.instance.__dict__[field] = rows.get(_TOKEN + stored.name.encode()) or 0

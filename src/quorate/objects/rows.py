@@ -14,9 +14,6 @@ GARBAGE: Final = b"\0garbage"
 ALIAS: Final = b"\xc1"
 """Begins an alias. No place begins so, as no msgpack does."""
 
-_ROW_WORK: Final = 10_000
-_BYTE_WORK: Final = 50
-
 encode: Final = msgspec.msgpack.Encoder().encode
 
 
@@ -72,29 +69,6 @@ class ChangedRows:
         """Make the changes in the rows beneath."""
         for key, row in self.changed.items():
             self._table.put(key, row)
-
-
-class CountedRows(ChangedRows):
-    """The same, with a count of the work (`quorate.budget`). A row counts once, however often it is read."""
-
-    __slots__ = ("_sizes",)
-
-    def __init__(self, table: Rows) -> None:
-        super().__init__(table)
-        self._sizes: Final[dict[bytes, int]] = {}
-
-    def get(self, key: bytes) -> Any:
-        """The row with this key."""
-        if key in self.changed:
-            return self.changed[key]
-        row = self._table.get(key)
-        self._sizes[key] = len(row) if type(row) is bytes else 0
-        return row
-
-    @property
-    def work(self) -> int:
-        """What the rows cost that were read or changed."""
-        return _ROW_WORK * (len(self._sizes) + len(self.changed)) + _BYTE_WORK * sum(self._sizes.values())
 
 
 class Entry(msgspec.Struct, array_like=True):

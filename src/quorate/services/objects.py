@@ -47,7 +47,7 @@ from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.growth import outgrows, refuse_growth
 from quorate.objects.output import OUTPUT
-from quorate.objects.rows import GARBAGE, ChangedRows, CountedRows, sweep
+from quorate.objects.rows import GARBAGE, ChangedRows, sweep
 from quorate.objects.served import Served
 from quorate.objects.surroundings import Surroundings, current_surroundings, surround
 from quorate.objects.tracebacks import portable_frames
@@ -139,7 +139,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             calls = decode_calls(operation)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             return _no_calls(error, context)
-        rows, opened = CountedRows(self.table), self.objects_opened
+        rows, opened = ChangedRows(self.table), self.objects_opened
         execution = None if served is None else Execution(served, self, context, rows)
         has_types = execution is not None and calls[:1] == [WITH_TYPES]
         is_direct = served is not None and not self.table.is_asked and may_be_direct(served, calls[has_types:])
@@ -164,8 +164,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             surround(before)
             if surroundings.has_output:
                 OUTPUT.flush(surroundings, is_abandoned=not isinstance(sys.exception(), Exception | None))
-            if not is_direct or opened != self.objects_opened:
-                self.request_budget[0] -= rows.work  # what the native extension may run by itself is free everywhere
+            if execution is not None and (not is_direct or opened != self.objects_opened):
+                self.request_budget[0] -= execution.work  # calls that native code may run are free everywhere
         answer = encode_plain(ReturnedWithTypes(values) if has_types else Returned(values))
         if served is not None and not self.table.is_asked and not is_direct:
             self._raise_own_trouble(None)
