@@ -7,6 +7,7 @@ local strings = box.viewed[globals.string]
 local PARSED_NUMBER = 100
 local NAMED_VALUE = 150
 local REPETITION = 3
+local LAYOUT_BYTE = 5
 local QUOTED_BYTE = 4
 local LONG_FLOAT = 8000 -- up to 400 digits
 
@@ -28,7 +29,7 @@ end
 function strings.format(...)
     local values, place, layout = { ... }, 1, ...
     if type(layout) == "string" then
-        charge(#layout)
+        charge(LAYOUT_BYTE * #layout)
         for letter in gmatch(layout, "%%[-+ #.0-9]*(.)") do
             if letter ~= "%" then
                 place = place + 1
