@@ -24,3 +24,8 @@ def test_it_names_who_was_reached_and_what_to_do(
     reach: Reach, answered: int | None, are_alike: bool, text: str
 ) -> None:
     assert text in explain(reach, answered, are_alike)
+
+
+def test_a_throttled_client_does_not_blame_the_cluster():
+    assert "fewer calls at once" in explain(Reach(4, 4, 3, is_throttled=True), 0)
+    assert "start the replicas" in explain(Reach(2, 4, 3, is_throttled=True), 0)

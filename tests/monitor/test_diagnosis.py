@@ -123,8 +123,9 @@ def test_the_format_is_raised_only_where_all_replicas_are_known_to_know_it(clust
     ]
 
 
-def test_a_client_that_is_refused_is_not_told_that_the_cluster_has_stopped(cluster_folder: ClusterFolder) -> None:
-    report = health_of(cluster_folder.configuration, [NoAnswer("unknown public key", Code.OWN_KEY_REFUSED)] * 4)
+@pytest.mark.parametrize("code", [Code.OWN_KEY_REFUSED, Code.TOO_MANY_CONNECTIONS, Code.TOO_MANY_FILES])
+def test_a_client_that_is_refused_is_not_told_that_the_cluster_has_stopped(cluster_folder, code):
+    report = health_of(cluster_folder.configuration, [NoAnswer("refused", code)] * 4)
     assert "the replicas refuse this client" in describe_report(report)
     gone = health_of(cluster_folder.configuration, [SILENT] * 4)
     assert describe_report(gone) == "n=4 f=1; it has stopped, or this machine reaches none of its replicas"

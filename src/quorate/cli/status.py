@@ -259,7 +259,7 @@ def _remarks(replica: Replica, report: Health) -> list[str]:
 
 def _what_was_refused(refusal: Refused) -> str:
     if refusal.peer == STRANGERS:
-        return counted(refusal.count, "unauthenticated connection")
+        return counted(refusal.count, "connection")
     return f"{counted(refusal.count, 'message')} from {refusal.peer}"
 
 

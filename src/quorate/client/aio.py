@@ -375,7 +375,7 @@ class AsyncClient:
         quorums = quorums_of(self.configuration.replica_count)
         needed = quorums.quorum if self.configuration.settings.read_only_path else quorums.weak
         failures, remedy = self._replicas.describe_unreachable(), self._replicas.remedy()
-        return Reach(len(self.connected), quorums.replica_count, needed, failures, remedy)
+        return Reach(len(self.connected), quorums.replica_count, needed, failures, remedy, self.is_throttled)
 
     @property
     def is_cut_off(self) -> bool:

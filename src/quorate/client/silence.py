@@ -10,6 +10,7 @@ _DIFFER: Final = (
     "their answers differ: is the service deterministic? `quorate.services.conformance` checks it, and "
     "`quorate status` says which replicas agree"
 )
+_THROTTLED: Final = "they throttle this busy client in favour of others: make fewer calls at once, or raise the timeout"
 _LOOK: Final = "`quorate status` says what each of them does"
 
 
@@ -24,6 +25,7 @@ class Reach(NamedTuple):
     """For example "replica 2 at 127.0.0.1:7002: Connection refused"."""
     remedy: str = ""
     """What to do if replicas refuse the client; empty if none does."""
+    is_throttled: bool = False
 
     def describe(self) -> str:
         """For example "3 of 4 replicas are connected (replica 2 at 127.0.0.1:7002: Connection refused)"."""
@@ -39,6 +41,6 @@ def explain(reach: Reach, answered: int | None = None, are_alike: bool = True) -
     elif reach.connected < reach.needed:
         remedy = reach.remedy or START_THEM
     else:
-        remedy = reach.remedy or _LOOK
+        remedy = reach.remedy or (_THROTTLED if reach.is_throttled else _LOOK)
     count = "" if answered is None else f", {answered or 'none'} answered"
     return f"{reach.describe()}{count}; {remedy}"

@@ -25,7 +25,14 @@ from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.health.hearing import LAG_SECONDS
 from quorate.runtime.health.readiness import LAG_MAX, why_not_voting
 
-_NOT_ADMITTED: Final = (Code.OTHER_CLUSTER, Code.OTHER_TRANSPORT, Code.OWN_KEY_REFUSED, Code.OWN_CERTIFICATE_REFUSED)
+_NOT_ADMITTED: Final = (
+    Code.OTHER_CLUSTER,
+    Code.OTHER_TRANSPORT,
+    Code.OWN_KEY_REFUSED,
+    Code.OWN_CERTIFICATE_REFUSED,
+    Code.TOO_MANY_CONNECTIONS,
+    Code.TOO_MANY_FILES,
+)
 """Why a working replica refuses a client. If the client refuses the replica's certificate, the replica is at fault."""
 
 
