@@ -2,7 +2,7 @@
 
 local box = ...
 local charge, globals, gmatch, made, type = box.charge, box.globals, string.gmatch, box.guards["guard made"], type
-local strings = box.viewed[globals.string]
+local ipairs, strings = ipairs, box.viewed[globals.string]
 
 local PARSED_NUMBER = 100
 local NAMED_VALUE = 150
@@ -12,7 +12,7 @@ local QUOTED_BYTE = 4
 local LONG_FLOAT = 8000 -- up to 400 digits
 
 -- The wrappers end in tail calls, so errors still name the line of the script.
-local format, rep, tonumber, tostring = strings.format, strings.rep, globals.tonumber, globals.tostring
+local char, format, rep, tonumber, tostring = strings.char, strings.format, strings.rep, globals.tonumber, globals.tostring
 
 local function conversion(letter, value)
     local is_text = type(value) == "string"
@@ -38,6 +38,15 @@ function strings.format(...)
         end
     end
     return format(...)
+end
+
+function strings.char(...)
+    for _, value in ipairs({ ... }) do
+        if type(value) == "string" then
+            charge(PARSED_NUMBER + #value)
+        end
+    end
+    return char(...)
 end
 
 function strings.rep(text, count)
