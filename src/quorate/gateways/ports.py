@@ -38,7 +38,7 @@ def bulk_of(invoker: Invoker) -> Invoker:
     return invoker if bulk is None else bulk()
 
 
-def is_throttled(invoker: Invoker) -> bool:
+def is_throttled(invoker: object) -> bool:
     """Whether *invoker* says that the replicas throttle it."""
     return getattr(invoker, "is_throttled", False)
 

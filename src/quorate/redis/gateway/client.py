@@ -28,6 +28,7 @@ from quorate.redis.gateway.pause import Pause
 from quorate.redis.gateway.presence import acknowledges
 from quorate.redis.gateway.refusals import Refusals
 from quorate.redis.gateway.roster import Roster
+from quorate.redis.gateway.script_weight import script_weight
 from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.users import User
 from quorate.redis.gateway.waiting_room import WaitingRoom
@@ -95,6 +96,7 @@ class Client(asyncio.Protocol):
         "_on_answer",
         "_place",
         "_plain_answers",
+        "_script_weight",
         "_sent_bytes",
         "_server",
         "_timer",
@@ -131,7 +133,7 @@ class Client(asyncio.Protocol):
         self._plain_answers = 0
         """How many operations with nothing but plain commands were answered one after the other."""
         self.weight = Weight()
-        self._sent_bytes = 0
+        self._sent_bytes = self._script_weight = 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -319,7 +321,7 @@ class Client(asyncio.Protocol):
         """The operation in progress has a result, or has failed."""
         self._answer, failure = None, _failure_of(answer)
         if failure is None:
-            self.weight.note(self._sent_bytes, len(answer.result()))
+            self.weight.note(self._sent_bytes, len(answer.result()) + self._script_weight)
         self._conclude(answer.result() if failure is None else None, failure)
         self._plain_answers += 1
         if self._plain_answers == PLAIN_ANSWERS:
@@ -420,7 +422,8 @@ class Client(asyncio.Protocol):
 
     def _submit(self, operation: bytes) -> asyncio.Future[bytes] | None:
         """Submit *operation*. None: it failed at once, and the client was told."""
-        self.session.asked_at, self._sent_bytes = perf_counter(), len(operation)
+        self.session.asked_at = perf_counter()
+        self._sent_bytes, self._script_weight = len(operation), script_weight(operation)
         only_reads, invoker = self._connection.is_reading, self._carrier_of(operation)
         try:
             answer = self._server.pause.submit(invoker, operation, self._answer_seconds, only_reads, self._is_allowed)
@@ -436,15 +439,21 @@ class Client(asyncio.Protocol):
 
     @property
     def _is_heavy(self) -> bool:
-        return self.weight.is_heavy and self._server.client_count > 1
+        """Weight matters only beside other clients, of this gateway or of the replicas."""
+        return self.weight.is_heavy and (self._server.client_count > 1 or is_throttled(self._invoker))
+
+    @property
+    def _invoker(self) -> Invoker:
+        own = self.session.user.invoker
+        return bulk_of(own) if self.weight.is_heavy and self._server.client_count > 1 else own
 
     def _pipeline_bytes(self) -> int:
-        if self._is_heavy and is_throttled(bulk_of(self.session.user.invoker)):
+        if self.weight.is_heavy and is_throttled(self._invoker):
             return self.weight.throttled_bytes
         return PIPELINE_BYTES_MAX
 
     def _carrier_of(self, operation: bytes) -> Invoker:
-        own = bulk_of(self.session.user.invoker) if self._is_heavy else self.session.user.invoker
+        own = self._invoker
         carrier = self._server.carrier_of(own, operation, is_generous=self._connection.is_generous)
         if not self._connection.is_blocking:
             return carrier

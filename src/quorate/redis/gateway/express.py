@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final, Protocol, runtime_checkable
 
 from quorate import native
 from quorate.errors import RequestFailed
-from quorate.gateways.ports import Invoker
+from quorate.gateways.ports import Invoker, is_throttled
 from quorate.gateways.weight import HEAVY_BYTES, Weight
 from quorate.redis.engine.catalogue import COMMANDS
 from quorate.redis.gateway.connection import PIPELINE_BYTES_MAX, TOO_LARGE
@@ -27,6 +27,7 @@ from quorate.redis.gateway.limits import ScanLimits
 from quorate.redis.gateway.operations import encode_pipeline
 from quorate.redis.gateway.reading import QUERIES
 from quorate.redis.gateway.roster import Roster
+from quorate.redis.gateway.script_weight import script_weight
 from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.tools.statistics import names_of
 
@@ -152,8 +153,12 @@ class Express:
         self._loop.remove_reader(self._traffic.fileno())
         del self._traffic  # it knows this object, so neither would ever be freed
 
+    @property
+    def _has_contention(self) -> bool:
+        return len(self._clients) > 1 or is_throttled(self._invoker)
+
     def _turn(self) -> None:
-        self._traffic.heavy_bytes = HEAVY_BYTES if len(self._clients) > 1 else None
+        self._traffic.heavy_bytes = HEAVY_BYTES if self._has_contention else None
         submitted, left = self._traffic.turn()
         if submitted:
             self._invoker.submit_all(submitted, self._answer_seconds)
@@ -171,8 +176,8 @@ class Express:
         session.asked_at = perf_counter() - seconds
         self._roster.journal.note(session, commands, result)
         self._roster.journal.statistics.native_commands += len(names_of(commands))
-        client.weight.note(len(commands), len(result))
-        if client.weight.is_heavy and len(self._clients) > 1:
+        client.weight.note(len(commands), len(result) + script_weight(commands))
+        if client.weight.is_heavy and self._has_contention:
             client.leave_express()
 
     def _hand_back(self, number: int, result: bytes | None, failure: RequestFailed | None) -> None:
