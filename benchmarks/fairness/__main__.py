@@ -113,7 +113,7 @@ def releases(options: argparse.Namespace) -> Rows:
     with running(REDIS) as own, running(REDIS, os.path.abspath(options.other)) as other:
         workers = own.worker("single"), other.worker("single")
         for title, job in {"1 SET": Job(_SET), "64 SETs": Job(_SET, 64), "64 GETs": Job("GET key", 64)}.items():
-            pairs = [[one.run(job, seconds=0.4).rate for one in workers] for _ in range(1 + 3 * options.rounds)][1:]
+            pairs = [[one.run(job, seconds=0.2).rate for one in workers] for _ in range(1 + 12 * options.rounds)][1:]
             details = "{:,.0f} against {:,.0f} a second".format(*map(median, zip(*pairs, strict=True)))
             yield f"throughput alone, {title} in flight", median(new / old for new, old in pairs), details
 
