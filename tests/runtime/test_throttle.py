@@ -86,7 +86,7 @@ def test_a_client_alone_gets_everything():
 
 
 @pytest.mark.parametrize("key", [A, B], ids=["same key", "other key"])
-@pytest.mark.parametrize("in_flight", [1, 30])
+@pytest.mark.parametrize("in_flight", [1, throttle.FLOOD_FRAMES])
 def test_a_heavy_connection_gets_a_third_until_it_is_alone_again(key, in_flight):
     replica, heavy, other = Replica(), Caller(A, 3000, in_flight=in_flight), light(key)
     shares = replica.shares(heavy, other)
@@ -97,6 +97,12 @@ def test_a_heavy_connection_gets_a_third_until_it_is_alone_again(key, in_flight)
     assert replica.throttle.accounts.busiest(1)[0][0] == A
     assert replica.run(heavy)[heavy] > 0.95
     assert not replica.meter.throttled
+
+
+def test_a_flood_gets_a_ninth_until_it_is_alone_again():
+    replica, flood = Replica(), Caller(A, 3000, in_flight=30)
+    assert replica.shares(flood, light())[flood] == pytest.approx(1 / 9, abs=0.02)
+    assert replica.run(flood)[flood] > 0.95
 
 
 def test_heavy_connections_share_their_third_by_work():

@@ -69,10 +69,11 @@ class Accounts(Generic[Connection]):
         """When heavy connections may go on: their debt is paid, or nobody else is active any more."""
         return min(self._paid_until, self._contended_until)
 
-    def charge(self, key: bytes, connection: Connection | None, work: int, now: int) -> None:
-        """So much work has ended just now."""
-        self._accounts[key, connection].work += work
+    def charge(self, key: bytes, connection: Connection | None, work: int, now: int, factor: int = 1) -> None:
+        """Book work that has just ended. It counts *factor* times, except in reports."""
         self._reported[key] += work
+        work *= factor
+        self._accounts[key, connection].work += work
         if now < self._contended_until and self.is_heavy(key, connection):
             self._paid_until = min(max(self._paid_until, now - work) + SLOWDOWN * work, now + DEBT_MAX)
 

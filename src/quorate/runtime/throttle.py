@@ -27,6 +27,9 @@ SLACK: Final = 1000
 """No shorter wait is made, as the event loop's timers are late by about as much."""
 OPERATION_OVERHEAD: Final = 3
 """Microseconds for decoding, authenticating and sending. The meter misses them, and a native GET takes less."""
+FLOOD_FRAMES: Final = 8
+FLOOD_FACTOR: Final = 3
+"""A connection with more held frames ignores the advice. It pays extra for the turns that only queue its frames."""
 FRAME_WORK_MIN: Final = 50
 READ_AGE_MAX: Final = 500_000
 """An older READ is dropped: the other replicas have answered it, or its client has had it ordered."""
@@ -132,7 +135,9 @@ class Throttle:
             self._advise(now)
         for key, kind, number, operations, work in charges:
             link = self._origin(key, kind == REQUEST, number)
-            accounts.charge(key, link, work + OPERATION_OVERHEAD * operations, now)
+            backlog = 0 if link is None or kind == AWAIT else len(self._queues.get(link, ()))
+            factor = FLOOD_FACTOR if backlog > FLOOD_FRAMES else 1
+            accounts.charge(key, link, work + OPERATION_OVERHEAD * operations, now, factor)
             if kind != AWAIT:
                 accounts.note_message(key, link, operations, now)
         charges.clear()
