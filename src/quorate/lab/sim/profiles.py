@@ -215,7 +215,7 @@ PROFILES: Final[dict[str, Profile]] = {
     "busy-backups": Profile("backups are short of CPU, and read their messages late", plot=draw_busy_backups),
 }
 PROFILES["disk-space"] = PROFILES["members"]._replace(
-    purpose="as `members`, while the disk alarm comes and goes", space=True
+    purpose="as `members`, while the disk alarm comes and goes", space=True, needs_own_settings=False
 )
 TIMEOUTS: Final = {"country": 400, "globe": 2000, "busy": 1000, "satellite": 2000} | dict.fromkeys(SHAPES, 1000)
 """How many milliseconds replicas wait before a view change, where messages take long."""
