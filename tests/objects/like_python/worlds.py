@@ -141,6 +141,9 @@ class Versions:
             self._loaded[version] = self._compiled.load(int(version), QUORATE)
         return self._loaded[version]
 
+    def sources(self, version):
+        return {}
+
     def kinds(self, version):
         return kinds_in(self.names(version))
 
