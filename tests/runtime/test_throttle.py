@@ -102,7 +102,7 @@ def test_a_heavy_connection_gets_a_third_until_it_is_alone_again(key, in_flight)
 def test_a_flood_gets_a_ninth_until_it_is_alone_again():
     replica, flood = Replica(), Caller(A, 3000, in_flight=30)
     assert replica.shares(flood, light())[flood] == pytest.approx(1 / 9, abs=0.02)
-    assert replica.run(flood)[flood] > 0.95
+    assert replica.shares(flood)[flood] > 0.95
 
 
 def test_heavy_connections_share_their_third_by_work():

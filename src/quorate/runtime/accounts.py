@@ -70,12 +70,12 @@ class Accounts(Generic[Connection]):
         return min(self._paid_until, self._contended_until)
 
     def charge(self, key: bytes, connection: Connection | None, work: int, now: int, factor: int = 1) -> None:
-        """Book work that has just ended. It counts *factor* times, except in reports."""
+        """Book work that has just ended. While its connection is throttled it counts *factor* times."""
         self._reported[key] += work
-        work *= factor
-        self._accounts[key, connection].work += work
         if now < self._contended_until and self.is_heavy(key, connection):
+            work *= factor
             self._paid_until = min(max(self._paid_until, now - work) + SLOWDOWN * work, now + DEBT_MAX)
+        self._accounts[key, connection].work += work
 
     def note_message(self, key: bytes, connection: Connection | None, operations: int, now: int) -> None:
         """A request or READ was served. A client that only watches is not active."""
