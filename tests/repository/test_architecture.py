@@ -34,7 +34,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "folder_sync": set(),
     "own_command": set(),
     "service_import": set(),
-    "objects": {"core", "errors", "folder_sync", "nesting", "service_import"},
+    "objects": {"core", "errors", "folder_sync", "messages", "nesting", "service_import"},
     # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
     "auth": {"config", "core", "errors", "folder_sync", "messages", "native"},
     "folders": {"auth", "config", "errors", "folder_sync", "messages"},
@@ -121,7 +121,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "redis.text": {"errors"},
     "redis.tools": {"messages", "redis.engine", "services"},
     "redis.lab": {"client", "errors", "lab.attack", "lab.chaos", "lab.sim", "redis.engine"},
-    "redis.migration": {"errors", "gateways", "redis.engine", "redis.gateway", "redis.rdb"},
+    "redis.migration": {"errors", "gateways", "messages", "redis.engine", "redis.gateway", "redis.rdb"},
     "files.large_reads": {"client", "files.protocol", "store"},
     "files.client": {"client", "errors", "files.large_reads", "files.protocol"},
     "files.calling": {"errors", "files.client", "files.protocol"},

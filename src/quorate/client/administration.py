@@ -11,7 +11,6 @@ from quorate.client.session import Completed, Failed, SendRequest, Session
 from quorate.config import ClusterConfiguration
 from quorate.errors import AwaitsApproval, PermissionDenied, RequestFailed
 from quorate.messages.access import (
-    NO_OPERATION,
     Accepted,
     AccessOperation,
     AccessResult,
@@ -39,8 +38,10 @@ from quorate.messages.access import (
     encode_access,
 )
 from quorate.messages.approvals import OPEN_MAX, PROPOSAL_SECONDS, AuditEntry, Proposal
+from quorate.messages.legacy import legacy_code
 from quorate.messages.members import Membership, encode_members
 from quorate.messages.protocol import Reply
+from quorate.messages.reasons import Code
 from quorate.net.alarm import MICROSECONDS, microseconds_now
 
 _Result = TypeVar("_Result")
@@ -212,7 +213,7 @@ def _of_kind(kind: type[_Result], result: AccessResult) -> _Result:
         return result
     match result:
         case Refused(reason):
-            is_unknown = reason == NO_OPERATION
+            is_unknown = legacy_code(reason) is Code.UNKNOWN_OPERATION
             raise PermissionDenied("this needs a newer state format: run `quorate upgrade`" if is_unknown else reason)
         case Proposed(number, approvals, needed):
             waiting = AwaitsApproval(f"proposal {number} has {approvals} of the {needed} approvals that it needs")

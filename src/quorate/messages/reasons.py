@@ -30,6 +30,13 @@ class Code(StrEnum):
     """A replica's MAC does not match. Unlike a wrong signature, that is expected during key rotation (KEY-2)."""
     STORAGE_DAMAGED = auto()
     NATIVE_CRASHED = auto()
+    REPLY_TOO_LARGE = auto()
+    POSTPONED = auto()
+    """Earlier commands of the pipeline have used up its work budget."""
+    TOO_MUCH_WORK = auto()
+    UNKNOWN_COMMAND = auto()
+    UNKNOWN_OPERATION = auto()
+    """The operation needs a newer state format."""
 
 
 CERTIFICATE_CODES: Final = (

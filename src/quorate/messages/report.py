@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Annotated, Final
 
 import msgspec
 from msgspec import Meta, Struct
 
 from quorate.messages.fields import Natural
+from quorate.messages.legacy import legacy_code
 from quorate.messages.reasons import Code
 
 NORMAL: Final = "normal"
@@ -179,13 +180,12 @@ def read_report(fields: Mapping[str, object]) -> Report:
 
 
 def _legacy_codes(report: Report) -> dict[str, str]:
-    """Releases up to 0.3 send no codes, so these are inferred from the wording of those releases."""
-    codes: dict[str, str] = {text: Code.STORAGE_DAMAGED for text in report.incidents if text.startswith("STORAGE")}
-    codes |= {text: Code.CERTIFICATE_INVALID for text in report.links.values() if "certificate not accepted" in text}
-    if report.compiled_parts and "crashed" in report.compiled_parts:
-        codes[report.compiled_parts] = Code.NATIVE_CRASHED
-    if report.settings.get("replica_authentication") != "signature":
-        to_all = ("PrePrepare", "Prepare", "Commit", "Status")
-        to_one = ("Decided", "FetchBatches", "Batches", "FetchState", "StatePieces")
-        codes |= {f"{kind} is not authentic": Code.WRONG_SESSION_KEY for kind in to_all + to_one}
-    return codes
+    """Releases up to 0.3 send no codes."""
+    uses_macs = report.settings.get("replica_authentication") != "signature"
+    sources: dict[Code, Iterable[str]] = {
+        Code.STORAGE_DAMAGED: report.incidents,
+        Code.CERTIFICATE_INVALID: report.links.values(),
+        Code.NATIVE_CRASHED: [report.compiled_parts or ""],
+        Code.WRONG_SESSION_KEY: [refusal.reason for refusal in report.refused if uses_macs],
+    }
+    return {text: code for code, texts in sources.items() for text in texts if legacy_code(text) is code}

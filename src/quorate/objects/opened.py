@@ -18,6 +18,8 @@ from weakref import WeakKeyDictionary
 import msgspec
 
 from quorate.errors import MethodFailed
+from quorate.messages.legacy import legacy_code
+from quorate.messages.reasons import Code
 from quorate.objects.calls import (
     WITH_TYPES,
     Call,
@@ -47,10 +49,8 @@ _OPENED: Final = "__quorate_opened__"
 _WATCHED_AS: Final = "__quorate_watched_as__"
 IN_CLIENT: Final = "__quorate_in_client__"
 """The attribute of a method that a client does not simply send: its `InClient`."""
-_NO_CLASS: Final = "the replicas have no replicated class ;"
-"""How replicas answer `WITH_TYPES` while their state has format 1 or 2."""
 _WITHOUT_TYPES: Final = 100
-"""After that answer so many operations are sent without types. Then they are tried again."""
+"""Number of operations sent without types after replicas in state format 1 or 2 have refused them."""
 _without_types: Final[WeakKeyDictionary[Cluster, int]] = WeakKeyDictionary()
 
 
@@ -270,10 +270,12 @@ def _is_older(cluster: Cluster) -> bool:
 
 def refuses_types(calls: tuple[Pending[Any], ...], answer: bytes) -> bool:
     """Whether the answer says that nothing was executed, and the calls have to be sent without types."""
-    if _NO_CLASS.encode() not in answer[:80]:
+    if b"LookupError" not in answer[:80]:  # spares decoding every result twice
         return False
     told = decode_answer(answer)
-    if not isinstance(told, Raised) or told.kind != "LookupError" or not str(told.arguments[0]).startswith(_NO_CLASS):
+    if not isinstance(told, Raised) or told.kind != "LookupError" or not told.arguments:
+        return False
+    if legacy_code(str(told.arguments[0])) is not Code.UNKNOWN_OPERATION:
         return False
     _without_types[calls[0].cluster] = _WITHOUT_TYPES
     return True

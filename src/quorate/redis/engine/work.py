@@ -32,7 +32,7 @@ UNLIMITED: Final = 1 << 200
 POSTPONED: Final = (
     "TRYAGAIN not executed: the commands before this one have used up operation_work_ms, ask for less at once"
 )
-"""A gateway sends such a command again. Its compiled part knows by the last words, as with `REPLY_TOO_LARGE`."""
+"""A gateway sends such a command again. The words are frozen (`messages.legacy`)."""
 
 
 class OutOfWork(Exception):

@@ -6,7 +6,8 @@ import asyncio
 from collections.abc import Callable
 
 from quorate.gateways.ports import Invoker
-from quorate.redis.gateway.connection import TOO_LARGE
+from quorate.messages.reasons import Code
+from quorate.redis.gateway.replies import code_of
 
 
 class BlockingInvoker:
@@ -32,7 +33,7 @@ class BlockingInvoker:
             first.add_done_callback(lambda _: timer.cancel())
 
         async def with_room() -> bytes:
-            if (result := await first) != TOO_LARGE:
+            if code_of(result := await first) is not Code.REPLY_TOO_LARGE:
                 return result
             return await self._large.submit(operation, limit, only_reads=only_reads)
 

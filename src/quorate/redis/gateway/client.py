@@ -18,7 +18,7 @@ from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.blocking import Place, is_nothing
 from quorate.redis.gateway.blocking_invoker import BlockingInvoker
-from quorate.redis.gateway.connection import NO_WORK_LEFT, OUTPUT_BYTES_MAX, PIPELINE_BYTES_MAX, TOO_LARGE, Connection
+from quorate.redis.gateway.connection import OUTPUT_BYTES_MAX, PIPELINE_BYTES_MAX, Connection
 from quorate.redis.gateway.express import PLAIN_ANSWERS, Express
 from quorate.redis.gateway.failures import describe_failure
 from quorate.redis.gateway.giving_back import GivingBack
@@ -341,7 +341,7 @@ class Client(asyncio.Protocol):
         if self._ended_at is not None and (now := self._server.roster.clock()) < self._ended_at + HALF_CLOSED_SECONDS:
             self._ended_at = now
         if result is not None:
-            if result.endswith((TOO_LARGE, NO_WORK_LEFT)) and (operation := self._connection.go_on(result)):
+            if operation := self._connection.go_on(result):
                 if self._submit(operation) is None:
                     self._advance()
                 return

@@ -18,7 +18,8 @@ from functools import partial
 from typing import Final
 
 from quorate.errors import PermissionDenied, RequestFailed
-from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError, no_permission_for
+from quorate.messages.reasons import Code
+from quorate.redis.engine.errors import CommandError, no_permission_for
 from quorate.redis.engine.operation import (
     Restricted,
     Sourced,
@@ -28,7 +29,6 @@ from quorate.redis.engine.operation import (
     encode_command,
     encode_operation,
 )
-from quorate.redis.engine.work import POSTPONED
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.blocking import BLOCKING, Place, Taking, is_nothing, taking_of
 from quorate.redis.gateway.commands import (
@@ -86,14 +86,10 @@ cluster's `reply_bytes_max`."""
 OUTPUT_BYTES_MAX: Final = 1 << 20
 """How much the gateway answers by itself before it waits until the client reads."""
 
-TOO_LARGE: Final = replies.error(REPLY_TOO_LARGE.encode())
-NO_WORK_LEFT: Final = replies.error(POSTPONED.encode())
-"""The reply to a command if its own reply has no room."""
 _TOO_OLD: Final = replies.error(
     b"ERR quorate: the replicated state has an old format, in which this is not possible: run `quorate upgrade`"
 )
 _RULES_CHANGED: Final = replies.error(b"NOPERM the rules of this user have changed since the script was sent")
-_UNKNOWN_OPERATION: Final = b"-ERR not a Redis operation"
 
 
 class Connection:
@@ -191,7 +187,7 @@ class Connection:
 
     def receive_result(self, result: bytes) -> None:
         """The operation in progress was executed."""
-        if (self._taking is not None or self._denied) and result.startswith(_UNKNOWN_OPERATION):
+        if (self._taking is not None or self._denied) and replies.code_of(result) is Code.UNKNOWN_OPERATION:
             result = _TOO_OLD
         if self._taking is not None and is_nothing(result):
             refusal = self.refusal_by_now()
@@ -224,17 +220,19 @@ class Connection:
         return next(filter(None, (self._roster.refusal(self.session, words) for words in commands)), None)
 
     def go_on(self, result: bytes) -> bytes | None:
-        """A pipeline has used up its budget of work, or a reply is too large for one message. From that command on,
+        """A pipeline may use up its budget of work, or have a reply too large for one message. From that command on,
         nothing was executed. Returns the operation that executes the rest, with room for large replies if that was
-        lacking. None: that would not help."""
-        lacks_room = result.endswith(TOO_LARGE)
+        lacking. None: all was executed, or that would not help."""
+        if (code := replies.last_code(result)) not in (Code.REPLY_TOO_LARGE, Code.POSTPONED):
+            return None
+        lacks_room = code is Code.REPLY_TOO_LARGE
         if (lacks_room and not self._limits.are_pieces_known) or self._finish is not None or self._taking is not None:
             return None
         gets_more_room = lacks_room and not self.is_generous
         commands, start = split_commands(self._unanswered), 0
         for number in range(len(commands)):
             end = replies.end_of_reply(result, start)
-            if result[start:end] == (TOO_LARGE if lacks_room else NO_WORK_LEFT) and (gets_more_room or number):
+            if replies.code_of(result[start:end]) is code and (gets_more_room or number):
                 if number:
                     self._unanswered = b"".join(commands[:number])
                     self.receive_result(result[:start])

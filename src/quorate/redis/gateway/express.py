@@ -20,8 +20,9 @@ from quorate import native
 from quorate.errors import RequestFailed
 from quorate.gateways.ports import Invoker, is_throttled
 from quorate.gateways.weight import HEAVY_BYTES, Weight
+from quorate.messages.legacy import RESEND_SUFFIX
 from quorate.redis.engine.catalogue import COMMANDS
-from quorate.redis.gateway.connection import PIPELINE_BYTES_MAX, TOO_LARGE
+from quorate.redis.gateway.connection import PIPELINE_BYTES_MAX
 from quorate.redis.gateway.forms import SPECIAL_NAMES
 from quorate.redis.gateway.limits import ScanLimits
 from quorate.redis.gateway.operations import encode_pipeline
@@ -38,7 +39,7 @@ CLIENTS_MAX: Final = 1000
 """So many clients are aboard at most. Each needs a second file descriptor."""
 PLAIN_ANSWERS: Final = 8
 """After so many answers to plain commands, one after the other, a client comes aboard."""
-_END_OF_TOO_LARGE: Final = TOO_LARGE[TOO_LARGE.index(b", ask") :]
+_END_OF_TOO_LARGE: Final = f"{RESEND_SUFFIX}\r\n".encode()
 """Compiled code hands a result that ends like this over before it has written anything of it."""
 _PAUSE_SECONDS: Final = 1.0
 """For so long nobody comes aboard after a command that concerns all clients."""

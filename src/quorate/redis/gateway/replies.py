@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
+from quorate.messages.legacy import legacy_code
+from quorate.messages.reasons import Code
 from quorate.redis.engine.reply import lines as lines
 
 OK: Final = b"+OK\r\n"
@@ -14,6 +16,7 @@ RESET: Final = b"+RESET\r\n"
 _NESTED: Final = {ord("*"): 1, ord("~"): 1, ord(">"): 1, ord("%"): 2}
 """For each type of aggregate how many replies follow for one that its header announces."""
 _SIZED: Final = frozenset(b"$=!")
+_LAST_ERROR_BYTES: Final = 128
 
 
 def error(text: bytes) -> bytes:
@@ -124,3 +127,13 @@ def end_of_reply(replies: bytes, position: int) -> int:
             position += count + 2
         missing += max(count, 0) * _NESTED.get(kind, 0) - 1
     return position
+
+
+def code_of(reply: bytes) -> Code:
+    """The cause of an error reply. Any other reply has `Code.OTHER`."""
+    return legacy_code(reply[1:-2].decode("latin-1")) if reply[:1] == b"-" else Code.OTHER
+
+
+def last_code(result: bytes) -> Code:
+    """`code_of` the last reply, without parsing those before it. The end of a string may look like an error too."""
+    return code_of(result[result.rfind(b"-", -_LAST_ERROR_BYTES) :])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from itertools import takewhile
 from typing import Any, Final, Protocol
@@ -11,16 +10,14 @@ import hiredis
 
 from quorate.errors import ConfigurationError, QuorateError, RequestFailed
 from quorate.gateways.ports import Invoker
-from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError
+from quorate.messages.legacy import legacy_code
+from quorate.messages.reasons import Code
 from quorate.redis.engine.operation import DATABASES, Pipeline, encode_command, encode_operation
-from quorate.redis.engine.work import POSTPONED, too_much_work
 from quorate.redis.gateway.large import LargeInvoker
+from quorate.redis.gateway.replies import last_code
 
 Command = Sequence[bytes]
 _ANSWER_SECONDS: Final = 120.0
-_TOO_LARGE: Final = CommandError(REPLY_TOO_LARGE).reply
-_TOO_MUCH: Final = (REPLY_TOO_LARGE, POSTPONED, "ERR " + too_much_work("command", 0))
-"""Whole replies, with 0 in place of the budget, which differs between clusters."""
 
 
 class MovingFailed(QuorateError):
@@ -54,7 +51,7 @@ class ClusterPlace:
         replies: list[Any] = []
         while len(replies) < len(commands):
             first, *others = await self._run_at_once(database, commands[len(replies) :], only_reads)
-            replies += [first, *takewhile(_is_executed, others)]
+            replies += [first, *takewhile(lambda reply: _code_of(reply) is not Code.POSTPONED, others)]
         return replies
 
     async def _run_at_once(self, database: int, commands: Sequence[Command], only_reads: bool) -> list[Any]:
@@ -64,7 +61,7 @@ class ClusterPlace:
         invoker = self._invoker if len(operation) <= self._message_bytes else self._large
         try:
             result = await invoker.submit(operation, _ANSWER_SECONDS, only_reads=only_reads)
-            if only_reads and result.endswith(_TOO_LARGE):
+            if only_reads and last_code(result) is Code.REPLY_TOO_LARGE:
                 result = await self._large.submit(operation, _ANSWER_SECONDS, only_reads=True)
         except RequestFailed as error:
             raise MovingFailed(f"{self.name} has not executed everything: {error}") from error
@@ -73,8 +70,8 @@ class ClusterPlace:
         return [reader.gets() for _ in commands]
 
 
-def _is_executed(reply: object) -> bool:
-    return not (isinstance(reply, hiredis.ReplyError) and str(reply) == POSTPONED)
+def _code_of(reply: object) -> Code:
+    return legacy_code(str(reply)) if isinstance(reply, hiredis.ReplyError) else Code.OTHER
 
 
 async def ask(place: Place, *command: bytes, database: int = 0) -> Any:
@@ -94,12 +91,12 @@ def given(reply: Any, place: Place, database: int, name: bytes) -> Any:
 
 def is_too_much(reply: object) -> bool:
     """Whether a cluster has refused a command for the size of its reply or for its work, and would answer less."""
-    return isinstance(reply, hiredis.ReplyError) and re.sub(r"\d+", "0", str(reply)) in _TOO_MUCH
+    return _code_of(reply) in (Code.REPLY_TOO_LARGE, Code.POSTPONED, Code.TOO_MUCH_WORK)
 
 
 def is_unknown_command(reply: object) -> bool:
     """Whether a reply says that the place has no such command."""
-    return isinstance(reply, hiredis.ReplyError) and str(reply).lower().startswith("err unknown command")
+    return _code_of(reply) is Code.UNKNOWN_COMMAND
 
 
 async def sizes(place: Place) -> dict[int, int]:
