@@ -20,9 +20,9 @@ Rows = Iterator[tuple[str, float, str]]
 """What was measured, the ratio, and details."""
 
 _PAUSE: Final = 0.01
-"""A light writer waits so many seconds between its calls."""
+"""Seconds between a light writer's calls."""
 _FORGET_SECONDS: Final = 1.3
-"""After so long without other clients, a client is alone."""
+"""Time without other clients after which a client counts as alone."""
 _ITEMS: Final = [f"item{number:012}" for number in range(1000)]
 _SET: Final = f"SET key {'v' * 32}"
 _FILL: Final = (_SET, f"RPUSH list {' '.join(_ITEMS)}", f"HSET hash {' value '.join(_ITEMS)} value")
@@ -131,7 +131,7 @@ def main() -> None:
     parser.add_argument("--only", nargs="+", choices=PARTS, default=list(PARTS), help="the parts to measure")
     parser.add_argument("--match", default="", metavar="TEXT", help="only the neighbours whose title has this text")
     parser.add_argument("--other", metavar="PYTHON", help="the interpreter of another installation, for `releases`")
-    parser.add_argument("--rounds", type=int, default=3, help="the median of so many is shown (default: 3)")
+    parser.add_argument("--rounds", type=int, default=3, help="number of rounds (default: 3)")
     options = parser.parse_args()
     print("| what | ratio | details |\n|---|---:|---|", flush=True)
     for part in options.only:

@@ -36,9 +36,9 @@ class Job(msgspec.Struct, frozen=True):
     pause: float = 0.0
     """Between two calls of a caller."""
     connections: int = 1
-    """The callers are spread over so many connections to the cluster, which stay open for later jobs."""
+    """Number of connections that the callers share. They stay open for later jobs."""
     pipeline: int = 0
-    """If not 0, each caller has a lasting connection to the gateway, and sends so many commands at once."""
+    """Commands per pipeline. If not 0, each caller has its own connection to the gateway."""
 
 
 class Result(msgspec.Struct, frozen=True):

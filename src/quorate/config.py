@@ -72,7 +72,7 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
     """The largest results of one request. Results beyond it are not returned, though the operations are executed."""
     waiting_requests_max: Annotated[int, Meta(ge=16)] = 8192
     waiting_bytes_per_client_max: Annotated[int, Meta(ge=1024)] = 16 << 20
-    """So many bytes of one client's requests may wait at a replica. Their number is limited too
+    """Maximum bytes of one client's requests that wait at a replica. Their number is limited too
     (`core.sessions`)."""
     client_requests_per_second: Annotated[int, Meta(ge=1)] = 100_000
     """So many frames a replica reads from one client in a second, over all its links. The rest waits in the client's

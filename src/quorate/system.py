@@ -168,7 +168,7 @@ def umask() -> int:
 
 
 def limit_memory_growth(size: int) -> None:
-    """Let this process allocate only so many more bytes. Other systems than Linux get no limit."""
+    """Limit the further bytes that this process may allocate. Other systems than Linux get no limit."""
     if used := _status(Path("/proc/self")).get("VmData"):
         limit = int(used.split()[0]) * 1024 + size
         with suppress(ValueError):  # it has a lower limit already

@@ -21,7 +21,7 @@ PIECE_BYTES: Final = 1024
 REPEATED_A_MICROSECOND: Final = 20
 """So many bytes of repeated replies a client gets for each microsecond: 20 MB a second."""
 REPEATED_BURST: Final = 2_000
-"""A client may be so many microseconds ahead of that rate, as its processes all ask at once after a failure."""
+"""Burst allowance in microseconds, as a client's processes all ask at once after a failure."""
 REPEATED_CLIENTS_MAX: Final = 4096
 
 

@@ -9,7 +9,7 @@ Charge = tuple[bytes, int, int, int, int]
 """The client, the kind of message, its session or nonce, the number of operations, and microseconds."""
 REQUEST, READ, AWAIT = range(3)
 WATCH_SLOWDOWN: Final = 6
-"""The watches of throttled clients get one part in so many of the time. That is half of their share, so their
+"""The watches of throttled clients get 1 / WATCH_SLOWDOWN of the time. That is half of their share, so their
 messages still get through."""
 WATCH_CREDIT: Final = 10_000
 """Microseconds in which they did not run that they may catch up on."""

@@ -37,7 +37,7 @@ Results = tuple[bytes | None, ...]
 KEPT_BYTES_MAX: Final = 4096
 """Of larger results a session's row has only the digest (REQ-5)."""
 CLIENT_BYTES_MAX: Final = 64 * KEPT_BYTES_MAX
-"""A checkpoint has so many bytes of a client's latest large results, and digests of the others (SESS-4)."""
+"""Maximum bytes of a client's latest large results in a checkpoint. It has digests of the others (SESS-4)."""
 GENESIS_SEED: Final = sha256(b"quorate seed").digest()
 
 

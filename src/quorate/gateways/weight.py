@@ -12,7 +12,7 @@ HEAVY_BYTES: Final = 16 << 10
 LIGHT_BYTES: Final = 4 << 10
 """A heavy connection is light again only below this, so not after the short end of a pipeline."""
 THROTTLED_BYTES: Final = 32 << 10
-"""While it is throttled, a pipeline is cut into operations that move about so much."""
+"""Target size of an operation and its result when a throttled pipeline is split."""
 
 
 class Weight:
@@ -26,7 +26,7 @@ class Weight:
         """Whether the next operation is likely to be large."""
 
     def note(self, sent: int, received: int) -> None:
-        """An operation of so many bytes has a result of so many."""
+        """Record the sizes of an operation and its result."""
         self._sent, self._received = (self._sent + sent) // 2, (self._received + received) // 2
         self.is_heavy = self._sent + self._received >= (LIGHT_BYTES if self.is_heavy else HEAVY_BYTES)
 

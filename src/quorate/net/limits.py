@@ -26,9 +26,9 @@ class LinkLimits(NamedTuple):
     handshakes_max: int = 256
     """So many connections may be open that have not proved who they are. Beyond that the oldest is closed."""
     links_per_client_max: int = 1024
-    """A client may have so many links, one for each process with its key. Further ones are refused."""
+    """Maximum number of links per client, one for each process with its key. Further ones are refused."""
     files_max: int = 65_536
-    """With so many links in all, clients are refused, so that descriptors are left for storage and other replicas."""
+    """Total number of links at which clients are refused, to leave descriptors for storage and other replicas."""
     unsent_bytes_per_key_max: int = 2 << 30
     """Maximum of the send buffers of one key together. Beyond it the links with the largest ones are closed."""
 

@@ -15,19 +15,19 @@ from typing import Final, Generic, TypeVar
 Connection = TypeVar("Connection")
 
 SLOWDOWN: Final = 3
-"""Throttled connections together get one part in so many of the time."""
+"""Throttled connections together get 1 / SLOWDOWN of the time."""
 HEAVY_CONNECTION: Final = 0.05
 HEAVY_KEY: Final = 0.25
 """Below these shares of the time nobody is heavy."""
 HEAVIER: Final = 2
-"""A heavy one uses at least so many times as much as somebody else. So equals never throttle each other."""
+"""Minimum ratio of a heavy client's work to somebody else's, so that equals never throttle each other."""
 WINDOW: Final = 500_000
 REPORT_WINDOW: Final = 10_000_000
 """The time constants of the moving averages, for the rule and for operators."""
 PRESENT: Final = 1_000_000
-"""For so long after its last message a client makes others heavy, so that they keep their messages short."""
+"""How long after its last message a client makes others heavy, so that they keep their messages short."""
 ACTIVE: Final = 100_000
-"""For so long it also makes them wait."""
+"""How long it also makes them wait."""
 DEBT_MAX: Final = 2_000_000
 REVIEW_INTERVAL: Final = 25_000
 

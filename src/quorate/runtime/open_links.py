@@ -130,7 +130,7 @@ class Roster:
         return chain.from_iterable(self._clients.values())
 
     def clients_with(self, link_count: int) -> list[str]:
-        """The names of the clients that have at least so many links."""
+        """The names of the clients that have at least this number of links."""
         return sorted(links[0].peer.name for links in self._clients.values() if len(links) >= link_count)
 
     def client_link_count(self) -> int:

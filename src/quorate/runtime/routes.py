@@ -13,7 +13,7 @@ from quorate.messages.reads import Await, Read
 from quorate.runtime.ports import Link
 
 BROADCAST_MAX: Final = 64
-"""A reply without a route goes to all links of a client that has at most so many. Older clients rely on that."""
+"""Maximum number of a client's links for broadcasting a reply without a route. Older clients rely on that."""
 SESSION_ROUTES: Final = 32_768
 READ_ROUTES: Final = 8192
 AWAIT_ROUTES: Final = 32_768
