@@ -59,5 +59,6 @@ DISK_ALARM: Final = 4  # nearly full disks refuse growth, and the first volume f
 REQUEST_BUDGET: Final = 4  # a request ends at a budget of work (EXEC-3)
 TRACEBACKS: Final = 4  # the exception of a method carries the frames of the user's code
 OBJECT_INSPECTION: Final = 4  # the calls of `quorate objects`
+VOLUME_ADMINISTRATION: Final = 4  # volumes can be removed, and leases listed
 MEASURED_LUA_PRICES: Final = 4
 TYPED_REFUSALS: Final = 4  # an error that a Redis script returns is never taken for the service's own refusal

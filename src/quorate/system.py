@@ -8,6 +8,7 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
+import re
 import resource
 import signal
 import socket
@@ -18,7 +19,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 IS_LINUX: Final = os.uname().sysname == "Linux"
 _PR_SET_PDEATHSIG: Final = 1
@@ -175,12 +176,23 @@ def limit_memory_growth(size: int) -> None:
             resource.setrlimit(resource.RLIMIT_DATA, (limit, limit))
 
 
-def is_mount_point(path: Path) -> bool:
-    """Unlike `os.path.ismount`, this finds bind mounts, and does not touch the disk."""
+class Mount(NamedTuple):
+    """An entry of the mount table."""
+
+    source: str
+    kind: str
+    options: list[str]
+
+
+def mount_at(path: Path) -> Mount | None:
+    """The topmost mount on a full path. Unlike `os.path.ismount`, this finds bind mounts, and does not touch them."""
     with suppress(OSError):
-        mounts = Path("/proc/self/mountinfo").read_bytes().splitlines()
-        return os.fsencode(path).replace(b" ", rb"\040") in (line.split(b" ")[4] for line in mounts)
-    return False
+        for line in reversed(os.fsdecode(Path("/proc/self/mounts").read_bytes()).split("\n")[:-1]):
+            fields = (re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), field) for field in line.split(" "))
+            source, place, kind, options, *_ = fields
+            if place == str(path):
+                return Mount(source, kind, options.split(","))
+    return None
 
 
 def may_have_open(pid: int, path: Path) -> bool:

@@ -45,14 +45,15 @@ def test_every_alert_has_a_test_and_a_remedy() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", ["quorate-replica@.service", "quorate-gateway.service", "quorate-backup.service"])
+@pytest.mark.parametrize("name", sorted(unit.name for unit in (DEPLOY / "systemd").glob("*.service")))
 def test_systemd_accepts_the_units_and_finds_them_confined(name: str, tmp_path: Path) -> None:
     unit = tmp_path / name.replace("@", "@0")
     text = (DEPLOY / "systemd" / name).read_text()
     unit.write_text(text.replace("/opt/quorate/bin/quorate", sys.executable))  # it checks that the program is there
     timers = [shutil.copy(timer, tmp_path) for timer in (DEPLOY / "systemd").glob(f"{unit.stem}.timer")]
     assert unit.stem not in tool("systemd-analyze", "verify", unit, *timers)
-    tool("systemd-analyze", "security", "--offline=true", "--threshold=25", unit)
+    if name not in ("quorate-mount@.service", "quorate-nfs@.service"):  # a sandbox would hide their mounts
+        tool("systemd-analyze", "security", "--offline=true", "--threshold=25", unit)
 
 
 @pytest.mark.long
@@ -73,7 +74,7 @@ def test_every_command_line_in_the_files_is_understood() -> None:
     lines.append(stateful_set["spec"]["template"]["spec"]["containers"][0]["args"])
     for unit in (DEPLOY / "systemd").glob("*.service"):
         [line] = re.findall(r"^ExecStart=\S+ (.*)", unit.read_text(), re.MULTILINE)
-        lines.append(re.sub(r"\$\{\w+\}", "127.0.0.1:1", line.replace("${KEEP}", "7")).split())
+        lines.append(re.sub(r"\$\{\w+\}", "127.0.0.1:1", line.replace("${KEEP}", "7").replace("$OPTIONS", "")).split())
     for words in lines:
         command: Any = cli
         while isinstance(command, click.Group):

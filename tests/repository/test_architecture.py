@@ -125,8 +125,9 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.large_reads": {"client", "files.protocol", "store"},
     "files.client": {"client", "errors", "files.large_reads", "files.protocol"},
     "files.calling": {"errors", "files.client", "files.protocol"},
-    "files.fuse": {"client", "errors", "files.calling", "files.client", "files.protocol"},
-    "files.nfs": {"errors", "files.client", "files.protocol", "gateways"},
+    "files.mount_points": {"errors"},
+    "files.fuse": {"client", "errors", "files.calling", "files.client", "files.mount_points", "files.protocol"},
+    "files.nfs": {"errors", "files.client", "files.mount_points", "files.protocol", "gateways"},
     "files.paths": {"client", "errors", "files.calling", "files.client", "files.protocol", "services"},
     "files.fsspec": {
         *("client", "errors", "files.client", "files.fsspec_files", "files.fsspec_mapper", "files.paths"),
@@ -152,7 +153,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("auth", "backup", "client", "config", "core", "errors", "folders", "gateways", "generals", "local"),
         *("lab.adversary", "lab.attack", "lab.campaign", "lab.chaos", "lab.classroom", "lab.page"),
         *(
-            *("files.client", "files.nfs", "files.protocol"),
+            *("files.client", "files.nfs", "files.text"),
             *("lab.relay", "lab.run_file", "lab.sites"),
             "lab.sim",
             "lab.small_worlds",

@@ -62,6 +62,49 @@ check_programs() {
   rm -r first second third
 }
 
+start_gateway() {
+  : > /tmp/said
+  "${quorate[@]}" gateway nfs /tmp/cluster --mount /own "$@" > /tmp/said &
+  gateway=$!
+  until grep "is mounted" /tmp/said; do kill -0 $gateway; sleep 2; done
+}
+
+stop_gateway() {  # with this exit code
+  local code=0
+  kill $gateway
+  wait $gateway || code=$?
+  [ $code = "$1" ]
+}
+
+check_own_mount() {  # `--mount`, with a replica and a gateway inside the guest; .venv has to use the Python in /usr
+  quorate=("$(< /job/checkout)/.venv/bin/python" -m quorate)
+  cd /
+  mount -t tmpfs helpers /sbin
+  cp /box/mount.nfs /sbin
+  "${quorate[@]}" init /tmp/cluster --service files --replicas 1 > /dev/null
+  "${quorate[@]}" replica /tmp/cluster/replica-0 --log-level error &
+  "${quorate[@]}" volume add /tmp/cluster other --size 1M --timeout 300
+
+  start_gateway
+  mkdir /own/part
+  exec 3> /own/part/file
+  stop_gateway 1  # the mount is busy
+  start_gateway 3>&-
+  echo "taken over" >&3
+  exec 3>&-
+  kill -9 $gateway
+
+  start_gateway --volume other  # to which the mount is stale
+  mkdir /own/part
+  stop_gateway 0
+
+  start_gateway --subdir /part --read-only
+  grep "taken over" /own/file
+  grep " /own nfs ro," /proc/mounts
+  stop_gateway 0
+  ! grep " /own " /proc/mounts
+}
+
 uname -sr
 mount_at /mnt || exit
 grep /mnt /proc/mounts

@@ -1,8 +1,8 @@
-"""Test the NFS gateway with Linux' own client: `make nfs-guest`, or with ARGS="crashes mounts programs".
+"""Test the NFS gateway with Linux' own client: `make nfs-guest`, or with ARGS="crashes mounts programs own_mount".
 
 Four replicas and the gateway run on this machine. The client runs in qemu, so it needs neither KVM nor NFS in this
-machine's kernel. The guest sees /usr, read-only, and its network leads to the gateway and nowhere else. Emulation hides
-what the cluster costs, so this measures no speed.
+machine's kernel. The guest sees /usr and this checkout, read-only, and its network leads only to the gateway.
+Emulation hides what the cluster costs, so this measures no speed.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from quorate.local.addresses import LOOPBACK, free_ports
 
 HERE: Final = Path(__file__).resolve().parent
 BUILT: Final = HERE.parents[1] / "build" / "nfs-guest"
-CHECKS: Final = ("pjdfstest", "crashes", "mounts", "programs")
+CHECKS: Final = ("pjdfstest", "crashes", "mounts", "programs", "own_mount")
 GATEWAY_IN_GUEST: Final = "10.0.2.100"
 SECONDS: Final = 3600
 IS_ROOT: Final = os.geteuid() == 0
@@ -88,6 +88,7 @@ def qemu(job: Path, port: int) -> list[str]:
         *("-netdev", f"user,id=net,restrict=on,ipv6=off,guestfwd=tcp:{GATEWAY_IN_GUEST}:{port}-cmd:{relay}"),
         *("-device", "virtio-net-pci,netdev=net,romfile="),
         *("-virtfs", "local,path=/usr,mount_tag=usr,security_model=none,readonly=on"),
+        *("-virtfs", f"local,path={HERE.parents[1]},mount_tag=checkout,security_model=none,readonly=on"),
         *("-virtfs", f"local,path={job},mount_tag=job,security_model=none"),
     ]
 
@@ -134,6 +135,7 @@ def main(checks: list[str]) -> int:
     shutil.rmtree(job, ignore_errors=True)
     job.mkdir()
     (job / "checks").write_text(" ".join(checks))
+    (job / "checkout").write_text(str(HERE.parents[1]))
     (job / "finished").touch()
     for path in (HERE / "job.sh", HERE / "pjdfstest.toml"):
         shutil.copy(path, job)

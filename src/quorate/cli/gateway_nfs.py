@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import shlex
+import signal
 import sys
 import time
 from contextlib import AsyncExitStack, suppress
@@ -25,7 +26,7 @@ from quorate.cli.common.directory import (
 )
 from quorate.cli.common.metrics import gateway_metrics, metrics_option
 from quorate.cli.common.native_notice import log_if_native_is_missing
-from quorate.cli.common.options import log_level_option
+from quorate.cli.common.options import log_level_option, subdir_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.startup import Startup, transient_errors_as_failures, wait_option
@@ -36,6 +37,7 @@ from quorate.errors import ConfigurationError, RequestFailed
 from quorate.files.client import AsyncFiles
 from quorate.files.nfs.admission import ALL_PORTS, RESERVED_PORTS, ExportName, Handles
 from quorate.files.nfs.directions import Directions
+from quorate.files.nfs.local_mount import LocalMount
 from quorate.files.nfs.programs import answer
 from quorate.files.nfs.request import Export
 from quorate.files.nfs.server import listening
@@ -59,28 +61,46 @@ class _Listener(NamedTuple):
     source_ports: range
     as_json: bool
     metrics: Address | None = None
+    mount: LocalMount | None = None
+
+    def directions(self, name: str, export: Export) -> Directions:
+        """How to reach the export under this name."""
+        return Directions(self.host, self.port, name, bool(export.is_read_only))
+
+    def print_json(self, **fields: str) -> None:
+        """Describe the gateway for programs."""
+        print_json({"protocol": "nfs", "host": self.host, "port": self.port, "pid": os.getpid(), **fields})
 
     def announce(self, headline: str, name: str, export: Export) -> None:
         """Say how to use an export's name. It is one write, which `quorate up` passes on as a whole."""
-        directions = Directions(self.host, self.port, name, bool(export.is_read_only))
+        directions = self.directions(name, export)
         mount, url = directions.mount_command(sys.platform), directions.url()
         if self.as_json:
-            place = {"protocol": "nfs", "host": self.host, "port": self.port, "pid": os.getpid()}
-            print_json({**place, "export": f"/{name}", "mount": mount, "url": url})
+            self.print_json(export=f"/{name}", mount=mount, url=url)
             return
         sudo = "sudo " if self.source_ports == RESERVED_PORTS else ""
         say(f"{headline}\n  sudo {mount} FOLDER\n  {sudo}nfs-ls {shlex.quote(url)}")
 
     def announce_next(self, name: str, export: Export) -> None:
         """A mount must not fail because nobody reads the output any more."""
-        with suppress(OSError):
-            self.announce("The export was mounted. For another mount:", name, export)
+        if self.mount is None:  # else the secret would only end up in a system log
+            with suppress(OSError):
+                self.announce("The export was mounted. For another mount:", name, export)
 
 
 @click.command(cls=ClusterCommand)
 @directory_argument
 @click.option("--listen", default=f"{LOOPBACK}:2049", show_default=True, help="Where NFS clients connect.")
 @click.option("--volume", default=DEFAULT_VOLUME.decode(), show_default=True, help="The volume to export.")
+@click.option(
+    "--mount",
+    "folder",
+    type=Path,  # click.Path would call `stat`, which hangs on the mount of a gateway that has died
+    metavar="FOLDER",
+    help="Mount the volume on this empty folder, and unmount it at the end. Needs root on Linux.",
+)
+@subdir_option
+@click.option("--read-only", is_flag=True, help="With --mount: refuse all changes through the mount.")
 @click.option(
     "--any-port",
     is_flag=True,
@@ -96,8 +116,12 @@ class _Listener(NamedTuple):
 @transient_errors_as_failures()
 def nfs(
     directory: Path,
+    *,
     listen: str,
     volume: str,
+    folder: Path | None,
+    subdir: str,
+    read_only: bool,
     any_port: bool,
     patience: float,
     as_json: bool,
@@ -109,6 +133,7 @@ def nfs(
     DIRECTORY has the gateway's credentials: a client's folder, or the cluster's. The gateway prints a `mount`
     command, and a URL for libnfs' tools. The export's name in them is a secret that works once; after each mount the
     next one is printed. Mounts outlast a restart of the gateway. Unmount before you stop it for good.
+    With --mount the gateway mounts and unmounts by itself, and prints no name.
 
     Only connections from ports below 1024 are admitted, which need root. NFS is not encrypted, so run a gateway on
     each machine that mounts.
@@ -116,15 +141,18 @@ def nfs(
     \b
     Example:  quorate gateway nfs quorate-data/client
               quorate gateway nfs camera --volume photos --listen 127.0.0.1:2050
+              sudo quorate gateway nfs camera --volume photos --mount /mnt/photos
 
-    Exit codes: 0 stopped by a signal; 1 --wait has run out, or another temporary error; 2 an option or the folder is
-    wrong, or the port is taken.
+    Exit codes: 0 stopped by a signal; 1 --wait has run out, the mount is still in use, or another temporary error; 2
+    an option or a folder is wrong, or the port is taken.
     """
-    listener = _Listener(
-        *Address.parse(listen, "--listen"), ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics
-    )
+    if folder is None and (read_only or subdir != "/"):
+        raise click.UsageError("--read-only and --subdir need --mount.")
+    host, port = Address.parse(listen, "--listen")
     key_pair, configuration = load_requester(directory, ask_passphrase)
     _check_cluster(directory, configuration)
+    mount = None if folder is None else LocalMount(folder, port, subdir, is_read_only=read_only)
+    listener = _Listener(host, port, ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics, mount)
     configure_logging("text", log_level)
     log_if_native_is_missing()
     # The domain is new after a restore, when inode numbers may come to stand for other files.
@@ -165,12 +193,28 @@ async def _serve(listener: _Listener, directory: Path, handles: Handles, volume:
                 f"--listen {Address(host, port)}: {error.strerror}; name another address"
             ) from error
         stack.enter_context(gateway_metrics(listener.metrics, client, "nfs", partial(deepcopy, traffic), [directory]))
-        if await startup.wait_for_cluster(client):
-            await _check_export(export, patience)
+        if not await startup.wait_for_cluster(client):
+            return
+        await _check_export(export, patience)
+        if listener.mount is None:
             advice = "The export's name works once. To mount it, or to list it with libnfs:"
             listener.announce(f"NFS protocol at {Address(host, port)}\n{advice}", name.current, export)
-            notify("READY=1")
-            await startup.stopped.wait()
+        else:
+            stack.push_async_callback(listener.mount.unmount)
+            if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # a closed terminal must not leave a mount that hangs
+                asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, startup.stopped.set)
+            if not await startup.unless_stopped(_mount(listener, listener.mount, export)):
+                return
+        notify("READY=1")
+        await startup.stopped.wait()
+
+
+async def _mount(listener: _Listener, mount: LocalMount, export: Export) -> None:
+    await mount.mount(listener.directions(export.name.current, export))
+    if listener.as_json:
+        listener.print_json(folder=str(mount.folder))
+    else:
+        say(f"the volume {os.fsdecode(export.volume)} is mounted on {mount.folder}; Ctrl-C unmounts it")
 
 
 async def _answer_and_count(export: Export, traffic: Traffic, record: bytes) -> bytes:

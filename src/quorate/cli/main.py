@@ -69,6 +69,7 @@ GROUPS: Final = {
         "doctor": _Command("quorate.cli.doctor:doctor", "Examine links, disks, clocks and backups; pack a bug report."),
         "rolling": _Command("quorate.cli.rolling:rolling", "Restart the replicas one at a time, without downtime."),
         "client": _Command("quorate.cli.client:client", "Access control: add, list and revoke clients."),
+        "volume": _Command("quorate.cli.volume:volume", "Manage volumes and quotas; show who holds locks."),
         "member": _Command("quorate.cli.member:member", "Add, remove, replace and move replicas, without downtime."),
         "settings": _Command("quorate.cli.settings:settings", "Show the settings, or change them without downtime."),
         "stage": _Command("quorate.cli.stage:stage", "Stage a new version of replicated classes."),

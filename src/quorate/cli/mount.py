@@ -7,9 +7,8 @@ import math
 import os
 import signal
 import time
-from collections.abc import Coroutine
-from contextlib import suppress
-from functools import partial
+from collections.abc import Callable, Coroutine
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import Final
 
@@ -18,12 +17,13 @@ import uvloop
 
 import quorate
 from quorate.admin.monitors import load_requester
+from quorate.cli.common.background import daemon
 from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
 )
 from quorate.cli.common.native_notice import log_if_native_is_missing
-from quorate.cli.common.options import log_level_option
+from quorate.cli.common.options import log_level_option, subdir_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.startup import transient_errors_as_failures, wait_for_cluster, wait_option
@@ -32,6 +32,7 @@ from quorate.files.fuse import device
 from quorate.files.fuse.mount import Wanted, open_volume, serve
 from quorate.files.protocol.limits import LEASE_SECONDS_MAX
 from quorate.files.protocol.operations import DEFAULT_VOLUME
+from quorate.monitor.service_manager import notify
 from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import FILES, need_service
 
@@ -44,6 +45,10 @@ _SAME_SIGNAL_SECONDS: Final = 1
 @directory_argument
 @click.argument("folder", type=click.Path(path_type=Path))
 @click.option("--volume", default=DEFAULT_VOLUME.decode(), show_default=True, help="The volume to mount.")
+@subdir_option
+@click.option("--read-only", is_flag=True, help="Refuse all changes through this mount.")
+@click.option("--noexec", is_flag=True, help="Refuse to run programs from this mount.")
+@click.option("--source", metavar="NAME", help="What `df` and `mount` call it.  [default: quorate:VOLUME]")
 @click.option(
     "--allow-other",
     is_flag=True,
@@ -58,6 +63,9 @@ _SAME_SIGNAL_SECONDS: Final = 1
     help="Seconds after which a mount that is dead or cut off loses its locks.",
 )
 @wait_option
+@click.option("--background", is_flag=True, help="Return once the folder is mounted, and log to syslog from then on.")
+@click.option("--log-file", type=click.Path(path_type=Path), help="With --background: append the log to this file.")
+@click.option("--quiet", is_flag=True, help="Do not say that the folder is mounted.")
 @click.option("--json", "as_json", is_flag=True, help="Describe the mount as JSON, once the folder can be used.")
 @log_level_option()
 @passphrase_option
@@ -65,10 +73,18 @@ _SAME_SIGNAL_SECONDS: Final = 1
 def mount(
     directory: Path,
     folder: Path,
+    *,
     volume: str,
+    subdir: str,
+    read_only: bool,
+    noexec: bool,
+    source: str | None,
     allow_other: bool,
     lease: int,
     patience: float,
+    background: bool,
+    log_file: Path | None,
+    quiet: bool,
     as_json: bool,
     log_level: str,
 ) -> None:
@@ -84,15 +100,28 @@ def mount(
     Example:  quorate up --service files
               quorate mount quorate-data/client ~/shared
 
-    Exit codes: 0 unmounted; 1 the cluster could not be reached in time, or has not confirmed the last writes; 2 an
-    option or a folder is wrong, or this user cannot mount.
+    Exit codes: 0 unmounted, or mounted with --background; 1 the cluster could not be reached in time, or has not
+    confirmed the last writes; 2 an option or a folder is wrong, or this user cannot mount.
     """
+    if log_file and not background:
+        raise click.UsageError("--log-file needs --background.")
     configure_logging("text", log_level)
     log_if_native_is_missing()
     _, configuration = load_requester(directory, ask_passphrase)
     need_service(directory, configuration.service, FILES, "a mount")
-    wanted = Wanted(device.prepare(folder), volume, allow_other, lease)
-    uvloop.run(_until_signal(_mount(directory, wanted, patience, as_json)))
+    source = source or f"quorate:{volume}/{subdir.strip('/')}".rstrip("/")
+    options = device.Options(source, allow_other, read_only, noexec)
+    wanted = Wanted(device.prepare(folder), volume, options, lease, subdir)
+    with daemon(log_file) if background else nullcontext() as detach:
+
+        def on_mounted(actual: device.Options) -> None:
+            if as_json or not quiet:
+                _announce(wanted, actual, as_json, "`umount`" if background else "Ctrl-C")
+            notify("READY=1")
+            if detach:
+                detach()
+
+        uvloop.run(_until_signal(_mount(directory.absolute(), wanted, patience, on_mounted)))
 
 
 async def _until_signal(work: Coroutine[None, None, None]) -> None:
@@ -112,7 +141,9 @@ async def _until_signal(work: Coroutine[None, None, None]) -> None:
         await mounting
 
 
-async def _mount(directory: Path, wanted: Wanted, patience: float, as_json: bool) -> None:
+async def _mount(
+    directory: Path, wanted: Wanted, patience: float, on_mounted: Callable[[device.Options], None]
+) -> None:
     async with quorate.connect(directory, wait_seconds=0) as client:
         await wait_for_cluster(client, patience)
         seconds = max(patience, _ANSWER_SECONDS)
@@ -120,13 +151,15 @@ async def _mount(directory: Path, wanted: Wanted, patience: float, as_json: bool
             volume = await asyncio.wait_for(open_volume(client, wanted), seconds)
         except TimeoutError:
             raise RequestTimeout(f"no answer within {seconds:g} seconds; `quorate status` says why") from None
-        await serve(volume, wanted, partial(_announce, wanted, as_json))
+        await serve(volume, wanted, on_mounted)
 
 
-def _announce(wanted: Wanted, as_json: bool, options: device.Options) -> None:
+def _announce(wanted: Wanted, options: device.Options, as_json: bool, way_to_end: str) -> None:
     if as_json:
-        place = {"folder": str(wanted.folder), "volume": wanted.volume}
+        place = {"folder": str(wanted.folder), "volume": wanted.volume, "subdir": wanted.subdir}
         print_json({**place, "read_only": options.is_read_only, "pid": os.getpid()})
         return
-    how = ", read-only as this client is" if options.is_read_only else ""
-    say(f"the volume {wanted.volume} is mounted on {wanted.folder}{how}; Ctrl-C unmounts it")
+    why = "" if wanted.options.is_read_only else " as this client is"
+    how = f", read-only{why}" if options.is_read_only else ""
+    part = f"{wanted.subdir} of " if wanted.subdir.strip("/") else ""
+    say(f"{part}the volume {wanted.volume} is mounted on {wanted.folder}{how}; {way_to_end} unmounts it")

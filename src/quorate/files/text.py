@@ -65,9 +65,20 @@ def for_programs(answer: bytes) -> bytes:
     return for_people(answer).encode()
 
 
-def _number(word: bytes) -> int:
+def parse_number(word: bytes) -> int | None:
+    """The value of a word such as `100G`; None if it is malformed or too large."""
     found = re.fullmatch(rb"([0-9]{1,19})([KMGT]?)", word)
-    if found is None or (number := int(found[1]) * _FACTORS[found[2]]) >= 2**63:
+    return number if found and (number := int(found[1]) * _FACTORS[found[2]]) < 2**63 else None
+
+
+def format_size(size: int) -> str:
+    """Bytes in the units of `parse_number`, such as `1.5 GiB`."""
+    unit = max((unit for unit, factor in _FACTORS.items() if factor <= size), key=_FACTORS.__getitem__, default=b"")
+    return f"{size / _FACTORS[unit]:,.1f} {unit.decode()}iB" if unit else f"{size} B"
+
+
+def _number(word: bytes) -> int:
+    if (number := parse_number(word)) is None:
         raise ConfigurationError(_USAGE)
     return number
 

@@ -87,7 +87,7 @@ def oversized_volumes(replicas: Sequence[Replica]) -> Iterator[str]:
         yield (
             f"full volumes would need up to {max(1, max(excess.values()) >> 20):,} MB more disk space at "
             f"{name_replicas(small)}, counting twice their size: enlarge the disks, or shrink a volume with "
-            "`quorate invoke DIR volume NAME BYTES FILES`"
+            "`quorate volume resize DIR NAME --size BYTES`"
         )
 
 

@@ -50,7 +50,7 @@ def unwrapped(service: Service) -> Service:
 def may_save_configuration(folder: Path) -> bool:
     """Whether `cluster.toml` can be replaced. It cannot if it is a mount point, as a container's configuration often
     is. Nothing is written, since the disk may hang."""
-    return os.access(folder, os.W_OK) and not system.is_mount_point(folder.resolve() / CLUSTER_FILE)
+    return os.access(folder, os.W_OK) and not system.mount_at(folder.resolve() / CLUSTER_FILE)
 
 
 async def keep_trying(write: Callable[[], _Result], telemetry: Telemetry, end: asyncio.Future[bool]) -> _Result:

@@ -11,6 +11,7 @@ from quorate.errors import ConfigurationError
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.clusters import run_quorate
+from support.needs import need_root
 
 
 def client_of(tmp_path, service, settings):
@@ -39,3 +40,19 @@ def test_a_taken_port_is_told_without_waiting_for_the_cluster(tmp_path):
 
     assert (done.returncode, done.stdout) == (2, "")
     assert "name another address" in done.stderr
+
+
+@pytest.mark.parametrize("option", ["--read-only", "--subdir=/a"])
+def test_mount_options_are_refused_without_a_mount(option):
+    assert "need --mount" in CliRunner().invoke(gateway, ["nfs", "client", option]).output
+
+
+@pytest.mark.parametrize(("target", "complaint"), [("cluster", "not empty"), ("link", "cannot be used")])
+def test_a_wrong_mount_point_is_told_without_waiting_for_the_cluster(tmp_path, target, complaint):
+    """`make nfs-guest ARGS=own_mount` tests the mount itself, which needs NFS in the kernel."""
+    need_root()
+    (tmp_path / "link").symlink_to(target)
+    words = ["nfs", client_of(tmp_path, "quorate.files", Settings()), "--listen", f"{LOOPBACK}:{free_ports(1)[0]}"]
+
+    with pytest.raises(ConfigurationError, match=complaint):
+        CliRunner().invoke(gateway, [*words, "--mount", str(tmp_path / "link")], catch_exceptions=False)

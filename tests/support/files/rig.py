@@ -1,4 +1,4 @@
-"""Four replicas of the file service and their mounts, as processes. Nothing of them is left after `close`."""
+"""Replicas of the file service and their mounts, as processes. Nothing of them is left after `close`."""
 
 from __future__ import annotations
 
@@ -45,9 +45,9 @@ def unmount(folder: Path, *, is_lazy: bool = False) -> None:
 
 
 class Rig:
-    def __init__(self, home: Path) -> None:
+    def __init__(self, home: Path, replicas: int = 4) -> None:
         self.home = home.resolve()
-        addresses = [(LOOPBACK, port) for port in free_ports(4)]
+        addresses = [(LOOPBACK, port) for port in free_ports(replicas)]
         self.folders = create_cluster(home / "cluster", addresses, "quorate.files", Settings(durability="sync"))
         self.directory = self.folders.path
         self.client = self.directory / "client"
@@ -57,7 +57,7 @@ class Rig:
 
     def start_replicas(self) -> None:
         """Those that do not run."""
-        for one in set(range(4)) - set(self.replicas):
+        for one in set(range(self.folders.configuration.replica_count)) - set(self.replicas):
             self.replicas[one] = self._start(f"replica-{one}", "replica", self.directory / f"replica-{one}")
 
     def start_traitor(self, one: int, strategy: str, seed: int) -> None:

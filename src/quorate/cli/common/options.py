@@ -38,6 +38,17 @@ timeout_option: Final = click.option(
 )
 
 
+def _refuse_empty(ctx: click.Context, param: click.Parameter, path: str) -> str:
+    if not path:  # as from a variable that is not set
+        raise click.BadParameter("a path cannot be empty; / is the whole volume.")
+    return path
+
+
+subdir_option: Final = click.option(
+    "--subdir", default="/", metavar="PATH", callback=_refuse_empty, help="Mount only this directory of the volume."
+)
+
+
 def log_level_option(
     text: str = "What is logged on standard error.", default: str = "warning"
 ) -> Callable[[_Command], _Command]:

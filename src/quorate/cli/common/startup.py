@@ -84,15 +84,16 @@ class Startup:
     async def wait_for_addresses(self, *addresses: Address | None) -> bool:
         """Wait until these can be listened on."""
         for address in filter(None, addresses):
-            if not await self._unless_stopped(wait_for_address(address.host, self._seconds_left)):
+            if not await self.unless_stopped(wait_for_address(address.host, self._seconds_left)):
                 return False
         return True
 
     async def wait_for_cluster(self, client: AsyncClient) -> bool:
         """Wait until enough replicas are connected."""
-        return await self._unless_stopped(wait_for_cluster(client, self._seconds_left))
+        return await self.unless_stopped(wait_for_cluster(client, self._seconds_left))
 
-    async def _unless_stopped(self, wait: Coroutine[None, None, None]) -> bool:
+    async def unless_stopped(self, wait: Coroutine[None, None, None]) -> bool:
+        """Wait for any other step of the start."""
         began = monotonic()
         waiting, stopping = asyncio.create_task(wait), asyncio.create_task(self.stopped.wait())
         try:

@@ -36,6 +36,11 @@ def charge_user(tx: Transaction, volume: int, uid: int, size: int, files: int) -
     _charge(tx, OF_USERS, (volume, uid), size, files, Errno.EDQUOT)
 
 
+def clear_limits(tx: Transaction, table: Table[Account], *key: int) -> None:
+    """Remove the limits of an account, so that its row goes with its last file."""
+    table.put(tx, replace(table.get(tx, *key), bytes_max=None, files_max=None), *key)
+
+
 def _charge(tx: Transaction, table: Table[Account], key: tuple[int, ...], size: int, files: int, errno: Errno) -> None:
     if not size and not files:
         return

@@ -66,6 +66,19 @@ def entries_after(tx: Transaction, directory: Inode, cookie: int) -> Iterator[En
         yield from (entry for entry in _decode_page(page) if entry.cookie > cookie)
 
 
+def pop_page(tx: Transaction, directory: Inode) -> list[Entry]:
+    """Remove and return the first entries of a directory that no client can reach. Link counts stay as they are."""
+    data = next(trees.blocks_from(tx, directory.contents, 0), None)
+    if data is None:
+        return []
+    entries = _decode_page(data)
+    for entry in entries:
+        _NAMES.put(tx, None, directory.number, entry.name)
+    contents = trees.write(tx, directory.contents, entries[0].cookie // _COOKIES_A_PAGE, b"")
+    inodes.save(tx, replace(directory, contents=contents))
+    return entries
+
+
 def set_name(run: Execution, number: int, name: bytes, inode: Inode | None) -> Inode:
     """Let a name stand for an inode, or for nothing. Returns the directory. A name that stays keeps its cookie."""
     tx = run.tx

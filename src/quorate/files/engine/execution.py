@@ -9,10 +9,10 @@ from quorate.files.engine.inodes import INODES, Inode
 from quorate.files.engine.transaction import Table, Transaction
 from quorate.files.protocol.calls import Call
 from quorate.files.protocol.errors import Errno, Refused
-from quorate.files.protocol.operations import FOUND
+from quorate.files.protocol.operations import DEFAULT_VOLUME, FOUND, ROOT
 
 VOLUME_NAMES: Final = Table("volume name", bytes)
-"""By the volume's root."""
+"""By the volume's root. A removed volume has no row."""
 
 
 class Execution:
@@ -38,6 +38,10 @@ class Execution:
     def inode(self, number: int) -> Inode:
         """The inode that a client names. One outside its volumes looks like one that is gone."""
         inode = INODES.find(self.tx, self.found if number == FOUND else number)
-        if inode is None or (self.context.prefixes and not self.may_use(VOLUME_NAMES.get(self.tx, inode.volume))):
+        if inode is None or not self._reaches(inode.volume):
             raise Refused(Errno.ESTALE)
         return inode
+
+    def _reaches(self, volume: int) -> bool:
+        name = DEFAULT_VOLUME if volume == ROOT else VOLUME_NAMES.find(self.tx, volume)  # saves most calls a read
+        return name is not None and self.may_use(name)

@@ -46,6 +46,16 @@ def is_alive(tx: Transaction, lease: int) -> bool:
     return term is not None and term.ends is not None
 
 
+def alive(tx: Transaction) -> list[tuple[int, bytes, int]]:
+    """The number, the client and the end of each lease that lasts."""
+    return [(lease, term.client, term.ends) for lease, term in _TERMS.get(tx).items() if term.ends is not None]
+
+
+def claimed_files(tx: Transaction, lease: int) -> list[int]:
+    """The inodes that a lease holds or locks."""
+    return list(_CLAIMED.get(tx, lease))
+
+
 def need_lease(run: Execution) -> None:
     """Refuse with ETIME unless the call names a lease of this client that lasts."""
     need(is_alive(run.tx, run.lease) and _TERMS.get(run.tx)[run.lease].client == run.context.client, Errno.ETIME)

@@ -18,6 +18,7 @@ class Chore(IntEnum):
     RECLAIM = 0
     LEASES = 1
     WAITERS = 2
+    REMOVAL = 4
 
 
 _DEADLINES: Final = Table("schedule", dict[Chore, int], {})

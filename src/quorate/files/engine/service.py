@@ -7,7 +7,20 @@ from typing import Any, Final
 
 from quorate import features
 from quorate.core.ports import Context
-from quorate.files.engine import attributes, blocks, contents, leases, locks, names, renaming, schedule, volumes, xattrs
+from quorate.files.engine import (
+    attributes,
+    blocks,
+    contents,
+    holders,
+    leases,
+    locks,
+    names,
+    removal,
+    renaming,
+    schedule,
+    volumes,
+    xattrs,
+)
 from quorate.files.engine.answers import Memo
 from quorate.files.engine.execution import Execution
 from quorate.files.engine.transaction import Transaction
@@ -22,6 +35,9 @@ HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
     operations.ListVolumes: volumes.list_volumes,
     operations.GetSpace: volumes.get_space,
     operations.SetVolume: volumes.set_volume,
+    operations.RemoveVolume: removal.remove_volume,
+    operations.ListLeases: holders.list_leases,
+    operations.ListClaims: holders.list_claims,
     operations.SetQuota: volumes.set_quota,
     operations.GetAttributes: attributes.get_attributes,
     operations.Access: attributes.access,
@@ -56,10 +72,17 @@ HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
     operations.GetLock: locks.get_lock,
     operations.WaitForLock: locks.wait_for_lock,
 }
+_FIRST_FORMATS: Final[dict[type, int]] = {
+    operations.WaitForLock: features.FAIR_LOCKS,
+    operations.RemoveVolume: features.VOLUME_ADMINISTRATION,
+    operations.ListLeases: features.VOLUME_ADMINISTRATION,
+    operations.ListClaims: features.VOLUME_ADMINISTRATION,
+}
 _STEP_WORK: Final = 20_000
 """What a step of a call costs besides its accesses to the store."""
 _CHORES: Final = {
     schedule.Chore.RECLAIM: blocks.reclaim,
+    schedule.Chore.REMOVAL: removal.delete_slice,
     schedule.Chore.LEASES: leases.expire,
     schedule.Chore.WAITERS: locks.expire_waiters,
 }
@@ -152,6 +175,7 @@ class FileService(StoreService):
 def _decode(operation: bytes, state_format: int) -> Call | None:
     """None: the call is malformed, or looks so to the older replicas of this state format."""
     call = decode_call(operation)
-    if call is None or state_format >= features.FAIR_LOCKS:
-        return call
-    return None if any(isinstance(step, operations.WaitForLock) for step in (*call.after, call.operation)) else call
+    if call is None:
+        return None
+    needed = max(_FIRST_FORMATS.get(type(step), 0) for step in (*call.after, call.operation))
+    return call if state_format >= needed else None

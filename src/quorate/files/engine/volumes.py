@@ -80,6 +80,13 @@ def provide(tx: Transaction, wanted: operations.SetVolume, now: int) -> int:
     return root
 
 
+def unregister(tx: Transaction, name: bytes) -> None:
+    """Free the name of a volume, which makes all its inodes unreachable."""
+    roots = dict(_ROOTS.get(tx))
+    VOLUME_NAMES.put(tx, None, roots.pop(name))
+    _ROOTS.put(tx, roots)
+
+
 def fit_first_volume(tx: Transaction, capacity: int) -> None:
     """Shrink the first volume so that its free space fits into *capacity* bytes of disk."""
     root = _ROOTS.get(tx)[FIRST_VOLUME.volume]

@@ -6,7 +6,6 @@ import ctypes
 import errno
 import io
 import os
-import re
 import shutil
 import socket
 import subprocess
@@ -16,11 +15,13 @@ from typing import Final, NamedTuple
 from quorate import system
 from quorate.errors import ConfigurationError
 from quorate.files.fuse.wire import TRANSFER_BYTES
+from quorate.files.mount_points import need_empty
 
 DEVICE: Final = "/dev/fuse"
 _HELPER: Final = "fusermount3"
 _TYPE: Final = "fuse.quorate"
 _MS_RDONLY: Final = 1
+_MS_NOEXEC: Final = 8
 _MS_NOSUID_AND_NODEV: Final = 2 | 4
 """Any client of the volume may claim to be root, so its files must give no rights on this machine."""
 _MNT_DETACH_AND_NOFOLLOW: Final = 2 | 8
@@ -34,6 +35,7 @@ class Options(NamedTuple):
     """What `df` and `mount` call it."""
     is_for_all_users: bool = False
     is_read_only: bool = False
+    is_noexec: bool = False
 
     @property
     def of_fuse(self) -> list[str]:
@@ -53,13 +55,7 @@ def prepare(folder: Path) -> Path:
     unmount_if_dead(folder)
     if is_mounted(folder):
         raise ConfigurationError(f"{folder} is mounted already")
-    try:
-        if not folder.exists():
-            folder.mkdir()
-        if os.listdir(folder):
-            raise ConfigurationError(f"{folder} is not empty, and a mount would hide its files: name another folder")
-    except OSError as error:
-        raise ConfigurationError(f"{folder} cannot be used as a folder to mount on: {error.strerror}") from None
+    need_empty(folder)
     return folder
 
 
@@ -70,13 +66,13 @@ def mount(folder: Path, options: Options) -> int:
 
 def mount_directly(folder: Path, options: Options) -> int:
     """`mount` for root."""
-    flags = ctypes.c_ulong(_MS_NOSUID_AND_NODEV | (_MS_RDONLY if options.is_read_only else 0))
+    flags = ctypes.c_ulong(_MS_NOSUID_AND_NODEV | _MS_RDONLY * options.is_read_only | _MS_NOEXEC * options.is_noexec)
     try:
         device = os.open(DEVICE, os.O_RDWR)
     except OSError as error:
         raise ConfigurationError(f"{DEVICE} cannot be opened: {error.strerror}") from None
     data = ",".join([f"fd={device},rootmode=40000,user_id={os.getuid()},group_id={os.getgid()}", *options.of_fuse])
-    if reason := _call("mount", options.source.encode(), bytes(folder), _TYPE.encode(), flags, data.encode()):
+    if reason := _call("mount", os.fsencode(options.source), bytes(folder), _TYPE.encode(), flags, data.encode()):
         os.close(device)
         raise ConfigurationError(f"{folder} cannot be mounted: {reason}; in a container, root needs CAP_SYS_ADMIN")
     return device
@@ -84,7 +80,9 @@ def mount_directly(folder: Path, options: Options) -> int:
 
 def mount_through_helper(folder: Path, options: Options) -> int:
     """`mount` for any user. The helper sets nosuid and nodev, and sends the device over a socket."""
-    words = [f"fsname={options.source}", "subtype=quorate", "ro" if options.is_read_only else "rw", *options.of_fuse]
+    source = options.source.replace("\\", "\\\\").replace(",", "\\,")
+    flags = ["ro" if options.is_read_only else "rw", "noexec" if options.is_noexec else "exec"]
+    words = [f"fsname={source}", "subtype=quorate", *flags, *options.of_fuse]
     ours, theirs = socket.socketpair()
     with ours:
         with theirs:
@@ -106,12 +104,8 @@ def clone(mounted: int) -> io.FileIO:
 
 def is_mounted(folder: Path) -> bool:
     """Whether a volume is mounted on this full path, dead or alive."""
-    for line in Path("/proc/self/mounts").read_bytes().split(b"\n")[:-1]:
-        _, place, kind, *_ = line.split(b" ")
-        place = re.sub(rb"\\([0-7]{3})", lambda escape: bytes([int(escape[1], 8)]), place)
-        if (place, kind) == (bytes(folder), _TYPE.encode()):
-            return True
-    return False
+    found = system.mount_at(folder)
+    return found is not None and found.kind == _TYPE
 
 
 def unmount_if_dead(folder: Path) -> None:

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from stat import S_ISDIR
 from typing import Any, Final, NamedTuple
 
 from quorate.client.aio import AsyncClient
 from quorate.client.request_sizes import largest_operation
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed
-from quorate.files.client import AsyncFiles
+from quorate.files.client import AsyncFiles, refusal
 from quorate.files.fuse import device, wire
 from quorate.files.fuse.cluster import Cluster, log
 from quorate.files.fuse.job import Volume
@@ -23,7 +25,7 @@ from quorate.files.fuse.room import Room
 from quorate.files.fuse.root import Root
 from quorate.files.fuse.server import Server
 from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
-from quorate.files.protocol.operations import GetRoot, GetSpace, ListVolumes
+from quorate.files.protocol.operations import GetRoot, GetSpace, ListVolumes, Lookup
 from quorate.files.protocol.results import Attributes
 
 FAREWELL_SECONDS: Final = 10
@@ -41,8 +43,10 @@ class Wanted(NamedTuple):
     folder: Path
     """From `device.prepare`."""
     volume: str
-    is_for_all_users: bool
+    options: device.Options
     lease_seconds: int
+    subdir: str = "/"
+    """The directory of the volume that becomes the root of the mount."""
 
 
 async def open_volume(client: AsyncClient, wanted: Wanted) -> Volume:
@@ -51,7 +55,7 @@ async def open_volume(client: AsyncClient, wanted: Wanted) -> Volume:
     if batch_bytes < wire.TRANSFER_BYTES:
         raise ConfigurationError("a mount needs a cluster whose request_bytes_max is 256 KiB or more")
     files = AsyncFiles(client)
-    cluster, top = Cluster(files), await _find_root(files, wanted.volume)
+    cluster, top = Cluster(files), await _find_subdir(files, wanted)
     root = Root(cluster, top, await files.run(GetSpace(top.inode)))
     lease = Lease(cluster, wanted.lease_seconds)
     try:
@@ -70,9 +74,22 @@ async def _find_root(files: AsyncFiles, name: str) -> Attributes:
         raise ConfigurationError(f"this client has no volume {name!r}; with --volume it can mount: {others}") from None
 
 
+async def _find_subdir(files: AsyncFiles, wanted: Wanted) -> Attributes:
+    found = await _find_root(files, wanted.volume)
+    try:
+        for name in filter(None, os.fsencode(wanted.subdir).split(b"/")):
+            found = (await files.run(Lookup(found.inode, name))).file
+        if not S_ISDIR(found.mode):
+            raise refusal(errno.ENOTDIR)
+    except OSError as error:
+        remedy = f"name a directory of the volume {wanted.volume}, without symbolic links"
+        raise ConfigurationError(f"--subdir {wanted.subdir}: {error.strerror}; {remedy}") from None
+    return found
+
+
 async def serve(volume: Volume, wanted: Wanted, announce: Callable[[device.Options], None]) -> None:
     """Mount the volume until the folder is unmounted, or this is cancelled. Raises RequestFailed if writes are lost."""
-    options = device.Options(f"quorate:{wanted.volume}", wanted.is_for_all_users, is_read_only=not volume.lease.number)
+    options = wanted.options if volume.lease.number else wanted.options._replace(is_read_only=True)
     chores = [asyncio.create_task(volume.lease.keep()), asyncio.create_task(_flush_now_and_then(volume.open_files))]
     server = None
     try:

@@ -18,6 +18,8 @@ BLOCKS_MAX: Final = 3
 """The most blocks of one `ReadBlocks`. Four would not fit into the answer to a READ (RO-8)."""
 ENTRIES_MAX: Final = 1024
 """The most entries of one listing."""
+CLAIMS_LISTED_MAX: Final = 128
+"""Maximum number of files that one `ListClaims` examines."""
 XATTR_BYTES_MAX: Final = 60 << 10
 """The names and values of all extended attributes of a file."""
 XATTRS_MAX: Final = 256

@@ -76,6 +76,23 @@ class SetVolume(Operation[results.Space], frozen=True):
     files_max: Number
 
 
+class RemoveVolume(Operation[results.Done], frozen=True):
+    """Remove a volume other than the default one, with all its files. For administrators, from state format 4 on."""
+
+    volume: bytes
+
+
+class ListLeases(Query[results.LeaseList], frozen=True):
+    """The leases of all clients. For administrators, from state format 4 on."""
+
+
+class ListClaims(Query[results.ClaimList], frozen=True):
+    """The files that a lease holds or locks, from the inode *first* on. For administrators, from state format 4 on."""
+
+    lease: Number
+    first: Number = 0
+
+
 class SetQuota(Operation[results.Space], frozen=True):
     """Limit what a user owns in the volume of an inode; None: no limit. For administrators."""
 

@@ -167,6 +167,37 @@ class HeldLock(Struct, frozen=True, array_like=True):
     pid: int
 
 
+class LeaseHolder(Struct, frozen=True, array_like=True):
+    """A lease, with the public key of its client."""
+
+    number: int
+    client: bytes
+    ends: int
+
+
+class LeaseList(Result, frozen=True):
+    """The leases that have not ended."""
+
+    leases: list[LeaseHolder]
+
+
+class Claim(Struct, frozen=True, array_like=True):
+    """A file that a lease holds or locks."""
+
+    volume: bytes | None
+    """None: the volume was removed."""
+    inode: int
+    locks: list[HeldLock]
+
+
+class ClaimList(Result, frozen=True):
+    """A part of a lease's files."""
+
+    claims: list[Claim]
+    next: int | None
+    """The `first` of the next part; None: this is the last."""
+
+
 class Conflict(Result, frozen=True):
     """A lock that is in the way, if there is one."""
 
