@@ -33,7 +33,7 @@ _SHUNNED_SECONDS: Final = 2.0
 
 def is_large(call: Call) -> bool:
     """Whether it is a read for which a second round trip costs less than the bytes of all other replicas."""
-    return isinstance(call.operation, Read) and call.operation.count > _BLOCK and call.only_reads
+    return isinstance(call.operation, Read) and call.operation.count > limits.SMALL_READ_BYTES and call.only_reads
 
 
 class LargeReads:

@@ -686,7 +686,7 @@ def test_a_listing_leaves_out_newer_names_until_it_is_rewound(run):
         assert await names_after(kernel, one, 0) == [b".", b"..", b"new"]
         for handle in (one, other):
             assert await kernel.ask(1, wire.Opcode.RELEASEDIR, wire.ROOT_NODE, struct.pack("=Q16x", handle)) == 0
-        assert not volume.open_files.listing_ends
+        assert not volume.open_files.listings.ends
 
     run(scenario())
 

@@ -17,6 +17,7 @@ from quorate.files.fuse.open_files import OpenFiles
 from quorate.files.fuse.room import Room
 from quorate.files.fuse.root import Root
 from quorate.files.protocol import operations as op
+from quorate.files.protocol.calls import decode_call
 from support.files.machine import Machine
 
 
@@ -29,11 +30,13 @@ class Client:
     def __init__(self):
         self.machine, self.answers_to_lose, self.quorum = Machine(), 0, asyncio.Event()
         self.quorum.set()
+        self.sent = []
 
     async def invoke(self, operation, timeout):
         await self.quorum.wait()
         await asyncio.sleep(self.delay)
         self.calls += 1
+        self.sent.append(decode_call(operation).operation)
         answer = self.machine.service.execute(operation, self.machine.context())
         if self.answers_to_lose:
             self.answers_to_lose -= 1

@@ -10,9 +10,12 @@ from typing import Final, Literal
 from quorate.files.client import refusal
 from quorate.files.fuse import wire
 from quorate.files.fuse.job import Job
+from quorate.files.fuse.open_files import OpenFile
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.results import Attributes
 
+JUST_OPENED: Final = wire.SECOND // 50
+"""How long the attributes that `open` has got answer the next `fstat`."""
 _GETATTR: Final = Struct("=I")
 _BEFORE_A_READ: Final = 1
 """The kernel asks for itself, and not for `stat`."""
@@ -60,13 +63,21 @@ async def get_attributes(job: Job) -> bytes:
 async def _attributes_after_writes(job: Job) -> Attributes:
     """The attributes of a file. They may include a `write` that is still under way, so they are held back until the
     kernel has its answer."""
-    calls = job.open_files.write_calls(job.inode)
+    opened = job.open_files.find(job.inode)
+    calls = None if opened is None else opened.write_calls
     answered = 0 if calls is None else calls.answered
     await job.open_files.flush(job.inode)
-    file = await job.ask(op.GetAttributes(job.inode))
+    file = _just_opened(job, opened) or await job.ask(op.GetAttributes(job.inode))
     if calls is not None and calls.begun > answered:
         await job.wait_for(calls.until_taken_in)
     return file
+
+
+def _just_opened(job: Job, opened: OpenFile | None) -> Attributes | None:
+    if opened is None or opened.at_open is None or job.lease.lockers(job.inode):  # a lock may be lost
+        return None
+    file, changes, uptime = opened.at_open
+    return file if changes == job.lease.changes and job.lease.clock.uptime() < uptime + JUST_OPENED else None
 
 
 async def set_attributes(job: Job) -> bytes:
@@ -74,15 +85,15 @@ async def set_attributes(job: Job) -> bytes:
         async with job.open_files.turn(job.inode):
             return wire.misleading_attributes(await job.ask(op.GetAttributes(job.inode)))
     wanted = _wanted(job)
-    async with job.open_files.turn(job.inode):
-        file = (await job.change(wanted)).after
-        job.root.note(file)
-        job.open_files.special.note(file)
-        if wanted.uid is not None:
-            job.open_files.note_owner(file)
-            job.room.forget()
-        if wanted.size == 0:  # a file that is written anew lacks nothing
-            job.open_files.untold.pop(job.inode, None)
+    change = await job.open_files.change(job.inode, wanted, job.author)
+    file = change.after
+    job.root.note(file)
+    job.open_files.special.note(file)
+    job.open_files.note_owner(file)
+    if file.uid != change.before.uid:
+        job.room.forget(file.uid)
+    if wanted.size == 0:  # a file that is written anew lacks nothing
+        job.open_files.untold.pop(job.inode, None)
     # The kernel takes this mtime without checking its cached contents, and so would miss another mount's write.
     return wire.misleading_attributes(file)
 
@@ -112,9 +123,14 @@ async def get_space(job: Job) -> bytes:
 
 async def get_xattr(job: Job) -> bytes:
     [name] = job.request.names(_GETXATTR.size)
-    if not name.startswith(_NAMESPACES):  # the kernel and `ls` ask for others all the time
-        raise refusal(errno.EOPNOTSUPP)
+    _need_namespace(name)
     return _fitted(job, (await job.ask(op.GetXattr(job.inode, name))).data)
+
+
+def _need_namespace(name: bytes) -> None:
+    """The service would refuse too, but the kernel, `ls` and `cp -a` try other namespaces all the time."""
+    if not name.startswith(_NAMESPACES):
+        raise refusal(errno.EOPNOTSUPP)
 
 
 async def list_xattrs(job: Job) -> bytes:
@@ -133,6 +149,7 @@ def _fitted(job: Job, value: bytes) -> bytes:
 async def set_xattr(job: Job) -> bytes:
     [flags] = _SETXATTR.unpack_from(job.request.body)
     name, _, value = job.request.body[_SETXATTR.size :].partition(b"\0")
+    _need_namespace(name)
     conditions: list[bool | None] = [must_exist for flag, must_exist in _MUST_EXIST.items() if flags & flag]
     *first, last = (op.SetXattr(job.inode, name, value, must_exist) for must_exist in conditions or [None])
     await job.lease.change(last, job.author, first)
@@ -140,5 +157,7 @@ async def set_xattr(job: Job) -> bytes:
 
 
 async def remove_xattr(job: Job) -> bytes:
-    await job.change(op.RemoveXattr(job.inode, *job.request.names()))
+    [name] = job.request.names()
+    _need_namespace(name)
+    await job.change(op.RemoveXattr(job.inode, name))
     return b""

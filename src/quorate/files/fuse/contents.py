@@ -16,11 +16,11 @@ from quorate.files.client import refusal
 from quorate.files.fuse import wire
 from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
-from quorate.files.fuse.open_files import Handle, OpenFile
+from quorate.files.fuse.open_files import Handle, OpenFile, Snapshot
 from quorate.files.fuse.opening import TRIES, new_handle, open_inode, open_name
 from quorate.files.fuse.room import cost_of
 from quorate.files.protocol import operations as op
-from quorate.files.protocol.limits import ALLOCATION_BYTES_MAX, TRANSFER_BYTES_MAX
+from quorate.files.protocol.limits import ALLOCATION_BYTES_MAX, SMALL_READ_BYTES, TRANSFER_BYTES_MAX
 from quorate.files.protocol.results import Attributes, Data
 
 _OPEN: Final = Struct("=I")
@@ -40,7 +40,10 @@ _WRITE_BACK_SECONDS: Final = 1.0
 
 async def open_file(job: Job) -> bytes:
     [flags] = _OPEN.unpack_from(job.request.body)
+    changes = job.lease.changes
     handle, file = await open_inode(job, job.inode, flags)
+    is_first = handle.file.seen is None  # otherwise the kernel may have newer attributes
+    handle.file.at_open = Snapshot(file, changes, job.lease.clock.uptime()) if is_first else None
     handle.file.seen = handle.file.seen or file
     try:
         await _show_changes(job, handle.file, file.ctime)
@@ -120,6 +123,10 @@ async def read(job: Job) -> bytes:
     have dropped the page since. Read anew without those bytes, it would stay so, and a mapping would write it back."""
 
     async def ask(offset: int, count: int) -> Data:
+        if file.seen is not None and file.seen.size - offset <= SMALL_READ_BYTES < count:
+            rest = await job.ask_for_all(op.Read(job.inode, offset, SMALL_READ_BYTES, op.Opened.YES))
+            if rest.file.size - offset <= SMALL_READ_BYTES:  # otherwise the file has grown
+                return rest
         return await job.ask_for_all(op.Read(job.inode, offset, count, op.Opened.YES))
 
     async def read_after(write: asyncio.Event | None) -> bytes:

@@ -92,6 +92,10 @@ class Gathered:
         size = min(count, max((at + len(data) - offset for at, data in written), default=0))
         return Unsent(pieces, max(0, size), any(len(data) == count for _, data in pieces))
 
+    def can_precede(self, author: Author) -> bool:
+        """Whether there are writes, and they all fit into one call with another operation of this author."""
+        return len(self._batches) == 1 and self._has_room(author, Reach.ALL, 0)
+
     def take(self) -> list[Batch]:
         """Remove all batches."""
         batches, self._batches = self._batches, []

@@ -45,6 +45,8 @@ class Lease:
         """By inode: who has locks on it, and through which handle."""
         self.number = 0
         """0: there is none now."""
+        self.changes = 0
+        """How many calls have ended that may have changed or locked a file."""
         self.epoch = 0
         """It grows when locks are lost, and when the last of them is given up. A change that was asked for in one epoch
         is never made in another."""
@@ -178,6 +180,8 @@ class Lease:
                 if error.errno != errno.ETIME:
                     raise
                 self._note_end(number)
+            finally:
+                self.changes += bool(after) or not isinstance(operation, op.Hold | op.Release)
         raise refusal(errno.EIO)
 
     async def _current(self) -> int:

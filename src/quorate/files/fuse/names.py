@@ -12,6 +12,7 @@ from typing import Final
 from quorate.files.client import refusal
 from quorate.files.fuse import wire
 from quorate.files.fuse.job import Job
+from quorate.files.fuse.listings import page_query
 from quorate.files.fuse.opening import open_name
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.results import Attributes
@@ -65,7 +66,7 @@ async def open_directory(job: Job) -> bytes:
 
 
 async def release_directory(job: Job) -> bytes:
-    job.open_files.listing_ends.pop(wire.HANDLE.unpack_from(job.request.body)[0], None)
+    job.open_files.listings.close(wire.HANDLE.unpack_from(job.request.body)[0])
     return b""
 
 
@@ -77,11 +78,13 @@ async def do_nothing(job: Job) -> bytes:
 async def read_directory(job: Job) -> bytes:
     """The kernel's offset is the cookie. Newer names are left out, or a program that renames each would never end."""
     handle, cookie, room = _READDIR.unpack_from(job.request.body)
-    ends = job.open_files.listing_ends
-    count, until = room // wire.ENTRY_BYTES_MIN, ends.get(handle) if cookie else None
-    listing = await job.ask(op.ReadDirectory(job.inode, cookie, count, opened=op.Opened.YES, until=until))
-    ends[handle] = listing.last_cookie
-    return wire.listing(listing.entries, room)
+    listings = job.open_files.listings
+    entries = listings.buffered(handle, cookie)
+    if entries is None:
+        page = await job.ask(page_query(job.inode, cookie, listings.ends.get(handle) if cookie else None))
+        listings.add(handle, cookie, page)
+        entries = page.entries
+    return wire.listing(entries, room)
 
 
 async def read_link(job: Job) -> bytes:

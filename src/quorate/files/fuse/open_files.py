@@ -8,19 +8,20 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import count
-from typing import Final
+from typing import Final, NamedTuple
 
-from quorate.files.client import refusal
+from quorate.files.client import R, refusal
 from quorate.files.fuse.cluster import log
 from quorate.files.fuse.gathering import Author, Batch, Gathered
 from quorate.files.fuse.lease import Lease
+from quorate.files.fuse.listings import Listings
 from quorate.files.fuse.moves import Moves
 from quorate.files.fuse.pages import CachedPages
 from quorate.files.fuse.reading import Cache, Extents
 from quorate.files.fuse.second_tries import SecondTries
 from quorate.files.fuse.special_files import SpecialFiles
 from quorate.files.fuse.write_calls import WriteCalls
-from quorate.files.protocol.operations import Opened, Reach, Write
+from quorate.files.protocol.operations import Opened, Operation, Reach, Write
 from quorate.files.protocol.results import Attributes
 
 HANDLES_MAX: Final = 65_536
@@ -28,6 +29,15 @@ GATHERED_BYTES_MAX: Final = 32 << 20
 """Above this, in all files together, each write waits for the cluster."""
 _KEPT_SECONDS: Final = 5.0
 """So long a file is held after a lookup, for the `open` that may follow."""
+
+
+class Snapshot(NamedTuple):
+    """Attributes that the cluster has just returned."""
+
+    file: Attributes
+    changes: int
+    """`Lease.changes` before they were asked for."""
+    uptime: int
 
 
 @dataclass(eq=False)
@@ -46,6 +56,8 @@ class OpenFile:
     of the one who got it."""
     seen: Attributes | None = None
     """What the kernel has learnt of it last."""
+    at_open: Snapshot | None = None
+    """For the `fstat` with which most programs follow `open`."""
     owner: int | None = None
     """Whom this mount has given it to since."""
     may_be_stale: bool = False
@@ -98,8 +110,7 @@ class OpenFiles:
         self.untold: Final[dict[int, int]] = {}
         """By inode, the oldest first: the errno of a failed write that no `write` or `fsync` has told. It outlasts the
         handles, so that `sync FILE` finds what a shell's `>` has ignored."""
-        self.listing_ends: Final[dict[int, int]] = {}
-        """By the handle of a directory: its last cookie when the listing began."""
+        self.listings: Final = Listings()
         self.second_tries: Final = SecondTries()
         self.moves: Final = Moves()
         self.special: Final = SpecialFiles()
@@ -119,9 +130,9 @@ class OpenFiles:
         """Whether all files together have gathered too much."""
         return sum(self.unwritten.values()) > GATHERED_BYTES_MAX
 
-    def write_calls(self, inode: int) -> WriteCalls | None:
+    def find(self, inode: int) -> OpenFile | None:
         """None: the file is not open."""
-        return None if (file := self._files.get(inode)) is None else file.write_calls
+        return self._files.get(inode)
 
     def open_for_writing(self) -> list[int]:
         """The files that programs may change, also through a mapping."""
@@ -188,6 +199,7 @@ class OpenFiles:
         before, file.seen, file.owner = file.seen, now, None
         if before is None or before.ctime != now.ctime:  # a read shows at least what `stat` has shown
             file.cache.doubt()
+        file.at_open = None
         if before is not None and (before.size, before.mtime) == (now.size, now.mtime) and before.ctime != now.ctime:
             file.may_be_stale = True
         return file if file.may_be_stale else None
@@ -221,22 +233,54 @@ class OpenFiles:
             return
         async with file.turn:
             try:
-                for batch in file.gathered.take():
-                    await self._send(file, batch)
+                await self._send_gathered(file)
                 yield
             finally:
                 file.cache.doubt()
+
+    async def change(self, inode: int, operation: Operation[R], author: Author) -> R:
+        """Change a file in its turn, if possible in one call with its gathered writes."""
+        file = self._files.get(inode)
+        if file is None:
+            return await self._lease.change(operation, author)
+        async with file.turn:
+            try:
+                if file.gathered.can_precede(author):
+                    return await self._send_with(file, operation)
+                await self._send_gathered(file)
+                return await self._lease.change(operation, author)
+            finally:
+                file.cache.doubt()
+
+    async def _send_with(self, file: OpenFile, operation: Operation[R]) -> R:
+        [batch] = file.gathered.take()
+        try:
+            result = await self._lease.change(operation, batch.author, _writes(file.inode, batch, batch.reach))
+        except OSError as error:
+            if error.errno != errno.EIO:  # nothing has changed, and each part needs its own outcome
+                await self._send(file, batch)
+                return await self._lease.change(operation, batch.author)
+            self._keep_failure(file, batch, error)
+            self._note_answered(file, batch)
+            raise
+        self._note_answered(file, batch)
+        return result
+
+    async def _send_gathered(self, file: OpenFile) -> None:
+        for batch in file.gathered.take():
+            await self._send(file, batch)
 
     async def _send(self, file: OpenFile, batch: Batch) -> None:
         try:
             await self._commit(file.inode, batch, batch.reach)
         except OSError as error:
-            log.warning("write-failed", extra={"fields": {"inode": file.inode, "reason": error.strerror}})
-            self.failed_bytes += batch.size
-            self._keep_failure(file, error.errno or errno.EIO)
+            self._keep_failure(file, batch, error)
             if error.errno in (errno.ENOSPC, errno.EDQUOT):  # `fallocate` has promised that its room can be written
                 with suppress(OSError):
                     await self._commit(file.inode, batch, Reach.ALLOCATED)
+        self._note_answered(file, batch)
+
+    def _note_answered(self, file: OpenFile, batch: Batch) -> None:
         file.cache.doubt()  # reads may go on from here, though the turn is not over
         self.unwritten_pieces -= len(batch.pieces)
         self.unwritten[file.inode] -= batch.size
@@ -244,12 +288,19 @@ class OpenFiles:
             del self.unwritten[file.inode]
 
     async def _commit(self, inode: int, batch: Batch, reach: Reach) -> None:
-        *first, last = (Write(inode, at, bytes(data), Opened.YES, batch.time, reach) for at, data in batch.pieces)
+        *first, last = _writes(inode, batch, reach)
         await self._lease.change(last, batch.author, first)
 
-    def _keep_failure(self, file: OpenFile, failure: int) -> None:
+    def _keep_failure(self, file: OpenFile, batch: Batch, error: OSError) -> None:
+        log.warning("write-failed", extra={"fields": {"inode": file.inode, "reason": error.strerror}})
+        self.failed_bytes += batch.size
+        failure = error.errno or errno.EIO
         for handle in file.handles:
             handle.failure, handle.fails_next_write = failure, True
         self.untold[file.inode] = failure
         if len(self.untold) > HANDLES_MAX:
             del self.untold[next(iter(self.untold))]
+
+
+def _writes(inode: int, batch: Batch, reach: Reach) -> list[Write]:
+    return [Write(inode, at, bytes(data), Opened.YES, batch.time, reach) for at, data in batch.pieces]

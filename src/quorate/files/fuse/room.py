@@ -61,9 +61,9 @@ class Room:
         finally:
             self._committing -= cost_of(size)
 
-    def forget(self) -> None:
-        """A file has gone to another user's quota."""
-        self._shares.clear()
+    def forget(self, owner: int) -> None:
+        """A file has gone to this user's quota."""
+        self._shares.pop(owner, None)
 
     def _left(self, share: _Share) -> int:
         return share.size - (self._taken - share.taken_before)

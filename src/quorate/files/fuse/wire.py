@@ -103,8 +103,6 @@ _BLOCK_BYTES: Final = 64 << 10
 _BACKGROUND_REQUESTS: Final = 64
 _PAGES_A_REQUEST: Final = 256
 
-ENTRY_BYTES_MIN: Final = _DIRENT.size + 8
-
 
 class Request(NamedTuple):
     """What the kernel asks, and for whom."""

@@ -12,6 +12,8 @@ DEPTH_MAX: Final = 2048
 """A rename looks at so many ancestors of a directory at most."""
 TRANSFER_BYTES_MAX: Final = 1 << 20
 """The most bytes of one read or write."""
+SMALL_READ_BYTES: Final = 64 << 10
+"""A client makes a read of up to this size in one round trip, and a larger one in two."""
 ALLOCATION_BYTES_MAX: Final = 64 << 10
 """The most bytes of one `Allocate`. It then costs replicas no more than a short write can."""
 BLOCKS_MAX: Final = 3
