@@ -128,6 +128,17 @@ def test_an_interrupted_repair_is_not_taken_for_a_whole_state():
     assert engine.values == source.tree.nodes.engine.values
 
 
+def test_the_scrubber_rests_between_passes_over_the_same_tree():
+    store, path = filled(engine := MemoryEngine()), path_of_block(190)
+    store.tree.scrub(1)
+    engine.values[key_of(path, store.tree.nodes.digest_at(store.tree.root, path))] = b"rotten"
+    for _ in range(tree.RESTING_ROUNDS):
+        store.tree.scrub(1)
+    assert store.tree.damage is None
+    store.tree.scrub(1)
+    assert store.tree.damage is not None
+
+
 def test_scrubbing_finds_a_rotten_node_and_only_that_is_fetched(monkeypatch):
     monkeypatch.setattr(tree, "SCRUBBED_A_ROUND", 200_000)
     source, store = filled(MemoryEngine()), filled(engine := MemoryEngine())

@@ -22,6 +22,8 @@ CHANGED_BYTES_MAX: Final = 16 << 20
 COST_A_CALL: Final = 512 << 10
 """One call of `digest` does so much work. That takes about a millisecond."""
 SCRUBBED_A_ROUND: Final = 4 << 20
+RESTING_ROUNDS: Final = 240
+"""The pause between two passes of the scrubber over the same tree: a minute by default."""
 COLLECTED_A_ROUND: Final = 256
 PRUNE_AFTER_BYTES: Final = 4 << 20
 """A smaller transfer fits into the reserve, and is not worth giving up the old state."""
@@ -54,6 +56,7 @@ class Tree:
         self._is_trusted = True
         self._staged_bytes, self._prune_after = 0, PRUNE_AFTER_BYTES
         self._scrubbed: Path = ()
+        self._scrubbed_root, self._rounds_to_rest = EMPTY, 0
         self._opened_at = stable
 
     def open(self, engine: Engine, sequence_number: int = 0, root: bytes = EMPTY) -> None:
@@ -232,8 +235,13 @@ class Tree:
         """Check the next nodes of a held checkpoint, and remove some garbage."""
         if self._is_busy():
             return
-        with suppress(StoreDamaged):  # it is noted
-            self._scrubbed = self._check_from(self._scrubbed, self._roots.held.get(sequence_number, EMPTY))
+        root = self._roots.held.get(sequence_number, EMPTY)
+        if self._rounds_to_rest and root == self._scrubbed_root:
+            self._rounds_to_rest -= 1
+        else:
+            with suppress(StoreDamaged):  # it is noted
+                self._scrubbed = self._check_from(self._scrubbed, root)
+                self._scrubbed_root, self._rounds_to_rest = root, 0 if self._scrubbed else RESTING_ROUNDS
         self.collect_garbage()
 
     def collect_garbage(self) -> None:
