@@ -707,3 +707,26 @@ def test_the_flags_of_setxattr_are_those_of_linux(run, flags, if_missing, if_pre
             assert (client.machine.run(op.GetAttributes(kernel.inode)) == before) == bool(outcome)
 
     run(scenario())
+
+
+@pytest.mark.parametrize("turns", range(4))
+@pytest.mark.parametrize("knows_room", [True, False])
+def test_a_write_back_does_not_undo_a_write_that_arrives_just_after_it(run, turns, knows_room):
+    async def scenario():
+        def write(thread, origin, offset, data):
+            body = struct.pack("=QQ4xI16x", kernel.handle, offset, origin) + data
+            return kernel.ask(thread, wire.Opcode.WRITE, kernel.inode, body)
+
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        client.machine.run(op.Write(kernel.inode, 0, b"...."))
+        if knows_room:
+            await volume.room.take(0, 1, 0)
+        written_back = write(1, 1, 0, b"m..m")
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        assert [await write(2, 2, 1, b"ww"), await written_back] == [0, 0]
+        await volume.open_files.flush_all()
+        assert client.machine.run(op.Read(kernel.inode)).data == b"mwwm"
+
+    run(scenario())

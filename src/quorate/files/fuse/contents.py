@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
-from collections.abc import AsyncIterator, Awaitable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from mmap import PAGESIZE
 from stat import S_IMODE, S_IRUSR, S_ISREG, S_IWUSR
@@ -227,15 +227,16 @@ async def _write_back(job: Job, handle: Handle, offset: int, data: bytes) -> Non
     """A program that ends waits for this, and cannot be killed meanwhile. So a silent cluster is waited for only if the
     mount can gather no more."""
 
-    async def wait_for(work: Awaitable[None]) -> None:
-        patience = None if job.open_files.is_overfull else _WRITE_BACK_SECONDS
-        await asyncio.wait([asyncio.shield(work)], timeout=patience)
+    def patience() -> float | None:
+        return None if job.open_files.is_overfull else _WRITE_BACK_SECONDS
 
-    pieces = handle.file.pages.strip(offset, data)
-    if not await _has_room(job, handle, len(data)):
-        await wait_for(job.open_files.flush_all())
-    for piece in pieces:
-        await wait_for(job.open_files.write(handle.file, job.author, *piece, op.Reach.WITHIN_FILE))
+    with handle.file.pages.writing_back(offset, data) as pieces:
+        if not await _has_room(job, handle, len(data)):
+            await asyncio.wait([asyncio.shield(job.open_files.flush_all())], timeout=patience())
+        seconds = patience()
+        for piece in pieces:
+            job.open_files.gather(handle.file, job.author, *piece, op.Reach.WITHIN_FILE)
+    await asyncio.wait([asyncio.shield(job.open_files.flush_if_full(handle.file))], timeout=seconds)
 
 
 async def _write_for_program(job: Job, handle: Handle, offset: int, data: bytes, flags: int) -> None:

@@ -204,10 +204,18 @@ class OpenFiles:
             file.may_be_stale = True
         return file if file.may_be_stale else None
 
-    async def write(self, file: OpenFile, author: Author, offset: int, data: bytes, reach: Reach = Reach.ALL) -> None:
+    async def write(self, file: OpenFile, author: Author, offset: int, data: bytes) -> None:
         """Gather a write. It waits for the cluster only if enough has been gathered."""
+        self.gather(file, author, offset, data, Reach.ALL)
+        await self.flush_if_full(file)
+
+    def gather(self, file: OpenFile, author: Author, offset: int, data: bytes, reach: Reach) -> None:
+        """Add a write after all earlier ones."""
         self.unwritten_pieces += file.gathered.add(author, offset, data, self._lease.clock.now(), reach)
         self.unwritten[file.inode] = self.unwritten.get(file.inode, 0) + len(data)
+
+    async def flush_if_full(self, file: OpenFile) -> None:
+        """Send a file's writes if enough has been gathered."""
         if file.gathered.is_full or self.is_overfull:
             await self.flush(file.inode)
 

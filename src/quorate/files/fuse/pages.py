@@ -37,6 +37,8 @@ class CachedPages:
         """The numbers of the pages that the kernel has read since they were last written; None: too many."""
         self._newer: list[range] = []
         """The bytes of writes under way that cached pages may lack."""
+        self._write_backs: dict[object, list[tuple[int, bytes]]] = {}
+        """The pieces of the write-backs that are not gathered yet."""
 
     def note_read(self, offset: int, count: int, size: int) -> None:
         """The kernel has asked for *count* bytes to fill pages with, and has got *size*. It takes zeros for the rest,
@@ -57,6 +59,8 @@ class CachedPages:
         if self._read:
             self._read.difference_update(pages)
         self._newer.append(written)
+        for pieces in self._write_backs.values():
+            pieces[:] = _without(written, pieces)
         try:
             yield are_cached
         finally:
@@ -82,7 +86,17 @@ class CachedPages:
             self.until, self.read_until = max(self.until, until), max(self.read_until, read_until)
             raise
 
-    def strip(self, offset: int, data: bytes) -> list[tuple[int, bytes]]:
+    @contextmanager
+    def writing_back(self, offset: int, data: bytes) -> Iterator[list[tuple[int, bytes]]]:
+        """Gives the pieces of a write-back. A `write` that begins during the block is newer, and is cut out of them."""
+        key = object()
+        self._write_backs[key] = self._strip(offset, data)
+        try:
+            yield self._write_backs[key]
+        finally:
+            del self._write_backs[key]
+
+    def _strip(self, offset: int, data: bytes) -> list[tuple[int, bytes]]:
         """The pieces of pages that are written back, with their offsets, and without what the kernel only believes."""
         pieces, position, stop = [], offset, offset + len(data)
         for end, start in sorted(self._starts.items()):
@@ -95,7 +109,7 @@ class CachedPages:
         if self._is_bypassed:  # the kernel clears the rest of the page, and may not know the new size yet
             self._begin_at(min(stop, self._starts.get(_end_of_page(stop), stop)))
         for written in self._newer:
-            pieces = [part for piece in pieces for part in _around(written, *piece)]
+            pieces = _without(written, pieces)
         return [piece for piece in pieces if piece[1]]
 
     def _begin_at(self, start: int) -> None:
@@ -108,6 +122,10 @@ class CachedPages:
 
 def _pages_of(offset: int, size: int) -> range:
     return range(offset // PAGESIZE, _end_of_page(offset + size) // PAGESIZE)
+
+
+def _without(left_out: range, pieces: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
+    return [part for piece in pieces for part in _around(left_out, *piece) if part[1]]
 
 
 def _around(left_out: range, offset: int, data: bytes) -> list[tuple[int, bytes]]:
