@@ -10,6 +10,7 @@ from typing import Final, Literal
 from quorate.files.client import refusal
 from quorate.files.fuse import wire
 from quorate.files.fuse.job import Job
+from quorate.files.fuse.kernel_inode import Reply
 from quorate.files.fuse.open_files import OpenFile
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.results import Attributes
@@ -51,13 +52,11 @@ async def get_attributes(job: Job) -> bytes:
         if error.errno == errno.ESTALE and (removed := job.open_files.special.removed(job.inode)):
             return wire.attributes(removed)
         raise
-    opened = job.open_files.with_stale_cache(file)
-    if opened is None:
-        return wire.attributes(file)
-    if not _GETATTR.unpack_from(job.request.body)[0] & _BEFORE_A_READ:
-        return wire.attributes(file, cache_seconds=0)
-    opened.may_be_stale = False
-    return wire.misleading_attributes(file)
+    [flags] = _GETATTR.unpack_from(job.request.body)
+    reply = job.open_files.note_attributes(file, is_for_read=bool(flags & _BEFORE_A_READ))
+    if reply is Reply.WRONG_MTIME:
+        return wire.misleading_attributes(file)
+    return wire.attributes(file, cache_seconds=wire.CACHE_SECONDS if reply is Reply.CACHED else 0)
 
 
 async def _attributes_after_writes(job: Job) -> Attributes:

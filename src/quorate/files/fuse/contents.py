@@ -42,35 +42,23 @@ async def open_file(job: Job) -> bytes:
     [flags] = _OPEN.unpack_from(job.request.body)
     changes = job.lease.changes
     handle, file = await open_inode(job, job.inode, flags)
-    is_first = handle.file.seen is None  # otherwise the kernel may have newer attributes
-    handle.file.at_open = Snapshot(file, changes, job.lease.clock.uptime()) if is_first else None
-    handle.file.seen = handle.file.seen or file
+    opened = handle.file
+    is_first = opened.kernel.attributes is None  # otherwise the kernel may have newer ones
+    opened.at_open = Snapshot(file, changes, job.lease.clock.uptime()) if is_first else None
+    parts = opened.kernel.on_open(file, is_shared=len(opened.handles) > 1, has_writers=opened.has_writers)
     try:
-        await _show_changes(job, handle.file, file.ctime)
+        await job.invalidate(opened, parts, file.ctime)
     except OSError:
         await job.open_files.remove(handle)
         raise refusal(errno.EIO) from None
     return await _hand_over(job, handle, flags)
 
 
-async def _show_changes(job: Job, file: OpenFile, ctime: int) -> None:
-    """Whoever opens a file sees what other mounts have committed. The kernel drops the pages when it has the answer."""
-    if len(file.handles) == 1:
-        file.pages_since = ctime
-    elif file.attributes_since is not None:
-        if file.attributes_since >= ctime and not file.has_writers:
-            return
-        await job.renew_size(file, ctime)
-    file.attributes_since = ctime
-    job.expire_cache()
-
-
 async def create(job: Job) -> bytes:
     (flags, mode), [name] = _CREATE.unpack_from(job.request.body), job.request.names(_CREATE.size)
     job.open_files.need_room()
     handle, file = await _create(job, name, S_IMODE(mode), flags)
-    handle.file.seen = file
-    handle.file.attributes_since = handle.file.attributes_since or file.ctime
+    handle.file.kernel.on_create(file)
     return wire.entry(file) + await _hand_over(job, handle, flags)
 
 
@@ -123,7 +111,7 @@ async def read(job: Job) -> bytes:
     have dropped the page since. Read anew without those bytes, it would stay so, and a mapping would write it back."""
 
     async def ask(offset: int, count: int) -> Data:
-        if file.seen is not None and file.seen.size - offset <= SMALL_READ_BYTES < count:
+        if (seen := file.kernel.attributes) is not None and seen.size - offset <= SMALL_READ_BYTES < count:
             rest = await job.ask_for_all(op.Read(job.inode, offset, SMALL_READ_BYTES, op.Opened.YES))
             if rest.file.size - offset <= SMALL_READ_BYTES:  # otherwise the file has grown
                 return rest
@@ -262,7 +250,7 @@ async def _turn_to_grow(job: Job, size: int, *, has_room: bool) -> AsyncIterator
 
 async def _has_room(job: Job, handle: Handle, size: int) -> bool:
     file, files = handle.file, job.open_files
-    seen = job.request.uid if file.seen is None else file.seen.uid
+    seen = job.request.uid if file.kernel.attributes is None else file.kernel.attributes.uid
     owner = seen if file.owner is None else file.owner
     has_room = await job.room.take(owner, size, cost_of(sum(files.unwritten.values()), files.unwritten_pieces))
     if job.is_abandoned:  # later requests may have overtaken it

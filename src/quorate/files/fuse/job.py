@@ -14,6 +14,7 @@ from quorate.files.fuse import programs, wire
 from quorate.files.fuse.cluster import Cluster
 from quorate.files.fuse.gathering import Author
 from quorate.files.fuse.kernel_cache import KernelCache
+from quorate.files.fuse.kernel_inode import Invalidate
 from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.open_files import OpenFile, OpenFiles
 from quorate.files.fuse.room import Room
@@ -101,21 +102,27 @@ class Job:
         """The result of an operation that changes something, once the cluster has committed it."""
         return await self.lease.change(operation, self.author)
 
-    def expire_cache(self) -> None:
-        """Mark the kernel's attributes of the file as out of date. If other programs use the file, call `renew_size`
-        first: the kernel ignores the answer to a question that is under way at this moment."""
-        self._notify(wire.encode_expiry(self.request.node))
+    async def invalidate(self, file: OpenFile, parts: Invalidate, ctime: int) -> None:
+        """Bring parts of the kernel's cache up to the version with this ctime. The caller must not have the turn."""
+        if Invalidate.SIZE in parts:
+            await self._renew_size(file, ctime)
+        if Invalidate.ATTRIBUTES in parts:
+            self._notify(wire.encode_expiry(self.request.node))
+            file.kernel.invalidated(Invalidate.ATTRIBUTES, ctime)
+        if Invalidate.PAGES in parts:
+            await self.drop_pages()
+            file.kernel.invalidated(Invalidate.PAGES, ctime)
 
-    async def renew_size(self, file: OpenFile, ctime: int) -> None:
-        """Let the kernel learn the size that the file had at this ctime, or a later one. The caller must not have the
-        file's turn. A failure raises only if the file has writers: a read-only mount has none, and takes no SETATTR."""
+    async def _renew_size(self, file: OpenFile, ctime: int) -> None:
+        """A failure raises only if the file has writers: a read-only mount has none, and takes no SETATTR."""
         async with file.renewing:
-            if file.size_since >= ctime or self.is_abandoned:
+            if not file.kernel.outdated(Invalidate.SIZE, ctime) or self.is_abandoned:
                 return
             with suppress(OSError):
                 if await self.kernel.renew_size(self.request.node, self.request.pid, lambda: self.is_abandoned):
-                    file.size_since = ctime
-            if file.size_since < ctime and file.has_writers:
+                    file.kernel.invalidated(Invalidate.SIZE, ctime)
+                    return
+            if file.has_writers:
                 raise refusal(errno.ENOLCK)
 
     async def drop_pages(self, offset: int = 0, size: int = 0) -> None:

@@ -153,20 +153,12 @@ async def _take(job: Job) -> None:
                 await job.lease.unlock(job.inode, locker)
             raise
     try:
-        await _show_changes(job, opened, file.ctime)
+        await job.invalidate(opened, opened.kernel.on_lock(file), file.ctime)
     except OSError:
         if not had_locks:
             async with job.open_files.turn(job.inode):
                 await job.lease.unlock(job.inode, locker)
         raise refusal(errno.ENOLCK) from None
-
-
-async def _show_changes(job: Job, file: OpenFile, ctime: int) -> None:
-    await job.renew_size(file, ctime)
-    job.expire_cache()
-    if file.pages_since != ctime:
-        await job.drop_pages()  # mappings and `sendfile` use them without asking for the attributes
-        file.pages_since = ctime
 
 
 def _decode(job: Job) -> tuple[int, LockRange]:

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from quorate.files.client import R, refusal
 from quorate.files.fuse.cluster import log
 from quorate.files.fuse.gathering import Author, Batch, Gathered
+from quorate.files.fuse.kernel_inode import KernelInode, Reply
 from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.listings import Listings
 from quorate.files.fuse.moves import Moves
@@ -54,22 +55,13 @@ class OpenFile:
     locking: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Those who want a lock ask one at a time. Otherwise all would find it free, and queue for turns before the writes
     of the one who got it."""
-    seen: Attributes | None = None
-    """What the kernel has learnt of it last."""
+    kernel: KernelInode = field(default_factory=KernelInode)
     at_open: Snapshot | None = None
     """For the `fstat` with which most programs follow `open`."""
     owner: int | None = None
-    """Whom this mount has given it to since."""
-    may_be_stale: bool = False
-    """Whether the kernel may have cached old contents, and cannot know."""
-    pages_since: int | None = None
-    """Its ctime when the kernel last dropped its pages."""
-    attributes_since: int | None = None
-    """Its ctime when `open` last made the kernel doubt its attributes."""
-    size_since: int = -(2**63)
-    """Its ctime when the kernel was last made to learn its size."""
+    """Whom this mount has given it to since the kernel last asked for its attributes."""
     renewing: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """That is done once for all who wait."""
+    """The kernel is made to learn the size once for all who wait."""
     pages: CachedPages = field(default_factory=CachedPages)
     write_calls: WriteCalls = field(default_factory=WriteCalls)
     latest_write: asyncio.Event | None = None
@@ -189,20 +181,15 @@ class OpenFiles:
         if (file := self._files.get(now.inode)) is not None:
             file.owner = now.uid
 
-    def with_stale_cache(self, now: Attributes) -> OpenFile | None:
-        """The kernel is about to learn these attributes. Returns the open file if its cached contents have to go.
-
-        The kernel looks only at size and mtime, and `cp -p` at another mount may leave both as they were."""
+    def note_attributes(self, now: Attributes, *, is_for_read: bool = False) -> Reply:
+        """The kernel is about to learn these attributes. Returns how to give them to it."""
         file = self._files.get(now.inode)
         if file is None:
-            return None
-        before, file.seen, file.owner = file.seen, now, None
-        if before is None or before.ctime != now.ctime:  # a read shows at least what `stat` has shown
+            return Reply.CACHED
+        if file.kernel.attributes != now:  # a read shows at least what `stat` has shown
             file.cache.doubt()
-        file.at_open = None
-        if before is not None and (before.size, before.mtime) == (now.size, now.mtime) and before.ctime != now.ctime:
-            file.may_be_stale = True
-        return file if file.may_be_stale else None
+        file.at_open = file.owner = None
+        return file.kernel.on_attributes(now, is_for_read=is_for_read)
 
     async def write(self, file: OpenFile, author: Author, offset: int, data: bytes) -> None:
         """Gather a write. It waits for the cluster only if enough has been gathered."""

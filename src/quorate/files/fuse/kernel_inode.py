@@ -1,0 +1,85 @@
+"""What the kernel has cached of one open file, and what each event has to invalidate. Pure.
+
+Versions of a file are identified by their ctime. The kernel compares only size and mtime, which `cp -p` on another
+mount can leave unchanged.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, Flag, auto
+
+from quorate.files.protocol.results import Attributes
+
+
+class Invalidate(Flag):
+    """The parts of the kernel's cache, in the order in which they are invalidated."""
+
+    NOTHING = 0
+    SIZE = auto()
+    """Force the size on the kernel, which ignores a GETATTR reply that races with another use of the file."""
+    ATTRIBUTES = auto()
+    PAGES = auto()
+
+
+class Reply(Enum):
+    """How attributes are given to the kernel."""
+
+    CACHED = auto()
+    UNCACHED = auto()
+    """The pages may be stale, so the kernel has to ask again before it reads them."""
+    WRONG_MTIME = auto()
+    """This makes the kernel drop the pages."""
+
+
+class KernelInode:
+    """Lives from a file's first `open` to its last `close`."""
+
+    def __init__(self) -> None:
+        self.attributes: Attributes | None = None
+        """What the kernel was told last, or else what the first `open` found."""
+        self._compared: tuple[int, int] | None = None
+        """The size and mtime with which the kernel compares the next ones; None: unknown."""
+        self._has_hidden_change = False
+        self._versions: dict[Invalidate, int] = {}
+        """The ctime at which each part was last invalidated."""
+
+    def on_create(self, file: Attributes) -> None:
+        """The reply to CREATE carries the attributes, so nothing has to be invalidated."""
+        self.attributes, self._compared = file, (file.size, file.mtime)
+        self._versions.setdefault(Invalidate.ATTRIBUTES, file.ctime)
+
+    def on_open(self, file: Attributes, *, is_shared: bool, has_writers: bool) -> Invalidate:
+        """Whoever opens a file sees this version. The kernel drops the pages itself when it has the reply."""
+        self.attributes = self.attributes or file
+        if not is_shared:
+            self.invalidated(Invalidate.PAGES, file.ctime)
+        if not is_shared or Invalidate.ATTRIBUTES not in self._versions:  # no program uses the file yet
+            return Invalidate.ATTRIBUTES
+        if has_writers or self.outdated(Invalidate.ATTRIBUTES, file.ctime):
+            return Invalidate.ATTRIBUTES | self.outdated(Invalidate.SIZE, file.ctime)
+        return Invalidate.NOTHING
+
+    def on_lock(self, file: Attributes) -> Invalidate:
+        """Whoever gets a lock sees this version, also through mappings and `sendfile`, which ask for no attributes."""
+        return Invalidate.ATTRIBUTES | self.outdated(Invalidate.SIZE | Invalidate.PAGES, file.ctime)
+
+    def on_attributes(self, file: Attributes, *, is_for_read: bool) -> Reply:
+        """The kernel asks for attributes: for a program, or for itself before it reads pages."""
+        if self.attributes is not None and self.attributes.ctime != file.ctime:
+            self._has_hidden_change |= self._compared in (None, (file.size, file.mtime))
+        self.attributes, self._compared = file, (file.size, file.mtime)
+        if not self._has_hidden_change:
+            return Reply.CACHED
+        self._has_hidden_change = not is_for_read
+        return Reply.WRONG_MTIME if is_for_read else Reply.UNCACHED
+
+    def outdated(self, parts: Invalidate, ctime: int) -> Invalidate:
+        """Those of the parts that may be older than this version."""
+        for part, version in self._versions.items():
+            if version >= ctime:
+                parts &= ~part
+        return parts
+
+    def invalidated(self, part: Invalidate, ctime: int) -> None:
+        """Record that a part now has this version, or a later one."""
+        self._versions[part] = max(ctime, self._versions.get(part, ctime))
