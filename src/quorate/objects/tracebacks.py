@@ -35,7 +35,8 @@ class LocalAnswer(bytes):
 def portable_frames(error: Exception, sources: Mapping[str, bytes]) -> list[Frame]:
     """The innermost frames in the modules of *sources*, outermost first."""
     # Where a resource runs out differs between replicas, and a migration runs the source of another version.
-    if isinstance(error, RecursionError | MemoryError) or is_outdated(error):
+    # Python versions give a group different frames when `except*` or `contextlib.suppress` raises it again.
+    if isinstance(error, RecursionError | MemoryError | ExceptionGroup) or is_outdated(error):
         return []
     return [
         (module, _first_line(sources[module], line), function)
