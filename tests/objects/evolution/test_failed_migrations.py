@@ -3,6 +3,8 @@
 import pytest
 
 from quorate.core.ports import Context
+from quorate.objects.evolution.outdated import is_outdated, mark_outdated
+from quorate.objects.exceptions import write_exception
 
 USES_OF_MAP = [
     "self.x.get(1)",
@@ -64,3 +66,12 @@ def test_a_timer_that_catches_it_is_tried_again(bank_of, handler):
     bank.switch(body("Map", "list[int]", "pass"))
     bank.service.tick(Context(b"", bank.service.next_deadline(), b"", 1))
     assert bank["a"].show("self.x[1]") == "[2, 7]"
+
+
+def test_the_mark_is_independent_of_the_note_and_does_not_travel():
+    marked, other = KeyError(), KeyError()
+    mark_outdated(marked)
+    other.add_note(*marked.__notes__)
+    assert write_exception(marked) == write_exception(other)
+    marked.__notes__.clear()
+    assert (is_outdated(marked), is_outdated(other)) == (True, False)

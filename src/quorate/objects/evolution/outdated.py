@@ -2,7 +2,7 @@
 
 Such an exception ends the whole call, whoever catches it. A `KeyError` of a migration would otherwise pass for a
 missing entry, which the method then overwrites. A timer whose method raises is dropped, but one that fails on such data
-is tried again, because a corrected version can read it. The mark is a note on the exception, so a caller sees it too.
+is tried again, because a corrected version can read it. A note on the exception tells the caller.
 """
 
 from __future__ import annotations
@@ -12,6 +12,8 @@ from typing import Final, ParamSpec, TypeVar
 
 _Parameters = ParamSpec("_Parameters")
 _Result = TypeVar("_Result")
+OUTDATED: Final = "__quorate_outdated__"
+"""The attribute that marks an exception. It is never stored or sent."""
 _NOTE: Final = "What an earlier version has stored could not be brought up to date. It is kept: correct the class."
 
 _failures: Final[list[Exception | None]] = []
@@ -20,7 +22,8 @@ _failures: Final[list[Exception | None]] = []
 
 def mark_outdated(error: Exception) -> None:
     """Note that reading or migrating what is stored has raised this."""
-    if _NOTE not in getattr(error, "__notes__", ()):
+    if OUTDATED not in vars(error):
+        vars(error)[OUTDATED] = True
         error.add_note(_NOTE)
 
 
@@ -53,7 +56,7 @@ def is_outdated(error: BaseException) -> bool:
     seen: set[int] = set()
     cause: BaseException | None = error
     while cause is not None and id(cause) not in seen:
-        if _NOTE in getattr(cause, "__notes__", ()):
+        if OUTDATED in vars(cause):
             return True
         seen.add(id(cause))
         cause = cause.__context__
