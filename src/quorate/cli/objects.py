@@ -18,7 +18,7 @@ from quorate.cli.common.options import Seconds, json_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.values import as_json_value, as_text
-from quorate.client.aio import connect
+from quorate.client.aio import AsyncClient, connect
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, Returned, decode_answer, encode_plain
 from quorate.objects.classes import NAMES
@@ -66,7 +66,7 @@ def list_objects(
     Exit codes: 0 done; 1 there is no such class, or the request was refused or timed out; 2 DIRECTORY is wrong.
     """
     if kind is None:
-        _print_classes(_send(directory, timeout, as_json), as_json)
+        _print_classes(_send(directory, timeout, as_json, _call("", "", CLASSES.name, {})), as_json)
         return
     names = _send(directory, timeout, as_json, _call(kind, "", NAMES, {"after": after, "count": limit + 1}))
     names, has_more = names[:limit], len(names) > limit
@@ -177,24 +177,29 @@ def _call(kind: str, name: str, method: str, arguments: dict[str, Any]) -> bytes
         raise ConfigurationError(f"the arguments cannot be sent: {error}") from None
 
 
-def _send(directory: Path, timeout: float, as_json: bool, operation: bytes | None = None) -> Any:
-    """The result of an operation, or without one the classes. Asking for these also detects an older state format."""
+def _send(directory: Path, timeout: float, as_json: bool, operation: bytes) -> Any:
+    """The result of an operation."""
     _, configuration = load_requester(directory, ask_passphrase)
     if not has_classes(configuration.service):
         raise ConfigurationError(f"{configuration.service} has no replicated classes: use `quorate invoke`")
 
-    async def invoke() -> bytes:
+    async def invoke() -> object:
         async with connect(directory, wait_seconds=timeout) as client:
-            classes = await client.invoke(_call("", "", CLASSES.name, {}), timeout)
-            if not isinstance(decode_answer(classes), Returned):
+            answer = decode_answer(await client.invoke(operation, timeout))
+            if not isinstance(answer, Returned) and await _has_older_format(client, timeout):
                 raise RequestFailed("this command needs state format 4: run `quorate upgrade`")
-            return classes if operation is None else await client.invoke(operation, timeout)
+            return answer
 
-    answer = decode_answer(asyncio.run(invoke()))
+    answer = asyncio.run(invoke())
     if isinstance(answer, RaisedWithFrames):
         _fail(answer, as_json)
     assert isinstance(answer, Returned)
     return codec.read(answer.values[0], Scope())
+
+
+async def _has_older_format(client: AsyncClient, timeout: float) -> bool:
+    answer = await client.ask_later(_call("", "", CLASSES.name, {}), only_reads=True, timeout=timeout)
+    return not isinstance(decode_answer(answer), Returned)
 
 
 def _fail(answer: RaisedWithFrames, as_json: bool) -> NoReturn:
