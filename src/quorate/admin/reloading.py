@@ -11,7 +11,7 @@ from typing import Final
 
 from quorate.errors import RequestFailed
 from quorate.local.parent import environment_of_child
-from quorate.objects.code.sources import whole_source
+from quorate.objects.code.sources import root_of, split, whole_source
 from quorate.objects.code.versions import version_of
 from quorate.own_command import own_command
 
@@ -19,22 +19,49 @@ POLL_SECONDS: Final = 0.5
 UPGRADE_SECONDS: Final = 120.0
 
 
-def version_on_disk(path: Path) -> str | None:
-    """The version of a module and its imports. None: a file is unreadable, as while an editor replaces it."""
+class SourceWatcher:
+    """Follows the version of a module and its imports on disk. Files are read only when `stat` shows a change."""
+
+    def __init__(self, module: Path) -> None:
+        self._module = module
+        self._paths = {module}
+        self._stats: dict[Path, object] = {}
+        self._reported = self._current = self._read()
+
+    def poll(self) -> str | None:
+        """A new version, once it has lasted for two polls, so that a half-written file is skipped."""
+        previous, stats = self._current, {path: _stat(path) for path in self._paths}
+        if stats != self._stats or previous != self._reported:
+            self._stats, self._current = stats, self._read()
+        if self._current is None or self._current != previous or self._current == self._reported:
+            return None
+        self._reported = self._current
+        return self._current
+
+    async def saved_versions(self) -> AsyncIterator[str]:
+        """Each new version."""
+        while True:
+            await asyncio.sleep(POLL_SECONDS)
+            if (version := await asyncio.to_thread(self.poll)) is not None:
+                yield version
+
+    def _read(self) -> str | None:
+        try:
+            source, root = whole_source(self._module), root_of(self._module)
+        except OSError:  # as while an editor replaces a file
+            return None
+        files = [self._module.relative_to(root), *map(Path, split(source)[1])]
+        # A folder changes when a module appears that was imported but missing.
+        self._paths = {root / path for file in files for path in (file, *file.parents)}
+        return version_of(source)
+
+
+def _stat(path: Path) -> object:
     try:
-        return version_of(whole_source(path))
+        status = path.stat()
     except OSError:
         return None
-
-
-async def saved_versions(path: Path, known: str | None) -> AsyncIterator[str]:
-    """Each new version on disk. It has to last for two polls, so that a half-written file is skipped."""
-    current = known
-    while True:
-        await asyncio.sleep(POLL_SECONDS)
-        previous, current = current, await asyncio.to_thread(version_on_disk, path)
-        if current is not None and current == previous != known:
-            yield (known := current)
+    return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
 
 
 async def run_upgrade(client: Path, service: str) -> None:

@@ -17,7 +17,7 @@ from quorate.address import Address
 from quorate.admin.listening import Listener
 from quorate.admin.merged_output import MergedOutput
 from quorate.admin.newcomers import retire
-from quorate.admin.reloading import run_upgrade, saved_versions, version_on_disk
+from quorate.admin.reloading import SourceWatcher, run_upgrade
 from quorate.admin.standing import Standing, standing_of
 from quorate.admin.start_plan import EXITED, LocalReplicas, StartPlan, plan_start
 from quorate.admin.versions import running_version, switch
@@ -98,7 +98,7 @@ class Supervisor:
         self._is_starting = True
         self._primary = 0
         self._output = MergedOutput(0)
-        self._relays: list[asyncio.Task[None]] = []
+        self._relays: set[asyncio.Task[None]] = set()
 
     @property
     def _quorums(self) -> Quorums:
@@ -135,7 +135,7 @@ class Supervisor:
     async def _work(self) -> None:
         async with connect(self._cluster.client(), wait_seconds=0) as client:
             source = source_of(self._service)
-            version = None if source is None else version_on_disk(source)
+            watcher = None if source is None else SourceWatcher(source)
             refusal = await self._start(client)
             self._is_starting = False
             examples = "".join(f"  {example}\n" for example in self._examples())
@@ -143,8 +143,8 @@ class Supervisor:
             if refusal is not None:
                 self._warn(refusal)
             tasks = [asyncio.create_task(self._pass_on_gateway())]
-            if source is not None:
-                tasks.append(asyncio.create_task(self._watch_source(client, source, version)))
+            if watcher is not None:
+                tasks.append(asyncio.create_task(self._watch_source(client, watcher)))
             try:
                 await self._watch_views(client)
             finally:
@@ -187,7 +187,8 @@ class Supervisor:
         arguments = [command, str(self._cluster.path / member.name), "--log-level", self._log_level, *metrics]
         child = await self._children.start(title, [*arguments, "--relay-output"], self._replica_ended, output=PIPE)
         self._replicas[member.public_key] = child
-        self._relays.append(asyncio.create_task(self._pass_on_output(child)))
+        self._relays.add(relay := asyncio.create_task(self._pass_on_output(child)))
+        relay.add_done_callback(self._relays.discard)
         return child
 
     async def _look(self, client: AsyncClient) -> Standing:
@@ -363,11 +364,11 @@ class Supervisor:
 
     # ------------------------------------------------------------------------------------------- watching
 
-    async def _watch_source(self, client: AsyncClient, source: Path, known: str | None) -> None:
+    async def _watch_source(self, client: AsyncClient, watcher: SourceWatcher) -> None:
         """Upgrade to each edit of the classes, or say that the cluster runs older code."""
         service, directory = self._service, shlex.quote(str(self._cluster.path))
         remedy = f"run `{own_name()} upgrade {directory} {service}`, or start with --reload"
-        async for version in saved_versions(source, known):
+        async for version in watcher.saved_versions():
             try:
                 if self._reloads:
                     await run_upgrade(self._cluster.client(), service)
