@@ -25,10 +25,10 @@ GUARD-7  If the service's `fetch` fails, this replica has nothing to give to oth
 from __future__ import annotations
 
 import errno
-from dis import opname
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from quorate.core.ports import Context
+from quorate.error_origin import raising_module
 from quorate.errors import InvariantViolation, NotReady
 from quorate.messages.tree import Path
 
@@ -46,8 +46,6 @@ FULL: Final = frozenset(
 )
 """The errors of a full or broken disk, and of a system without memory or files. Other errors, such as a missing
 file, are expected to be the same at all replicas."""
-_RAISING: Final = frozenset({"RAISE_VARARGS", "YIELD_VALUE", "RESUME", "RETURN_GENERATOR", "POP_TOP"})
-"""Where Python code stands when it raises, or when an error is thrown into its generator."""
 
 
 class OwnTrouble(Exception):
@@ -174,15 +172,10 @@ def raise_own_trouble(error: Exception) -> None:
 def _is_of_system(error: OSError) -> bool:
     """Whether the system has reported it, or an OSError that led to it. A `raise` outside of Quorate only makes one
     up."""
-    last = error.__traceback__
-    while last is not None and last.tb_next is not None:
-        last = last.tb_next
-    if last is None or opname[last.tb_frame.f_code.co_code[last.tb_lasti]] not in _RAISING:
+    module, cause = raising_module(error), error.__context__
+    if module is None or module.partition(".")[0] == "quorate":
         return True
-    package = str(last.tb_frame.f_globals.get("__name__")).partition(".")[0]
-    cause = error.__context__
-    is_passed_on = isinstance(cause, OSError) and cause.errno in FULL and _is_of_system(cause)
-    return is_passed_on or package == "quorate"
+    return isinstance(cause, OSError) and cause.errno in FULL and _is_of_system(cause)
 
 
 def tick(core: Core, context: Context) -> None:

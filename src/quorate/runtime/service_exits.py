@@ -6,10 +6,10 @@ them. A panic of the native extension is not: it has to reach the top (`runtime.
 
 from __future__ import annotations
 
-import dis
 from typing import Any
 
 from quorate.core.ports import Service
+from quorate.error_origin import raising_module
 from quorate.errors import QuorateError
 from quorate.runtime.crashes import is_panic
 
@@ -26,12 +26,7 @@ def raise_as_exception(error: BaseException) -> None:
 
 def _is_ctrl_c(error: BaseException) -> bool:
     """Whether it is a `KeyboardInterrupt` that no `raise` of the service began. Asyncio raises it for the signal."""
-    if not isinstance(error, KeyboardInterrupt) or (last := error.__traceback__) is None:
-        return False
-    while last.tb_next is not None:
-        last = last.tb_next
-    is_raised = dis.opname[last.tb_frame.f_code.co_code[last.tb_lasti]] == "RAISE_VARARGS"
-    return not is_raised or last.tb_frame.f_globals.get("__name__") == "asyncio.runners"
+    return isinstance(error, KeyboardInterrupt) and raising_module(error) in (None, "asyncio.runners")
 
 
 class WithoutExits:
