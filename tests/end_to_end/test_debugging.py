@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -61,8 +62,11 @@ def test_a_class_is_called_inspected_and_reloaded(start_cluster, prices):
     prices.write_text("TOTAL = (")
     assert "ticket_prices.py" in cluster.event("warning")["text"]
     assert objects(shop, *hold, "1") == "10\n"
+    Path("ticket_shop.py").write_text(SOURCE + "    sold: int = 0\n    def upgarde(self, old): ...")
     prices.write_text("TOTAL = 300")
     cluster.event("reloaded")
+    cluster.line("Event.sold: field added")
+    cluster.line("Event.upgarde looks like")
     assert objects(shop, *hold, "3", "bob") == "100\n"
     cluster.line("for bob")
     assert cluster.end() == 0
@@ -75,6 +79,11 @@ def test_an_edit_is_reported_and_a_replica_on_its_own_logs_no_replay(start_clust
     objects(cluster.directory, "call", "Event", "gig", "hold", "1")
     prices.write_text("TOTAL = 300")
     assert "older than its files" in cluster.event("warning")["text"]
+    Path("ticket_shop.py").write_text(SOURCE + "    sold: int = 0\n    def upgarde(self, old): ...")
+    command = [sys.executable, "-m", "quorate", "upgrade", cluster.directory, "ticket_shop", "--timeout", "120"]
+    plan = json.loads(subprocess.check_output([*command, "--dry-run", "--json"]))
+    assert plan["changes"] == ["Event.sold: field added (int)"]
+    assert "Event.upgarde" in plan["warnings"][0]
     cluster.end()
 
     command = [sys.executable, "-m", "quorate", "replica", str(cluster.directory / "replica-0"), "--log-format", "json"]

@@ -17,7 +17,7 @@ def only_needed_versions_are_used(monkeypatch):
     switch, unforeseen = Served._switch, set()
 
     def checked(served, version):
-        catalogue = served._catalogue
+        catalogue = served.catalogue
         needed = {"", catalogue.version}.union(*(one.needed_versions() for one in catalogue.classes.values()))
         unforeseen.update({version} - needed)
         return switch(served, version)
@@ -36,4 +36,4 @@ def replica_of() -> Callable[..., Replica]:
 def bank_of(tmp_path, monkeypatch, request):
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
-    return lambda body: Bank(tmp_path / f"bank_{abs(hash(request.node.name))}.py", body)
+    return lambda *source: Bank(tmp_path / f"bank_{abs(hash(request.node.name))}.py", *source)

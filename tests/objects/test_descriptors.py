@@ -170,13 +170,12 @@ def test_a_lost_field_of_a_record_does_not_hide_a_member_of_its_class(bank_of, m
 def test_a_field_of_the_object_moves_behind_a_property_only_by_a_migration(bank_of):
     bank, hidden = bank_of("count: int = 0"), "_count: int = 0\ncount = property(lambda self: self._count)"
     bank["a"].do("self.count = 7")
-    with pytest.raises(Exception, match=r"`Account\.count` was a field.*`_count`"):
-        bank.switch(hidden)
+    bank.assert_suspect(r"`Account\.count` was a field.*`_count`", hidden)
     bank.switch(f"{hidden}\ndef upgrade(self, old): self._count = old['count']")
     assert bank["a"].show("self.count") == "7"
 
 
-def test_a_descriptor_without_a_default_and_a_dataclass_are_told_what_to_change():
+def test_a_descriptor_without_a_default_and_a_frozen_dataclass_are_told_what_to_change():
     class Itself(Positive):
         def __get__(self, holder, cls):
             return self
@@ -184,7 +183,7 @@ def test_a_descriptor_without_a_default_and_a_dataclass_are_told_what_to_change(
     with pytest.raises(TypeError, match="`__get__`"):
         quorate.replicated(type("Stock", (), {"__annotations__": {"own": int}, "own": Itself("own")}))
     with pytest.raises(TypeError, match="@dataclass"):
-        quorate.replicated(make_dataclass("Stock", [("tags", list, field(default_factory=list))]))
+        quorate.replicated(make_dataclass("Stock", [("tags", list, field(default_factory=list))], frozen=True))
 
 
 def test_a_new_descriptor_gets_a_list_that_equals_its_default(bank_of):

@@ -21,6 +21,7 @@ import pytest
 import quorate
 from objects import shop
 from quorate.core.ports import Context
+from quorate.messages.access import STATE_FORMAT
 from quorate.objects.calls import decode_answer
 from quorate.objects.classes import kind_of
 from quorate.objects.evolution.losses import losses_of_upgrade
@@ -235,7 +236,7 @@ def test_what_was_stored_without_types_keeps_its_meaning(before, after, objectio
     def served(hint):
         namespace = {"__annotations__": {"x": hint | None}, "x": None}
         kinds = {"Till": kind_of(quorate.replicated(type("Till", (), namespace)))}
-        return Served(kinds, updated(Catalogue(lenient="first"), kinds, "second")[0], lambda _: kinds)
+        return Served(kinds, updated(Catalogue(lenient="first"), kinds, "second", STATE_FORMAT)[0], lambda _: kinds)
 
-    found = "".join(losses_of_upgrade(MemoryRows(), served(before), served(after)))
+    found = "".join(losses_of_upgrade(MemoryRows(), served(before), served(after), STATE_FORMAT))
     assert objection in found if objection else not found

@@ -103,8 +103,7 @@ CASES = {
 
 @pytest.mark.parametrize(("body", "recorded"), CASES.values(), ids=CASES)
 def test_frames_are_the_recorded_ones(bank_of, body, recorded):
-    bank = bank_of("")
-    bank.switch(textwrap.indent(body, "    "), HEAD)
+    bank = bank_of(textwrap.indent(body, "    "), HEAD)
     for _ in range(2):  # the native extension calls only objects that exist
         frames = decode_answer(bank.ask(*written((quorate.call(bank["a"].run),)))).frames
         assert " ".join(f"{function}:{line}" for _, line, function in frames) == recorded

@@ -170,10 +170,13 @@ def test_the_cache_of_a_method_does_not_grow_from_call_to_call(bank):
 def test_a_method_may_not_go_through_a_set_whose_order_follows_from_addresses(bank_of, use):
     body = "topics: set[tuple[str, str | None]] = set()\ndef tell(self): return " + use
     bank = bank_of(body.format("self.topics"))
+    bank.state_format = 3
     with pytest.raises(TypeError, match=r"Account\.topics in another order"):
         bank["a"].tell()
+    bank.state_format = 4
     bank.switch(body.format("sorted(self.topics, key=repr)"))
     bank["a"].do("self.topics.add(('a', None))")
     assert bank["a"].tell()
-    with pytest.raises(Exception, match=r"Account\.topics in another order"):
-        bank.switch(body.format("self.topics"))
+    bank.assert_suspect(r"Account\.topics in another order", body.format("self.topics"))
+    bank.switch(body.format("self.topics"))
+    assert bank["a"].tell()

@@ -64,20 +64,22 @@ def _stat(path: Path) -> object:
     return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
 
 
-async def run_upgrade(client: Path, service: str) -> None:
-    """Run `quorate upgrade`, and raise RequestFailed with its error. It gets its own process, because importing an edit
-    may hang or exit, and all replicas end with this one."""
+async def run_upgrade(client: Path, service: str) -> tuple[str, str]:
+    """Run `quorate upgrade`. Returns its output and its warnings, or raises RequestFailed with its error. It gets its
+    own process, because importing an edit may hang or exit, and all replicas end with this one."""
     command = [*own_command(), "upgrade", "--dir", str(client), service]
     process = await asyncio.create_subprocess_exec(
-        *command, stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE, env=environment_of_child()
+        *command, stdin=DEVNULL, stdout=PIPE, stderr=PIPE, env=environment_of_child()
     )
     try:
-        _, errors = await asyncio.wait_for(process.communicate(), UPGRADE_SECONDS)
+        streams = await asyncio.wait_for(process.communicate(), UPGRADE_SECONDS)
     except TimeoutError:
         raise RequestFailed(f"importing {service} did not finish within {UPGRADE_SECONDS:g} seconds") from None
     finally:
         with suppress(ProcessLookupError):
             process.kill()
         await process.wait()
+    output, errors = (stream.decode(errors="replace").strip() for stream in streams)
     if process.returncode:
-        raise RequestFailed(errors.decode(errors="replace").strip() or f"exit code {process.returncode}")
+        raise RequestFailed(errors or f"exit code {process.returncode}")
+    return output, errors

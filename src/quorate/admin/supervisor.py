@@ -11,6 +11,7 @@ from asyncio.subprocess import PIPE
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
+from textwrap import indent
 from typing import Any, Final, Protocol
 
 from quorate.address import Address
@@ -306,6 +307,10 @@ class Supervisor:
         if switched.is_new:
             name = service if path.stem == "__init__" else f"{service}.py"
             self._emit("notice", f"{name} has changed: the cluster uses version {switched.version} now")
+        for change in switched.plan.changes:
+            self._emit("notice", f"  {change}")
+        for warning in switched.plan.warnings:
+            self._warn(warning)
         return None
 
     def _describe_waiting(self, waiting: set[int]) -> str:
@@ -371,9 +376,11 @@ class Supervisor:
         async for version in watcher.saved_versions():
             try:
                 if self._reloads:
-                    await run_upgrade(self._cluster.client(), service)
+                    output, warnings = await run_upgrade(self._cluster.client(), service)
                     running = await running_version(client)
-                    self._emit("reloaded", f"reloaded {service}: the cluster uses version {running}", version=running)
+                    self._emit("reloaded", f"reloaded {service}:\n{indent(output, '  ')}", version=running)
+                    if warnings:
+                        self._emit("warning", warnings)
                 elif version != await running_version(client):
                     self._warn(f"the running code of {service} is older than its files: {remedy}")
             except (QuorateError, OSError) as error:

@@ -11,10 +11,16 @@ from quorate.admin.standing import Standing, standing_of
 from quorate.backup.classes import has_versions
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
+from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all
-from quorate.objects.classes import SWITCH, VERSION
-from quorate.objects.code.versions import stage
+from quorate.objects.calls import Returned, decode_answer, encode_plain
+from quorate.objects.classes import SWITCH, VERSION, Kind
+from quorate.objects.code.sources import whole_source
+from quorate.objects.code.versions import stage, version_of
+from quorate.objects.evolution.migrations import read_catalogue
+from quorate.objects.evolution.plan import Plan, plan_upgrade, unsorted_sets
+from quorate.objects.inspection import READ_CATALOGUE
 from quorate.objects.opened import call_of_service, results_of, written
 from quorate.service_import import search_current_folder
 from quorate.services.loading import source_of, try_version
@@ -28,6 +34,7 @@ class Switched(NamedTuple):
     is_new: bool
     taken_back: str | None = None
     """The version that was approved, and is not any more."""
+    plan: Plan = Plan()
 
 
 def path_of(module: str) -> Path:
@@ -49,20 +56,44 @@ def keep(path: Path) -> str:
         raise ConfigurationError(f"{path} cannot be kept: {error.strerror}; is its folder writable?") from error
 
 
-async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
-    """Let the cluster use the present version of a module, if all replicas have it."""
+def _classes_on_disk(client: AsyncClient, module: str) -> dict[str, Kind]:
     if client.configuration.service != module:
         raise ConfigurationError(f"this cluster replicates {client.configuration.service}, not {module}")
-    path = path_of(module)
-    try_version(module, path)  # a version that cannot be used would stop all replicas
-    version = keep(path)
+    return try_version(module, path_of(module))
+
+
+async def preview(client: AsyncClient, module: str, timeout: float) -> Plan:
+    """What `switch` would change. Raises RequestFailed if it is known that replicas would refuse."""
+    kinds = _classes_on_disk(client, module)
+    plan = await _plan(client, kinds, version_of(whole_source(path_of(module))), timeout)
+    if plan is None:
+        raise RequestFailed("a dry run needs state format 4: run `quorate upgrade` without MODULE")
+    if plan.objections:
+        raise RequestFailed(f"the upgrade would be refused: {'; '.join(plan.objections)}")
+    return plan
+
+
+async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeout: float) -> Plan | None:
+    """None: the state format is too old to show its catalogue."""
+    operation = encode_plain([("", "", READ_CATALOGUE.name, ())])
+    answer = decode_answer(await client.ask_later(operation, only_reads=True, timeout=timeout))
+    if not isinstance(answer, Returned):
+        return None
+    return plan_upgrade(read_catalogue(answer.values[0]), kinds, version, STATE_FORMAT)
+
+
+async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
+    """Let the cluster use the present version of a module, if all replicas have it."""
+    kinds = _classes_on_disk(client, module)  # a version that cannot be used would stop all replicas
+    version, plan = keep(path_of(module)), Plan(warnings=unsorted_sets(kinds))
     try:
         async with asyncio.timeout(timeout):
             if await _ask(client, VERSION) == version:
                 if pending := await pending_version(client, await standing_of(client, timeout / 2)):
                     await client.access.permit_version(version)  # this takes the other's approval back
-                return Switched(module, version, is_new=False, taken_back=pending or None)
+                return Switched(module, version, is_new=False, taken_back=pending or None, plan=plan)
             await refuse_unless_staged(client, version, timeout / 2)
+            plan = await _plan(client, kinds, version, timeout) or plan
             with suppress(PermissionDenied):  # the service says why, or the state's format knows no approvals
                 await client.access.permit_version(version)
             await carry_out(client, version)
@@ -71,7 +102,7 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
             f"no quorum of replicas answered within {timeout:g} seconds; repeating the command does no "
             "harm, and tells which version is in force"
         ) from None
-    return Switched(module, version, is_new=True)
+    return Switched(module, version, is_new=True, plan=plan)
 
 
 async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float) -> None:

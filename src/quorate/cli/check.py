@@ -20,6 +20,7 @@ from quorate.objects.checks.outline import module_in
 from quorate.objects.checks.samples import sample_call
 from quorate.objects.classes import kinds_in, namesakes_in
 from quorate.objects.code.sources import files_of, imported_by_name, path_below_root, root_of, syntax_errors
+from quorate.objects.evolution.plan import unsorted_sets
 from quorate.objects.values import codec
 from quorate.objects.values.scopes import Scope
 from quorate.service_import import import_service
@@ -129,6 +130,7 @@ def _run(module: str) -> tuple[list[str], list[str]]:
     harmless = calls if exceeded is None else calls[: len(returned)]
     findings = run_twice(module, [operation for operation, _ in harmless], garbage=False) if harmless else []
     problems = list(dict.fromkeys(_describe(calls[min(one.index, _CALLS - 1)][1], one) for one in findings))
+    problems += unsorted_sets(kinds)
     if exceeded is not None:
         problems.append(_describe_excess(*calls[len(returned)], exceeded))
     methods = {method.title for kind in kinds.values() if not kind.is_built_in for method in kind.methods.values()}

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from quorate.admin.monitors import load_requester
-from quorate.admin.versions import Switched, switch
+from quorate.admin.versions import Switched, preview, switch
 from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
@@ -17,27 +17,31 @@ from quorate.cli.common.options import Seconds, json_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
-from quorate.errors import RequestFailed, RequestTimeout
+from quorate.errors import ConfigurationError, RequestFailed, RequestTimeout
 from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.diagnosis import who_lacks_format
 from quorate.monitor.disks import nearly_full_disks, would_raise_alarm
 from quorate.monitor.health import assess
 from quorate.monitor.survey import ask_all
+from quorate.objects.evolution.plan import Plan
+from quorate.wording import printable
 
 
 @click.command(cls=ClusterCommand)
 @directory_argument
 @click.argument("module", required=False)
+@click.option("--dry-run", is_flag=True, help="Print what the new version of MODULE would change, and change nothing.")
 @click.option("--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for the replicas.")
 @json_option
 @passphrase_option
-def upgrade(directory: Path, module: str | None, timeout: float, as_json: bool) -> None:
+def upgrade(directory: Path, module: str | None, dry_run: bool, timeout: float, as_json: bool) -> None:
     """Switch a running cluster to a new version of its replicated classes, or to the newest format of its state.
 
     DIRECTORY is the cluster's folder, or an administrator's.
 
     With MODULE, all replicas change at the same sequence number to the version of MODULE that is in the current folder.
-    Run `quorate stage` on every replica's machine first.
+    Run `quorate stage` on every replica's machine first. The command prints which fields change and which migrations
+    will run, and warns of likely mistakes.
 
     Without MODULE, all replicas switch to the newest state format, which ends a rolling upgrade. First restart the
     replicas with the new version of Quorate, one at a time. There is no downgrade: from then on an older version cannot
@@ -56,8 +60,10 @@ def upgrade(directory: Path, module: str | None, timeout: float, as_json: bool) 
     """
     load_requester(directory, ask_passphrase)
     if module is not None:
-        _switch(directory, module, timeout, as_json)
+        (_preview if dry_run else _switch)(directory, module, timeout, as_json)
         return
+    if dry_run:
+        raise ConfigurationError("--dry-run is for a version of classes: name MODULE")
     number = asyncio.run(_upgrade(directory, timeout))
     if as_json:
         print_json({"state_format": STATE_FORMAT, "sequence_number": number})
@@ -67,6 +73,26 @@ def upgrade(directory: Path, module: str | None, timeout: float, as_json: bool) 
         say(f"the state has format {STATE_FORMAT} since sequence number {number}")
 
 
+def _preview(directory: Path, module: str, timeout: float, as_json: bool) -> None:
+    async def run() -> Plan:
+        async with connect(directory) as client:
+            return await preview(client, module, timeout)
+
+    plan = asyncio.run(run())
+    if as_json:
+        print_json({"module": module, "changes": plan.changes, "warnings": plan.warnings})
+    else:
+        _print_plan(plan)
+        say("dry run: nothing was changed" if plan.changes else "no field would change, and no migration would run")
+
+
+def _print_plan(plan: Plan) -> None:
+    for change in plan.changes:
+        say(printable(change))
+    for warning in plan.warnings:
+        click.echo(printable(f"warning: {warning}"), err=True)
+
+
 def _switch(directory: Path, module: str, timeout: float, as_json: bool) -> None:
     async def run() -> Switched:
         async with connect(directory) as client:
@@ -74,8 +100,10 @@ def _switch(directory: Path, module: str, timeout: float, as_json: bool) -> None
 
     switched = asyncio.run(run())
     if as_json:
-        print_json({name: value for name, value in switched._asdict().items() if value is not None})
+        fields = {name: value for name, value in switched._asdict().items() if value is not None and name != "plan"}
+        print_json(fields | {"changes": switched.plan.changes, "warnings": switched.plan.warnings})
     elif switched.is_new:
+        _print_plan(switched.plan)
         say(f"all replicas use version {switched.version} of {module} now")
     elif switched.taken_back:
         say(f"the approval of version {switched.taken_back} is taken back; version {switched.version} stays in force")

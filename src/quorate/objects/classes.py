@@ -37,7 +37,8 @@ from typing import (
 )
 from warnings import warn
 
-from quorate.objects.checks.listed_sets import refuse_sets_without_one_order, unsorted_loop
+from quorate import features
+from quorate.objects.checks.listed_sets import unsorted_dump, unsorted_loop
 from quorate.objects.checks.module_values import ModuleValues
 from quorate.objects.checks.outline import module_in
 from quorate.objects.containers import Log, Map
@@ -54,7 +55,7 @@ from quorate.objects.evolution.fingerprints import (
 )
 from quorate.objects.evolution.inherited_migrations import Link, chains_of
 from quorate.objects.methods import READS, Method
-from quorate.objects.surroundings import hash_of, is_of_older_format, needs_surroundings, pretend
+from quorate.objects.surroundings import has_feature, hash_of, needs_surroundings, pretend
 from quorate.objects.values import codec
 from quorate.objects.values.hints import Given, Misfit, Type, are_simple, classes_of, record_of, type_of
 from quorate.objects.values.instances import is_written_out, layout_of, module_of
@@ -83,26 +84,38 @@ and then the fields do not show it."""
 def replicated(cls: type[_Class]) -> type[_Class]:
     """Let objects of this class live in a cluster.
 
-    Every field needs an annotation and a default: `balance: int = 0`. Arguments, results and fields are plain data:
+    Give every field an annotation and a default: `balance: int = 0`. Arguments, results and fields are plain data:
     numbers, text, bytes, dates, enums, lists, tuples, dictionaries, sets, dataclasses and pydantic models. A method
     must not use the clock, random numbers, files or the network: it has `quorate.now()` and `quorate.random()`."""
-    if "__dataclass_params__" in vars(cls) and "__init__" in vars(cls):
-        raise TypeError(f"{cls.__name__} needs no `@dataclass`: remove that, as a replicated class has its own fields")
     kind = Kind(cls)
-    if "__init__" in vars(cls):
+    if "__init__" in vars(cls) and not kind.is_dataclass:
         raise TypeError(
             f"{cls.__name__} has an __init__; declare its fields in the class instead, for example `balance: int = 0`"
         )
     if skipped := _constructor_of(cls):
         warn(f"{skipped} never runs for a {cls.__name__}: give the fields defaults, or use a method", stacklevel=2)
     setattr(cls, _KIND, kind)
-    cls.__init__ = _initialise  # type: ignore[method-assign]
+    if not kind.is_dataclass:
+        cls.__init__ = _initialise  # type: ignore[method-assign]
     cls.__setattr__ = _setter_of(kind)  # type: ignore[method-assign]
     if cls.__repr__ is object.__repr__:
         cls.__repr__ = _describe  # type: ignore[method-assign]
     if cls.__hash__ is object.__hash__:
         cls.__hash__ = hash_of  # type: ignore[method-assign,assignment]
     return cls
+
+
+def _adopt_dataclass(cls: type[Any]) -> bool:
+    """Whether `@dataclass` has made the constructor. It removes the defaults that have a factory: put these back."""
+    own = vars(cls)
+    if "__dataclass_params__" not in own or "__init__" not in own or is_written_out(own["__init__"]):
+        return False
+    if cls.__dataclass_params__.frozen or "__slots__" in own:
+        raise TypeError(f"{cls.__name__} is replicated: remove `frozen=True` and `slots=True` from its `@dataclass`")
+    for field in dataclasses.fields(cls):
+        if field.default_factory is not dataclasses.MISSING:
+            setattr(cls, field.name, field)
+    return True
 
 
 def _constructor_of(cls: type) -> str | None:
@@ -176,6 +189,7 @@ class Kind:
 
     def __init__(self, cls: type) -> None:
         self.cls: Final = cls
+        self.is_dataclass: Final = _adopt_dataclass(cls)
         self.fields: Final = _fields_of(cls)
         for name in self.fields:
             _default_of(cls, name)  # one that is missing shows at the class statement
@@ -195,6 +209,15 @@ class Kind:
     def defaults(self) -> dict[str, Callable[[], Any]]:
         """What makes the default of each field. The module may have set it below the class."""
         return {name: _default_of(self.cls, name) for name in self.fields}
+
+    @cached_property
+    def unannotated(self) -> frozenset[str]:
+        """The names of its data without an annotation, as `n = 0`. It may be a constant that the next version changes.
+        So, as in Python, an object has a value of its own only once a method has assigned one."""
+        annotated = {name for base in self.cls.__mro__ for name in annotations_of(base)}
+        names = (name for name in dir(self.cls) if name not in annotated and not name.startswith("__"))
+        members = {name: inspect.getattr_static(self.cls, name, None) for name in names}
+        return frozenset(name for name, one in members.items() if not (callable(one) or hasattr(type(one), "__get__")))
 
     @cached_property
     def varying(self) -> list[str]:
@@ -307,12 +330,18 @@ class Kind:
         return sorted(self.modules - sys.modules.keys())
 
     @cached_property
+    def unsorted_loop(self) -> str:
+        """A warning if a method seems to iterate over a set whose order differs between replicas; else empty."""
+        return unsorted_loop(self.cls.__name__, self.types, self.sources)
+
+    def unsorted_dump(self) -> str:
+        """The same for the dump of a pydantic model that no annotation names, but a method may make."""
+        dumps = any(re.search(rb"model_dump|dump_json|dump_python", source) for source in self.sources.values())
+        return unsorted_dump(cls for cls in classes_in(self.names) if dumps and cls.__module__ in self.modules)
+
+    @cached_property
     def problem(self) -> str:
         """Why its objects are refused; empty if they are not. It still loads, as state format 2 may have run it."""
-        return self._descriptor_problem() or unsorted_loop(self.cls.__name__, self.types, self.sources)
-
-    def _descriptor_problem(self) -> str:
-        """Empty, unless a field has a descriptor that would not show what is stored."""
         for name in self.fields:
             is_managed = inspect.isdatadescriptor(inspect.getattr_static(self.cls, name))
             probes = {one: object() for one in self.fields}
@@ -355,6 +384,7 @@ class Kind:
         """Raise TypeError or NameError for what is wrong with the class, although nobody has used it yet. All that
         depends on its module is found out now, while that is the one in `sys.modules`."""
         _ = (
+            self.defaults,
             self.classes,
             self.migrations,
             self.migrations_without_names,
@@ -365,10 +395,13 @@ class Kind:
             self.upgrades_without_result,
             self.containers,
             self.unimported,
+            self.unannotated,
+            self.unsorted_loop,
             self.problem,
             [one.shape for one in self.types.values()],
         )
-        refuse_sets_without_one_order([*classes_of(self._annotations()), *self._classes_that_it_may_dump()])
+        if problem := unsorted_dump(classes_of(self._annotations())):
+            raise TypeError(problem)
         for target in self.upgrades.keys() - {"", *self.containers}:
             raise TypeError(f"{self.cls.__name__}.{target} is no Map or Log: migrate it in `upgrade(self, old)`")
         for name in self.fields:
@@ -381,12 +414,6 @@ class Kind:
                 text = error.at(f"{self.cls.__name__}.{name}") if isinstance(error, Misfit) else error
                 raise TypeError(f"the default of {self.cls.__name__}.{name} cannot be stored: {text}") from None
         _ = self.varying
-
-    def _classes_that_it_may_dump(self) -> list[type]:
-        """The classes of its own modules, if these dump a pydantic model: a method may make one that no annotation
-        names. Other modules stay as they are, as one that ran without diverging has to go on loading."""
-        dumps = any(re.search(rb"model_dump|dump_json|dump_python", source) for source in self.sources.values())
-        return [cls for cls in classes_in(self.names) if dumps and cls.__module__ in self.modules]
 
     def _pretended_default(self, name: str) -> Any:
         with pretend(datetime(2030, 1, 1, tzinfo=UTC)):
@@ -406,6 +433,8 @@ def _falls_back(instance: Any, name: str) -> bool:
 
 
 def _default_of(cls: type, name: str) -> Callable[[], Any]:
+    if not hasattr(cls, name) and (field := getattr(cls, "__dataclass_fields__", {}).get(name)):
+        setattr(cls, name, field)  # removed by `@dataclass` on a base, or above `@replicated`
     if inspect.isdatadescriptor(getattr(cls, name, None)) and not isinstance(getattr(cls, name), property):
         raise TypeError(f"{cls.__name__}.{name} needs a default: let `__get__` return it when there is no instance")
     maker = maker_of(getattr(cls, name)) if hasattr(cls, name) else None
@@ -466,11 +495,13 @@ def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
                 unassigned.discard(id(self))
         elif isinstance(getattr(cls, name, None), property):
             object.__setattr__(self, name, value)
+        elif name in kind_of(type(self)).unannotated and has_feature(features.UNANNOTATED_FIELDS):
+            self.__dict__[name] = value
         else:
             raise no_field(cls, name)
 
     def set_by_its_own(self: Any, name: str, value: Any) -> None:
-        if is_of_older_format():  # they never called it
+        if not has_feature(features.TYPED_CLASSES):  # older formats never called it
             set_field(self, name, value)
         else:
             own(self, name, value)

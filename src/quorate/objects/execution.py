@@ -20,11 +20,20 @@ from quorate.objects.calls import Call
 from quorate.objects.checks.decimal_context import note_context
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
 from quorate.objects.descriptors import unreadable
-from quorate.objects.evolution.migrations import ONLY_IN_METHODS
+from quorate.objects.evolution.migrations import ONLY_IN_METHODS, write_catalogue
 from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.evolution.upgrade import migrate
 from quorate.objects.format_2.classes import in_format_2
-from quorate.objects.inspection import CLASSES, SHOW, WORDS, bind_words, list_classes, show_object
+from quorate.objects.inspection import (
+    CLASSES,
+    OF_NO_CLASS,
+    READ_CATALOGUE,
+    SHOW,
+    WORDS,
+    bind_words,
+    list_classes,
+    show_object,
+)
 from quorate.objects.lock_queues import QUEUE, TICKET, WAIT, QueueRow, has_queue, is_disposable, is_ticket
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
@@ -83,8 +92,8 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
     """What a call means. Raises LookupError if nothing."""
     if "\0" in call.name:
         raise LookupError("the name of an object has a zero byte in it")
-    if call.method == CLASSES.name and state_format >= features.OBJECT_INSPECTION:
-        return served.classes[min(served.classes)], CLASSES  # it names no class, and any will do
+    if call.method in OF_NO_CLASS and state_format >= features.OBJECT_INSPECTION:
+        return served.classes[min(served.classes)], OF_NO_CLASS[call.method]  # any class will do
     stored = served.named(call.kind)
     if call.method == WAIT.name and has_queue(stored.kind, state_format):
         return stored, WAIT
@@ -140,6 +149,8 @@ class Execution:
         stored, method = method_of(self._served, call, self._context.state_format)
         if method is CLASSES:
             return codec.write(list_classes(self._served, self._rows, self._context))
+        if method is READ_CATALOGUE:
+            return write_catalogue(self._served.catalogue)
         prefixes = self._context.prefixes
         if prefixes and not stored.key_of(call.name).startswith(prefixes):
             raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
@@ -337,7 +348,9 @@ class Execution:
             raise TypeError(_NOT_MADE.format(kind=stored.kind.cls.__name__, name=name, field=varying[0]))
         own = self._use(stored, name).__dict__
         fields = {name: own[name] for name in stored.kind.fields if name not in stored.kind.containers}
-        return fields if has_types else in_format_2(stored.kind).write(fields)
+        if not has_types:
+            return in_format_2(stored.kind).write(fields)
+        return fields | {name: own[name] for name in own if name in stored.kind.unannotated}
 
     def _delete(self, stored: StoredClass, name: str) -> bool:
         exists = Names(self._rows, stored.name).remove(name)

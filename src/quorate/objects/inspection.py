@@ -41,11 +41,17 @@ class _Inspection:
         """See `list_classes`."""
 
     @reads
+    def catalogue(self) -> Any:
+        """The catalogue, for `objects.evolution.plan`."""
+
+    @reads
     def show(self, field: str | None, cursor: str | None, limit: int) -> Any:
         """See `show_object`."""
 
 
 CLASSES: Final = Method(_Inspection, "*classes", _Inspection.classes)
+READ_CATALOGUE: Final = Method(_Inspection, "*catalogue", _Inspection.catalogue)
+OF_NO_CLASS: Final = {method.name: method for method in (CLASSES, READ_CATALOGUE)}
 SHOW: Final = Method(_Inspection, "*show", _Inspection.show)
 
 

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Iterator, MappingView, Sequence
 from copy import deepcopy
 from functools import partial
 from itertools import takewhile
-from typing import Any, Final, NoReturn, get_type_hints
+from typing import Any, Final, NoReturn, cast, get_type_hints
 
 import msgspec
 
+from quorate import features
 from quorate.nesting import call_nested
 from quorate.objects import calls
+from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec
 from quorate.objects.values.hints import ANY, Given, Misfit, Strictly, Type, type_of
 from quorate.objects.values.scopes import Scope
@@ -143,6 +145,8 @@ class Method:
         try:
             return write(result)
         except (TypeError, OverflowError) as error:
+            if isinstance(result, MappingView) and has_feature(features.RETURNED_VIEWS):
+                return self.write_result(call_nested(list, cast(Iterable[Any], result)), write)
             name = type(result).__name__
             raise TypeError(
                 f"{self.title} returned a {name}, which cannot travel: return plain data ({error})"

@@ -24,7 +24,7 @@ class Served:
     def __init__(
         self, kinds: Mapping[str, Kind], catalogue: Catalogue, use: Callable[[str], Mapping[str, Kind]]
     ) -> None:
-        self._catalogue: Final = catalogue
+        self.catalogue: Final = catalogue
         self._use: Final = use
         self.began_in_format_2: Final = catalogue.lenient is not None
         self._version = catalogue.version or ""
@@ -99,7 +99,7 @@ class Served:
         return self._by_class[cls]
 
     def _in_force(self, kind: Kind, name: str, *, is_lenient: bool) -> StoredClass:
-        history = self._catalogue.classes[name]
+        history = self.catalogue.classes[name]
         stored = StoredClass(kind, name, history, history.level, self.scope, self._in_version, is_lenient)
         return replace(stored, version=self._version, step=history.step)
 
@@ -113,7 +113,7 @@ class Served:
                 modules = (present.kind.module, *present.history.former_modules)
                 found = (kinds.get(f"{module}:{present.kind.name}") for module in modules)
                 kind = next(filter(None, found), None) or kinds[present.kind.name]
-                is_lenient = migration.version == self._catalogue.lenient
+                is_lenient = migration.version == self.catalogue.lenient
                 earlier = replace(present, version=migration.version, level=migration.level, step=migration.step)
                 self._earlier[key] = replace(
                     earlier, kind=kind, scope=self._earlier_scope(kinds), is_lenient=is_lenient, is_migrating=True
@@ -132,16 +132,16 @@ class Served:
 
     def _earlier_scope(self, kinds: Mapping[str, Kind]) -> Scope:
         """An earlier version may lack a class that has come back. It must not take its values for a namesake's."""
-        classes, homes = [cls for kind in kinds.values() for cls in kind.classes], self._catalogue.homes
+        classes, homes = [cls for kind in kinds.values() for cls in kind.classes], self.catalogue.homes
         own = {(layout.name, layout.module) for layout in filter(None, map(layout_of, classes))}
         namesakes = ((name, home) for name, each in homes.items() if len(each) > 1 for home in each)
         lacking = [(name, home) for name, home in namesakes if all((name, module) not in own for module in home)]
         gone: Renamed = {f"{module}:{name}": [] for name, home in lacking for module in home}
-        return Scope(classes, homes=homes, renamed=gone | self._catalogue.renamed)
+        return Scope(classes, homes=homes, renamed=gone | self.catalogue.renamed)
 
     def _scope_of(self, kinds: Mapping[str, Kind], *, is_exact: bool = False) -> Scope:
         classes = (cls for kind in kinds.values() for cls in kind.classes)
-        return Scope(classes, is_exact=is_exact, homes=self._catalogue.homes, renamed=self._catalogue.renamed)
+        return Scope(classes, is_exact=is_exact, homes=self.catalogue.homes, renamed=self.catalogue.renamed)
 
 
 def _in_own_context(run: Callable[[StoredClass], Any], stored: StoredClass) -> Any:

@@ -3,6 +3,7 @@
     Class/name    [number of migrations, [stamp of each field], {field: value}]
 
 A container has None for its value. A field that the class has lost stays in the row until a migration has seen it.
+An unannotated field is kept in the same way, with a stamp of its own.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from quorate import features
 from quorate.errors import NotReady
 from quorate.nesting import call_nested
 from quorate.objects.classes import Kind, no_field
@@ -29,7 +31,7 @@ from quorate.objects.evolution.sketches import like_default
 from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.model_input import classes_kept, models_among
 from quorate.objects.rows import ChangedRows, Entry, Rows, encode
-from quorate.objects.surroundings import surround
+from quorate.objects.surroundings import has_feature, surround
 from quorate.objects.values import codec
 from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, type_of
 from quorate.objects.values.instances import ITEMS, MEMBER, UnknownRecord
@@ -37,6 +39,8 @@ from quorate.objects.values.scopes import Scope
 
 _ROW: Final = b"\x93"
 """Begins a row. Those of state format 2 are dictionaries."""
+_UNANNOTATED: Final = -1
+"""No annotation has this stamp."""
 _ONE_ITEM: Final = b"\x81"
 """Begins a dictionary with one key."""
 _NONE: Final = msgspec.Raw(b"\xc0")
@@ -82,6 +86,10 @@ class Fields(NamedTuple):
     misfits: dict[str, Misfit]
     """Declared fields whose values are of another type."""
 
+    def unannotated(self, kind: Kind) -> dict[str, tuple[int, Any]]:
+        """Those of *lost* that are unannotated fields of a class. A field that has become a constant is none."""
+        return {name: one for name, one in self.lost.items() if one[0] == _UNANNOTATED and name in kind.unannotated}
+
 
 @dataclass
 class Loaded:
@@ -97,11 +105,17 @@ class Loaded:
         """Its row. Unless that *is_stored*, it has the entries of a container that has replaced the field's own."""
         stored, own = self.stored, self.instance.__dict__
         values = {name: own[name] for name in stored.kind.fields if name in own}
-        if owners is not None and len(own) > len(values):  # a `cached_property` has its name in the class
-            for name in (name for name in own if not hasattr(stored.kind.cls, name)):
-                raise no_field(stored.kind.cls, name)
+        others = self._other_attributes(is_checked=owners is not None) if len(own) > len(values) else self.lost
         values |= {name: None for name, one in self.attached.items() if is_stored or own.get(name) is one}
-        return stored.write(values, self.lost, owners)
+        return stored.write(values, others, owners)
+
+    def _other_attributes(self, *, is_checked: bool) -> dict[str, tuple[int, Any]]:
+        kind, own = self.stored.kind, self.instance.__dict__
+        for name in own if is_checked else ():
+            if not hasattr(kind.cls, name):  # a `cached_property` has its name in the class
+                raise no_field(kind.cls, name)
+        assigned = sorted(kind.unannotated.intersection(own)) if has_feature(features.UNANNOTATED_FIELDS) else []
+        return self.lost | {name: (_UNANNOTATED, own[name]) for name in assigned}
 
     def take_replacements(self) -> dict[str, list[Any]]:
         """The entries of what has replaced a container, as after `self.prices = {}`. They are taken from all objects
@@ -226,13 +240,18 @@ class StoredClass:
         kind, values, attached = self.kind, fields.values, {}
         if kind.problem and not self.is_lenient:
             raise TypeError(kind.problem)
+        if kind.unsorted_loop and not self.is_lenient and not has_feature(features.GUESSES_ONLY_WARN):
+            raise TypeError(kind.unsorted_loop)
         if len(values) < len(kind.fields):
             values = values | self._new_fields(name for name in kind.fields if name not in values)
         for name, cls in kind.containers.items():
             self.refuse_other_behaviour(name, values[name])
             attached[name] = self.container(rows, key, name)
             values[name] = cls(values[name]) if values[name] else attached[name]
-        return Loaded(self, key, kind.make(values), dict(attached), fields.lost)
+        if lost := fields.lost:
+            values = values | {name: value for name, (_, value) in fields.unannotated(kind).items()}
+            lost = {name: one for name, one in lost.items() if name not in values}
+        return Loaded(self, key, kind.make(values), dict(attached), lost)
 
     def refuse_other_behaviour(self, name: str, value: Any) -> None:
         """Raise TypeError if a container would behave otherwise than *value*, whose entries it is to take."""

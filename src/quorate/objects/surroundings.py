@@ -11,7 +11,6 @@ from typing import Any, Final, ParamSpec, Protocol, TypeVar, cast, get_origin
 
 import msgspec
 
-from quorate import features
 from quorate.core.ports import Context
 
 _Class = TypeVar("_Class")
@@ -146,9 +145,9 @@ def time_offset() -> timedelta:
     return timedelta(microseconds=0 if _present is None else getattr(_present.host, "time_offset", 0))
 
 
-def is_of_older_format() -> bool:
-    """Whether a method runs in a cluster of state format 1 or 2."""
-    return _present is not None and _present.context.state_format < features.TYPED_CLASSES
+def has_feature(feature: int) -> bool:
+    """Whether the running method has one of `quorate.features`. Outside of a cluster it has all."""
+    return _present is None or _present.context.state_format >= feature
 
 
 def needs_surroundings(make: Callable[[], object]) -> bool:

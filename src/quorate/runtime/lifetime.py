@@ -57,7 +57,7 @@ def hold_folder(folder: Path) -> Iterator[None]:
 def begin_anew() -> NoReturn:
     """Replace this process by a new one with the same arguments. The program is read from disk again, and nothing
     that ran before is left in memory."""
-    os.execv(sys.executable, [*own_command(), *sys.argv[1:]])
+    os.execve(sys.executable, [*own_command(), *sys.argv[1:]], os.environ)  # with the machine's own time zone
 
 
 def environment_for(service: str | None) -> dict[str, str]:

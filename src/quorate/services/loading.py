@@ -17,6 +17,7 @@ from typing import Final, cast
 from quorate.config import Settings
 from quorate.core.ports import Service
 from quorate.errors import ConfigurationError, NotReady
+from quorate.messages.access import STATE_FORMAT
 from quorate.objects.classes import Kind, kinds_in
 from quorate.objects.code.sources import files_of, imported_by_name, syntax_errors
 from quorate.objects.code.versions import Versions, fallback_versions
@@ -100,8 +101,8 @@ def resume_service(name: str, settings: Settings) -> Service:
         raise
 
 
-def try_version(name: str, path: Path) -> None:
-    """Raise ConfigurationError unless a replica can both start with the version on disk, and change to it."""
+def try_version(name: str, path: Path) -> dict[str, Kind]:
+    """The classes on disk. Raises ConfigurationError unless a replica can both start with them, and change to them."""
     load_service(name)
     if path.suffix != ".py":
         raise ConfigurationError(f"service {name!r} has no versions: {path.name} is no Python source")
@@ -111,14 +112,15 @@ def try_version(name: str, path: Path) -> None:
         raise ConfigurationError(f"service {name!r}: {file}, line {error.lineno or 1}: {error.msg}; mend it")
     try:
         versions = Versions(name, path, _kinds_of)
-        first = updated(Catalogue(), versions.kinds(versions.present), "")
+        first = updated(Catalogue(), versions.kinds(versions.present), "", STATE_FORMAT)
         versions.load_again()
-        if updated(Catalogue(), versions.kinds(versions.present), "") != first:
+        if updated(Catalogue(), versions.kinds(versions.present), "", STATE_FORMAT) != first:
             raise NotReady(f"{path.name} has other classes when it is imported again")
     except NotReady as error:
         remedy = "a running replica imports it after another version, so importing it twice has to work"
         remedy = "; ".join(getattr(error.__cause__, "__notes__", [remedy]))
         raise ConfigurationError(f"{error}; {remedy}") from error
+    return versions.kinds(versions.present)
 
 
 def service_named(word: str) -> str:

@@ -37,9 +37,10 @@ from quorate.objects.calls import (
 )
 from quorate.objects.checks.samples import sample_call
 from quorate.objects.classes import VERSION, Kind
+from quorate.objects.code.environment import set_portable
 from quorate.objects.direct import DirectHost, may_be_direct, plans_of
 from quorate.objects.evolution.losses import losses_of_upgrade
-from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated
+from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
 from quorate.objects.evolution.outdated import is_outdated
 from quorate.objects.exceptions import write_exception
 from quorate.objects.execution import Execution, method_of
@@ -309,7 +310,9 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             )
         self._follow()
         rows = ChangedRows(self.table)
-        served = self._serve(rows) if context.state_format >= features.TYPED_CLASSES else None
+        served = self._serve(rows, context.state_format) if context.state_format >= features.TYPED_CLASSES else None
+        if self._versions is not None:
+            set_portable(served is not None and served.catalogue.is_portable)
         if self._version is not None and VERSION_KEY not in self.table:
             rows.put(VERSION_KEY, self._version)
         if not (rows.changed and self.table.is_asked):
@@ -325,13 +328,13 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         version = self.table.get(VERSION_KEY) or self.first_version or self._versions.present
         self._kinds, self._version = self._versions.kinds(version), version
 
-    def _serve(self, rows: ChangedRows) -> Served:
+    def _serve(self, rows: ChangedRows, state_format: int) -> Served:
         """The classes of the version that is in force. *rows* get the catalogue, if that is not up to date."""
         row = rows.get(CATALOGUE)
         catalogue = Catalogue(lenient=self._version_of_format_2()) if row is None else read_catalogue(row)
         if self._version is None or catalogue.version != self._version:
-            catalogue, _ = updated(catalogue, self._kinds, self._version or "")
-        written = encode_plain(catalogue)
+            catalogue, _ = updated(catalogue, self._kinds, self._version or "", state_format)
+        written = write_catalogue(catalogue)
         if written != row and catalogue.classes:
             rows.put(CATALOGUE, written)
         if self._served is None or self._served[0] != written:
@@ -377,7 +380,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 find: Any = partial(format_2.method_of, self._kinds)
             else:
                 known = self._served if self._format_in_force >= features.TYPED_CLASSES else None
-                served = self._serve(ChangedRows(self.table)) if known is None else known[1]
+                served = self._serve(ChangedRows(self.table), state_format) if known is None else known[1]
                 find = partial(method_of, served, state_format=state_format)
                 calls = calls[calls[:1] == [WITH_TYPES] :]
             return all((OF_SERVICE.get(call.method) or find(call)[1]).only_reads for call in calls)
@@ -408,14 +411,16 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self._note_force(0)
         if context.state_format >= features.TYPED_CLASSES:
             try:
-                catalogue, objections = updated(read_catalogue(rows.get(CATALOGUE)), kinds, *arguments)
+                before = read_catalogue(rows.get(CATALOGUE))
+                catalogue, objections = updated(before, kinds, arguments[0], context.state_format)
                 assert self._served is not None
-                objections += losses_of_upgrade(rows, self._served[1], Served(kinds, catalogue, self._versions.kinds))
+                after = Served(kinds, catalogue, self._versions.kinds)
+                objections += losses_of_upgrade(rows, self._served[1], after, context.state_format)
             finally:
                 self._versions.kinds(self._version)  # for the rest of the operation
             if objections:
                 raise ValueError("; ".join(objections))
-            rows.put(CATALOGUE, encode_plain(catalogue))
+            rows.put(CATALOGUE, write_catalogue(catalogue))
             timers.resume_all(rows)
         rows.put(VERSION_KEY, arguments[0])
         return None

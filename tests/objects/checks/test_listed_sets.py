@@ -7,9 +7,9 @@ import msgspec
 import pytest
 
 import quorate
-from quorate.errors import ConfigurationError
 from quorate.objects.classes import kind_of
-from quorate.services.loading import load_service
+from quorate.objects.evolution.plan import unsorted_sets
+from quorate.services.loading import try_version
 
 pydantic = pytest.importorskip("pydantic")
 
@@ -120,11 +120,10 @@ class Blog:
 """
 
 
-def test_a_model_that_no_annotation_names_counts_if_the_service_dumps_a_model(tmp_path, monkeypatch):
+def test_a_model_that_no_annotation_names_gets_a_warning_if_the_service_dumps_a_model(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     (tmp_path / "counting_blog.py").write_text(MADE_IN_A_METHOD.format("tags == set()"))
     (tmp_path / "listing_blog.py").write_text(MADE_IN_A_METHOD.format("model_dump_json()"))
-    load_service("counting_blog")
-    with pytest.raises(ConfigurationError, match=r"the set in Post\.tags"):
-        load_service("listing_blog")
+    assert unsorted_sets(try_version("counting_blog", tmp_path / "counting_blog.py")) == []
+    assert "the set in Post.tags" in unsorted_sets(try_version("listing_blog", tmp_path / "listing_blog.py"))[0]

@@ -884,15 +884,13 @@ def test_a_migration_that_is_kept_drops_no_field_that_a_later_version_has_remove
 def test_a_migration_of_entries_that_is_written_otherwise_runs_or_is_refused(bank_of):
     bank = bank_of(body := "x: quorate.Log[int] = quorate.Log()\n")
     bank["a"].do("self.x.append(5)")
-    with pytest.raises(ValueError, match="looks like a migration"):
-        bank.switch(body + "@staticmethod\ndef upgrade_x(one): return 100 * one")
+    bank.assert_suspect("looks like a migration", body + "@staticmethod\ndef upgrade_x(one): return 100 * one")
     bank.switch(body + "@classmethod\ndef upgrade_x(cls, old): return 100 * old")
     assert bank["a"].show("self.x") == "[500]"
 
 
 def test_a_method_that_may_be_meant_as_a_migration_is_refused_with_changed_fields(bank):
-    with pytest.raises(ValueError, match="looks like a migration"):
-        bank.switch(CENTS.replace("old", "previous"))
+    bank.assert_suspect("looks like a migration", CENTS.replace("old", "previous"))
     bank.switch(EUROS + (method := "\ndef upgrade(self, plan): ..."))
     bank.switch(EUROS + "\nplan: str = ''" + method)
 

@@ -1,4 +1,4 @@
-"""What is meant as a migration runs, or the upgrade is refused."""
+"""What is meant as a migration runs, or the upgrade warns of it."""
 
 import sys
 
@@ -69,30 +69,28 @@ def bank(bank_of):
 
 
 @pytest.mark.parametrize("function", NEAR_MISSES)
-def test_it_is_refused(bank, function):
-    with pytest.raises(ValueError, match="looks like a migration"):
-        bank.switch(FIELDS + function)
+def test_it_is_reported(bank, function):
+    bank.assert_suspect("looks like a migration", FIELDS + function)
     bank.switch(FIELDS + MIGRATION)
     assert bank["a"].show("self.x") == "500"
 
 
 @pytest.mark.parametrize("function", ORDINARY)
 def test_other_functions_are_accepted(bank, function):
+    assert not bank.plan(FIELDS + function).warnings
     bank.switch(FIELDS + function)
     assert bank["a"].show("self.x") == ("500" if "100" in function else "5")
 
 
 @pytest.mark.parametrize("parameters", ["self", "self, plan", "self, one, other"])
 def test_a_new_method_upgrade_does_not_come_with_changed_fields(bank, parameters):
-    with pytest.raises(ValueError, match="looks like a migration"):
-        bank.switch(f"cents: int = 0\ndef upgrade({parameters}): ...")
+    bank.assert_suspect("looks like a migration", f"cents: int = 0\ndef upgrade({parameters}): ...")
 
 
 def test_the_first_version_does_not_make_it_an_ordinary_method(bank_of):
     bank = bank_of(FIELDS + "def upgrade(self, old, rate=100): ...")
     bank["a"].do("self.x = 5")
-    with pytest.raises(ValueError, match="looks like a migration"):
-        bank.switch(FIELDS + "def upgrade(self, old, rate=100): self.x *= rate")
+    bank.assert_suspect("looks like a migration", FIELDS + "def upgrade(self, old, rate=100): self.x *= rate")
 
 
 @pytest.mark.parametrize(
@@ -105,8 +103,7 @@ def test_the_first_version_does_not_make_it_an_ordinary_method(bank_of):
     ],
 )
 def test_it_does_not_stand_in_a_dataclass_or_in_the_module(bank, place):
-    with pytest.raises(ValueError, match="looks like a migration"):
-        bank.switch(FIELDS, HEAD.replace("    text: str\n", f"    text: str\n{place}\n"))
+    bank.assert_suspect("looks like a migration", FIELDS, HEAD.replace("    text: str\n", f"    text: str\n{place}\n"))
 
 
 def test_it_may_be_inherited(bank):
@@ -118,9 +115,8 @@ def test_it_may_be_inherited(bank):
 
 
 @pytest.mark.parametrize("change", ["old['x'] *= 100", "old['y'] = old.pop('x')", "old.update(x=500)"])
-def test_a_change_to_old_alone_is_refused(bank, change):
-    with pytest.raises(ValueError, match="changes only `old`"):
-        bank.switch(FIELDS + f"def upgrade(self, old): {change}")
+def test_a_change_to_old_alone_is_reported(bank, change):
+    bank.assert_suspect("changes only `old`", FIELDS + f"def upgrade(self, old): {change}")
 
 
 def test_a_migration_that_asks_for_its_objects_name_is_refused_at_once(bank):
@@ -132,3 +128,8 @@ def test_the_annotations_of_a_private_function_are_not_evaluated(bank):
     unknown = "OnlyForTypeCheckers" if sys.version_info >= (3, 14) else "'OnlyForTypeCheckers'"
     bank.switch(FIELDS + f"def _help(self, one: {unknown}): ...")
     assert bank["a"].show("self.x") == "5"
+
+
+def test_the_name_of_a_method_blocks_no_upgrade(bank):
+    bank.switch(FIELDS + "def upgrade_plan(self, options: dict): return self.x")
+    assert bank["a"].show("self.upgrade_plan({})") == "5"

@@ -1,14 +1,20 @@
 """Versions of a bank, for tests of migrations."""
 
+import re
 import sys
 import textwrap
+from unittest.mock import patch
 
 import pytest
 
 from quorate.core.ports import Context
 from quorate.lab.sim.disk import leaves_of
+from quorate.objects.calls import decode_answer, encode_plain
 from quorate.objects.classes import SWITCH
 from quorate.objects.code.versions import stage
+from quorate.objects.evolution.migrations import read_catalogue
+from quorate.objects.evolution.plan import plan_upgrade
+from quorate.objects.inspection import READ_CATALOGUE
 from quorate.objects.opened import call_of_service
 from quorate.services.loading import load_service
 from support.objects.replica import Replica
@@ -48,10 +54,10 @@ def with_libraries(source):
 class Bank(Replica):
     """One replica's service, and the folder that it is started in."""
 
-    def __init__(self, path, body):
+    def __init__(self, path, body, head=HEAD):
         super().__init__()
         self.path = path
-        self.write(body)
+        self.write(body, head)
         self.service = load_service(path.stem)
 
     def write(self, body, head=HEAD):
@@ -61,10 +67,27 @@ class Bank(Replica):
     def ask(self, operation, only_reads):
         if SWITCH.encode() not in operation:
             return super().ask(operation, only_reads)
-        return self.service.execute(operation, Context(b"c" * 32, self.time, b"", 1, is_administrator=True))
+        context = Context(b"c" * 32, self.time, b"", 1, is_administrator=True, state_format=self.state_format)
+        return self.service.execute(operation, context)
 
     def switch(self, body, head=HEAD):
         self.together(call_of_service(self, SWITCH, (self.write(body, head),)))
+
+    def plan(self, body, head=HEAD):
+        answer = decode_answer(self.ask(encode_plain([("", "", READ_CATALOGUE.name, ())]), False))
+        catalogue, version = read_catalogue(answer.values[0]), self.write(body, head)
+        try:
+            return plan_upgrade(catalogue, self.service._versions.kinds(version), version, self.state_format)
+        finally:
+            self.service.try_version(version)  # returns to the modules in force
+
+    def assert_suspect(self, match, body, head=HEAD):
+        """A version gets a warning, and state format 3 refuses it."""
+        plan = self.plan(body, head)
+        assert re.search(match, "; ".join(plan.warnings)), plan
+        assert not re.search(match, "; ".join(plan.objections)), plan
+        with patch.object(self, "state_format", 3), pytest.raises(ValueError, match=match):
+            self.switch(body, head)
 
     def restart(self):
         self.number += 1

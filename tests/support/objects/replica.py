@@ -8,6 +8,7 @@ from typing import Any
 
 import quorate
 from quorate.core.ports import Context
+from quorate.messages.access import STATE_FORMAT
 from quorate.objects.classes import NAMES, kind_of
 from quorate.objects.opened import call_of_all, deletion, open_object, perform
 from quorate.services.objects import ObjectsService
@@ -29,6 +30,8 @@ def unpinned_paths(data: bytes) -> set[str]:
 class Replica:
     """Satisfies `quorate.objects.opened.Cluster`."""
 
+    state_format = STATE_FORMAT
+
     def __init__(self, *classes: type) -> None:
         self.kinds = {kind.name: kind for kind in map(kind_of, classes)}
         self.service = ObjectsService(self.kinds)
@@ -45,7 +48,9 @@ class Replica:
 
     def _answer(self, operation: bytes, only_reads: bool) -> bytes:
         if only_reads:
-            answer = self.service.query(operation, Context(b"", 0, b"", 0, self.prefixes))
+            answer = self.service.query(
+                operation, Context(b"", 0, b"", 0, self.prefixes, state_format=self.state_format)
+            )
             if answer is not None:
                 self.asked.append("read")
                 return answer
@@ -53,7 +58,7 @@ class Replica:
         self.time += 1
         self.asked.append("ordered")
         context = Context(b"c" * 32, self.time, b"s" * 32, self.number, self.prefixes, is_disk_full=self.is_disk_full)
-        return self.service.execute(operation, context)
+        return self.service.execute(operation, context._replace(state_format=self.state_format))
 
     async def ask_later(self, operation: bytes, only_reads: bool) -> bytes:
         return self.ask(operation, only_reads)

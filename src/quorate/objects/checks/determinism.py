@@ -121,6 +121,8 @@ def _examine_class(module: Outline, cls: ast.ClassDef, listed: set[str]) -> Iter
             elif isinstance(node, Function):
                 titles[node] = f"{known.name}.{node.name}"
                 waiting.append((home, node))
+    assignments = (node for _, known in module.lineage(cls) for node in known.body if isinstance(node, ast.Assign))
+    fields = {ast.unparse(target): "" for node in assignments for target in node.targets} | fields
     while waiting:
         home, function = waiting.pop()
         reader = _Reader(home, function, titles[function], fields)

@@ -1,4 +1,4 @@
-"""Refuses the sets that a loop or pydantic would list in another order at each replica.
+"""Finds the sets that a loop or pydantic would list in another order at each replica.
 
 Replicas share a hash seed, so most sets have one order at all of them. A hash that follows from an address does not
 depend on the seed. The author of a loop can sort such a set, but pydantic lists it in every dump and in its errors.
@@ -21,17 +21,18 @@ from quorate.objects.values.hints import PRESENT, Choice, Collection, Record, Ty
 from quorate.objects.values.instances import is_written_out
 
 
-def refuse_sets_without_one_order(classes: Iterable[type]) -> None:
-    """Raise TypeError if one of these classes is pydantic's, and its annotations allow such a set at any depth."""
+def unsorted_dump(classes: Iterable[type]) -> str:
+    """Empty, unless one of these classes is pydantic's, and its annotations allow such a set at any depth."""
     for model in (cls for cls in classes if hasattr(cls, "__pydantic_fields__")):
         for record in map(record_of, _with_subclasses(model)):
             for name, field in _dumped(record).items():
                 sets = filter(_is_set, _within(field, lambda one: _dumped(one).values()))
                 for problem in filter(None, (_problem_of(part) for one in sets for part in _within(one, _hashed))):
-                    raise TypeError(
+                    return (
                         f"pydantic would list the set in {record.name}.{name} in another order at each replica, as "
                         f"{problem}: make it a list"
                     )
+    return ""
 
 
 def unsorted_loop(name: str, fields: Mapping[str, Type], sources: Mapping[str, bytes]) -> str:

@@ -22,6 +22,7 @@ from types import CodeType, ModuleType
 from typing import ClassVar, Final, Literal
 
 from quorate.objects.code.arithmetic import Arithmetic
+from quorate.objects.code.environment import environment
 from quorate.objects.code.kept_files import KeptFiles, file_of
 from quorate.service_import import import_service
 
@@ -160,7 +161,8 @@ class Modules:
     def load(self) -> ModuleType:
         """Use this version, and import its module."""
         self.use()
-        with self._arithmetic.importing(self._import_again):
+        # A starting replica imports before it knows its state. Running replicas have to compute the same constants.
+        with environment(is_portable=False), self._arithmetic.importing(self._import_again):
             return self._import()
 
     def _import_again(self) -> None:

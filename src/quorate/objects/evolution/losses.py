@@ -10,7 +10,9 @@ from operator import itemgetter
 from types import NoneType
 from typing import Any, Final
 
+from quorate import features
 from quorate.objects import timers
+from quorate.objects.classes import Kind
 from quorate.objects.evolution.inherited_migrations import objections_to
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
@@ -29,13 +31,16 @@ _PLAIN: Final = frozenset({NoneType, bool, int, float, str, bytes})
 _KEEP_IT: Final = "keep that method as it is until they have run, if only to call a new one"
 
 
-def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str]:
+def losses_of_upgrade(rows: Rows, before: Served, after: Served, state_format: int) -> Iterator[str]:
     """What would be lost if the classes *after* were put into force."""
     yield from _renamed_classes(rows, before, after)
     yield from _hidden_members(before, after)
-    yield from _fields_behind_properties(before, after)
+    if refuses_guesses := state_format < features.GUESSES_ONLY_WARN:
+        yield from _fields_behind_properties(before, after)
     yield from _migrations_of_bases(before, after)
-    yield from filter(None, (one.kind.problem for one in after.classes.values()))
+    for stored in after.classes.values():
+        if stored.kind.problem or (refuses_guesses and stored.kind.unsorted_loop):
+            yield stored.kind.problem or stored.kind.unsorted_loop
     if before.began_in_format_2:
         yield from _misread_without_types(before, after)
     yield from _stranded_timers(rows, before, after)
@@ -69,13 +74,18 @@ def _hidden_members(before: Served, after: Served) -> Iterator[str]:
 
 
 def _fields_behind_properties(before: Served, after: Served) -> Iterator[str]:
+    for stored in after.classes.values():
+        if stored.name in before.classes and not _has_new_migration(stored, before):
+            yield from hidden_by_properties(stored.name, before.classes[stored.name].kind.fields, stored.kind)
+
+
+def hidden_by_properties(title: str, fields_before: Iterable[str], kind: Kind) -> Iterator[str]:
     """A field that has become a property, beside a new field, was most likely meant to move there."""
-    for stored in (one for one in after.classes.values() if one.name in before.classes):
-        old, new = set(before.classes[stored.name].kind.fields), set(stored.kind.fields)
-        for name in sorted(old - new) if new - old and not _has_new_migration(stored, before) else ():
-            if isinstance(inspect.getattr_static(stored.kind.cls, name, None), property):
-                remedy = f"set `{min(new - old)}` in a migration, `upgrade(self, old)`"
-                yield f"`{stored.name}.{name}` was a field, and its property would not show what is stored: {remedy}"
+    old, new = set(fields_before), set(kind.fields)
+    for name in sorted(old - new) if new - old else ():
+        if isinstance(inspect.getattr_static(kind.cls, name, None), property):
+            remedy = f"set `{min(new - old)}` in a migration, `upgrade(self, old)`"
+            yield f"`{title}.{name}` was a field, and its property would not show what is stored: {remedy}"
 
 
 def _migrations_of_bases(before: Served, after: Served) -> Iterator[str]:

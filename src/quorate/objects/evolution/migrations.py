@@ -15,6 +15,7 @@ from zlib import crc32
 
 import msgspec
 
+from quorate import features
 from quorate.objects.classes import Kind
 from quorate.objects.containers import Map
 from quorate.objects.evolution.conversions import Annotations, Stage, note_annotations
@@ -155,6 +156,8 @@ class Catalogue(msgspec.Struct, array_like=True):
     homes: Homes = {}
     """Where the classes of values have been."""
     renamed: Renamed = {}
+    is_portable: bool = False
+    """Whether methods run in UTC and the C locale (`objects.code.environment`)."""
 
     def name_of(self, kind: Kind) -> str:
         """The name under which the objects of a class are stored. It has a module in front if another class had the
@@ -170,10 +173,19 @@ class Catalogue(msgspec.Struct, array_like=True):
 read_catalogue: Final = msgspec.msgpack.Decoder(Catalogue).decode
 
 
-def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tuple[Catalogue, list[str]]:
+def write_catalogue(catalogue: Catalogue) -> bytes:
+    """Its row. That of state format 3 ends before `is_portable`."""
+    return msgspec.msgpack.encode(catalogue if catalogue.is_portable else msgspec.structs.astuple(catalogue)[:-1])
+
+
+def updated(
+    catalogue: Catalogue, kinds: Mapping[str, Kind], version: str, state_format: int
+) -> tuple[Catalogue, list[str]]:
     """The catalogue once *version* is in force, and the reasons, if any, for which an upgrade to it is refused."""
     new, own = deepcopy(catalogue), [kind for kind in kinds.values() if not kind.is_built_in]
-    new.version = version
+    new.version, refuses_guesses = version, state_format < features.GUESSES_ONLY_WARN
+    if state_format >= features.PORTABLE_ENVIRONMENT and version not in (catalogue.version, catalogue.lenient):
+        new.is_portable = True
     new.homes, objections = homes_after(catalogue.homes, catalogue.renamed, own)
     new.renamed = renamed_after(catalogue.renamed, catalogue.homes, new.homes)
     for name in dict.fromkeys(kind.name for kind in own):
@@ -181,8 +193,7 @@ def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tu
     for kind in own:
         history = new.classes[new.name_of(kind)]
         is_of_format_2 = catalogue.version is None and catalogue.lenient == version
-        if history.declared is not None:  # a new class has nothing to migrate
-            objections += near_misses(kind, history.signatures, have_fields_changed=history.shapes != _shapes_of(kind))
+        objections += likely_mistakes(history, kind) if refuses_guesses else []
         objections += _note_migrations(history, kind, version, is_of_format_2)
         objections += _note_containers(history, kind, is_of_format_2)
         for target, chain in kind.chains.items():
@@ -190,7 +201,14 @@ def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tu
         objections += _forbidden_uses(kind)
         for name, method in kind.methods.items():
             history.signatures[name] = _with_signature(list(method.types), history.signatures.get(name, []))
-    return new, objections + misplaced(own)
+    return new, objections + (misplaced(own) if refuses_guesses else [])
+
+
+def likely_mistakes(history: History, kind: Kind) -> list[str]:
+    """What seems to be meant as a migration in the next version of a class, and is none."""
+    if history.declared is None:  # a new class has nothing to migrate
+        return []
+    return near_misses(kind, history.signatures, have_fields_changed=history.shapes != _shapes_of(kind))
 
 
 def _forbidden_uses(kind: Kind) -> Iterator[str]:

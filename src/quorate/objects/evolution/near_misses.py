@@ -1,5 +1,8 @@
-"""Functions that seem to be meant as migrations, and would never run or have no effect. An upgrade that brings one is
-refused, as its objects would silently lose their fields."""
+"""Functions that seem to be meant as migrations, and would never run or have no effect.
+
+`quorate upgrade` warns of them. In state format 3 replicas refuse such an upgrade, so these verdicts and their texts
+must not change.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,7 @@ _CHANGES_OLD: Final = "{title} changes only `old`, which is not stored: let it s
 
 
 def near_misses(kind: Kind, methods_before: Collection[str], *, have_fields_changed: bool) -> list[str]:
-    """The reasons to refuse this version of a class, whose earlier versions had *methods_before*."""
+    """The likely mistakes in this version of a class, whose earlier versions had *methods_before*."""
     targets, found = {name_of_migration(target): target for target in ("", *kind.containers)}, []
     for name in sorted(set(dir(kind.cls)).difference(kind.fields)):
         member, is_new = _without_binding(inspect.getattr_static(kind.cls, name, None)), name not in methods_before

@@ -89,7 +89,7 @@ def _upgrade(
     writer = stored if has_types(row) else replace(stored, is_lenient=True)  # `old` has lists for sets then
     changed = ChangedRows(rows)  # the containers of `old` stay as they were meanwhile
     _empty(stored, changed, key, dropped & kind.containers.keys())
-    loaded = writer.assemble(changed, key, Fields(given, {}, {}))
+    loaded = writer.assemble(changed, key, Fields(given, fields.unannotated(kind), {}))
     defaults = [name for name in kind.fields if name not in given and name not in kind.containers]
     run = partial(_call_upgrade, stored, loaded.instance, old, may_return=is_of_format_2)
 

@@ -358,6 +358,8 @@ def _layout_of(cls: type[Any]) -> Layout | None:
         return Layout(cls, Enum)
     if issubclass(cls, BaseException):
         return Layout(cls, next(one for one in cls.__mro__ if one.__module__ == "builtins"))
+    if getattr(getattr(cls, "__quorate_kind__", None), "is_dataclass", False):
+        return None  # stored as a record, a replicated object would silently become a copy
     bases = (*_IMMUTABLE_BASES, *_FILLED_BY)
     compiled = next(one for one in cls.__mro__ if one in bases or not one.__flags__ & _PLAIN_CLASS)
     if compiled in bases:

@@ -14,6 +14,7 @@ import msgspec
 from quorate.errors import ConfigurationError
 from quorate.services.conformance.plan import Finding, Plan, Step, Transcript, new_service, with_garbage
 
+_TIME_ZONES = ("UTC0", "EST5")
 _HASH_SEEDS = ("1", "2")
 
 
@@ -30,7 +31,7 @@ def check(
     new_service(service)  # a service that cannot be made is better reported from here
     plan = Plan(service, with_garbage(steps) if garbage else steps, checkpoint_interval)
     with ThreadPoolExecutor(len(_HASH_SEEDS)) as pool:
-        first, second = pool.map(partial(_run, plan), _HASH_SEEDS)
+        first, second = pool.map(partial(_run, plan), _HASH_SEEDS, _TIME_ZONES)
     findings = dict.fromkeys([*_compare(first, second), *first.findings, *second.findings])
     return sorted(findings, key=lambda finding: finding.index)
 
@@ -47,9 +48,10 @@ def assert_conforms(
         raise AssertionError(f"{service} does not conform:\n{lines}\nthe first of these operations: {shown!r}")
 
 
-def _run(plan: Plan, hash_seed: str) -> Transcript:
+def _run(plan: Plan, hash_seed: str, time_zone: str) -> Transcript:
     """What the service does in a process of its own."""
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
+    environment["TZ"] = time_zone
     command = [sys.executable, "-m", "quorate.services.conformance"]
     child = subprocess.run(
         command, env=environment, input=msgspec.msgpack.encode(plan), capture_output=True, check=False

@@ -1,0 +1,64 @@
+"""What an upgrade changes, and what looks like a mistake in it.
+
+The administrator's process works this out from the cluster's catalogue. So it is no replicated result, and may improve
+without a new state format.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from quorate.objects.classes import Kind
+from quorate.objects.evolution.fingerprints import name_of_migration
+from quorate.objects.evolution.losses import hidden_by_properties
+from quorate.objects.evolution.migrations import Catalogue, History, likely_mistakes, updated
+from quorate.objects.evolution.near_misses import misplaced
+
+
+class Plan(NamedTuple):
+    """Each item is a line for people."""
+
+    changes: Sequence[str] = ()
+    warnings: Sequence[str] = ()
+    objections: Sequence[str] = ()
+    """Why replicas will refuse the upgrade. They also check the objects and timers, which the catalogue lacks."""
+
+
+def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, state_format: int) -> Plan:
+    """The plan for putting these classes into force."""
+    after, objections = updated(before, kinds, version, state_format)
+    own = {after.name_of(kind): kind for kind in kinds.values() if not kind.is_built_in}
+    in_force = [name for name, one in before.classes.items() if one.declared and one.declared.version == before.version]
+    changes = [f"{name}: class removed" for name in in_force if name not in own]
+    warnings = misplaced(list(own.values()))
+    for name, kind in own.items():
+        if name not in in_force:
+            changes.append(f"{name}: class added")
+        if (history := before.classes.get(name)) is not None:
+            changes += (f"{name}.{change}" for change in _changes(kind, history, after.classes[name]))
+            warnings += likely_mistakes(history, kind)
+            if history.declared is not None and after.classes[name].level <= history.level:
+                warnings += hidden_by_properties(name, history.declared.fields, kind)
+    if after.is_portable and not before.is_portable:
+        changes.append("methods run in UTC and the C locale from this version on")
+    return Plan(changes, warnings + unsorted_sets(kinds), objections)
+
+
+def unsorted_sets(kinds: Mapping[str, Kind]) -> list[str]:
+    """Warnings of sets whose order differs between replicas. They need no earlier version."""
+    return sorted({text for kind in kinds.values() for text in (kind.unsorted_loop, kind.unsorted_dump()) if text})
+
+
+def _changes(kind: Kind, before: History, after: History) -> Iterator[str]:
+    old, new = ({} if one.declared is None else one.declared.fields for one in (before, after))
+    yield from (f"{name}: field removed" for name in old if name not in new)
+    for name, stamp in new.items():
+        if stamp != old.get(name):
+            yield f"{name}: field {'changed' if name in old else 'added'} ({kind.types[name].name})"
+    for one in after.migrations[before.level : after.level]:
+        if not one.is_abandoned:
+            each = "entry" if one.target else "object"
+            yield f'{name_of_migration(one.target)}: migration "{one.name}" will run when each {each} is next used'
+    for one in before.migrations[after.level : before.level]:
+        yield f'{name_of_migration(one.target)}: migration "{one.name}" is withdrawn, and migrated data is rejected'
