@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import warnings
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 import pytest
@@ -9,10 +11,41 @@ import pytest
 if TYPE_CHECKING:
     from quorate.testing import LocalCluster
 
+_REMEDY = "replicas would diverge. Use `quorate.now()` or `quorate.random()`, or pass the value as an argument"
+_CLUSTER = "_quorate_cluster"
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Add `--quorate-determinism`."""
+    parser.getgroup("quorate").addoption(
+        "--quorate-determinism",
+        choices=("warn", "error", "off"),
+        default="warn",
+        help="What to do if a call on quorate_cluster differs when it is executed twice. Default: warn.",
+    )
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_call(item: pytest.Item) -> None:
+    """Look for non-determinism once the test has passed, while its fixtures are still in place."""
+    mode = item.config.getoption("quorate_determinism")
+    cluster = getattr(item, _CLUSTER, None)
+    if cluster is None or mode == "off":
+        return
+    problems = [f"{difference}: {_REMEDY}" for difference in cluster.find_nondeterminism()]
+    if problems and mode == "error":
+        pytest.fail("\n".join(problems), pytrace=False)
+    file, line, _ = item.location
+    with warnings.catch_warnings(action="always"):  # only the option above fails a test, not `-W error`
+        for problem in problems:
+            warnings.warn_explicit(problem, RuntimeWarning, file, (line or 0) + 1)
+
 
 @pytest.fixture
-def quorate_cluster() -> LocalCluster:
+def quorate_cluster(request: pytest.FixtureRequest) -> Iterator[LocalCluster]:
     """A new, empty `quorate.testing.LocalCluster`: a cluster inside this process, whose clock the test moves."""
     from quorate.testing import LocalCluster
 
-    return LocalCluster()
+    setattr(request.node, _CLUSTER, cluster := LocalCluster())
+    yield cluster
+    delattr(request.node, _CLUSTER)

@@ -28,6 +28,7 @@ from quorate.core.ports import Context
 from quorate.errors import RequestFailed, WatchTimeout
 from quorate.messages.access import STATE_FORMAT
 from quorate.objects.classes import NAMES, kind_of, kinds_in
+from quorate.objects.code.environment import environment
 from quorate.objects.inspection import PAGE_DEFAULT, SHOW
 from quorate.objects.opened import (
     Pending,
@@ -42,6 +43,7 @@ from quorate.objects.opened import (
     written,
 )
 from quorate.objects.tracebacks import LocalAnswer
+from quorate.services.double_execution import Step, find_differences
 from quorate.services.objects import ObjectsService, service_of
 
 __all__ = ["LocalCluster", "TimerFailed"]
@@ -54,6 +56,8 @@ _START: Final = datetime(2030, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)
 _STOPS_MAX: Final = 1_000_000
 """How often the clock stops for timers in one move. Timers that set timers would keep an endless wait going."""
+_REPLAYED_MAX: Final = 2000
+"""Maximum number of operations and ticks that `find_nondeterminism` replays."""
 _SECOND: Final = 1_000_000
 _POLLED_MAX: Final = 100 * 366 * 86_400 * _SECOND
 """A result that depends on the time, and has stayed for a hundred years, is taken to stay for ever."""
@@ -92,6 +96,10 @@ class _Service(ObjectsService):
         answer.error = error
         return answer
 
+    def find_differences(self, steps: list[Step]) -> list[str]:
+        """Replay steps with these classes, unless all come with Quorate."""
+        return [] if all(kind.is_built_in for kind in self._kinds.values()) else find_differences(self._kinds, steps)
+
     def allow_patches(self) -> None:
         """What has changed in a class between two calls is the test's doing, and no reason to refuse the next one."""
         if self._served is not None:
@@ -110,6 +118,7 @@ class _Replica:
         """Each is set when the state may have changed."""
         self._seed: Final = seed
         self.sequence_number = 0
+        self.steps: Final[list[Step]] = []
         self._failures: Final[list[tuple[str, Exception]]] = []
         self._repeated: Final[dict[Callable[[], object], tuple[int, int]]] = {}
         """What clients do in the background: when next, and how often."""
@@ -118,8 +127,16 @@ class _Replica:
         """The answer to an operation."""
         self.service.allow_patches()
         context = Context(client, 0, b"", 0, state_format=self.state_format, is_administrator=True)
-        answer = self.service.query(operation, context) if only_reads else None
-        return self.service.execute(operation, self._next_context(client)) if answer is None else answer
+        with environment(is_portable=True):
+            answer = self.service.query(operation, context) if only_reads else None
+            if answer is None:
+                answer = self.service.execute(operation, context := self._next_context(client))
+        self._record(operation, context)
+        return answer
+
+    def _record(self, operation: bytes | None, context: Context) -> None:
+        if len(self.steps) < _REPLAYED_MAX:
+            self.steps.append(Step(operation, context))
 
     def _next_context(self, client: bytes) -> Context:
         for event in self.waiting:
@@ -162,7 +179,9 @@ class _Replica:
 
     def _tick(self) -> None:
         self.service.allow_patches()
-        self.service.tick(self._next_context(b""))
+        with environment(is_portable=True):
+            self.service.tick(context := self._next_context(b""))
+        self._record(None, context)
         failures, self._failures[:] = self._failures[:], []
         for title, error in failures:
             raise TimerFailed(f"the timer {title} raised {type(error).__name__}: {error}") from error
@@ -246,6 +265,13 @@ class LocalCluster:
 
         Example: `assert cluster.show(alice)["fields"] == {"balance": 5}`"""
         return dict(self.together(call_on(opened, SHOW, field, cursor, limit))[0])
+
+    def find_nondeterminism(self) -> list[str]:
+        """Replay the first 2,000 calls on a separate state, execute each call and timer twice, and describe the methods
+        whose results or stored values differ. The pytest fixture does this after each test that passes.
+
+        Example: `assert cluster.find_nondeterminism() == []`"""
+        return self.clock.service.find_differences(self.clock.steps)
 
     def together(self, *calls: Pending[Any], timeout: float | None = INVOKE_SECONDS) -> list[Any]:
         """As `Client.together`."""

@@ -1,0 +1,139 @@
+"""Finds non-determinism in replicated classes by executing each call twice, on equal states.
+
+A test's calls are replayed after it has ended. Repeating them at once would disturb its mocks, counters and output.
+The two executions are compared with each other and not with the original, since the test's patches may be gone.
+"""
+
+from __future__ import annotations
+
+import logging
+import socket
+import subprocess
+import sys
+import time
+import warnings
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, redirect_stderr, redirect_stdout, suppress
+from functools import partial
+from io import StringIO
+from threading import get_ident
+from typing import Any, Final, NamedTuple, NoReturn, TypeVar
+from unittest.mock import patch
+
+from quorate.core.ports import Context
+from quorate.objects.calls import WITH_TYPES, decode_calls
+from quorate.objects.classes import Kind
+from quorate.objects.code.environment import environment
+from quorate.objects.rows import ChangedRows
+from quorate.objects.served import Served
+from quorate.objects.surroundings import Called
+from quorate.objects.timers import Timer
+from quorate.services.objects import ObjectsService
+
+_Result = TypeVar("_Result")
+_SKEW_SECONDS: Final = 400 * 86_400 + 3661
+"""One execution sees a later clock, or a library that stores only the second or the date would go unnoticed."""
+
+
+class Step(NamedTuple):
+    """An operation, or without one a tick."""
+
+    operation: bytes | None
+    context: Context
+
+
+def find_differences(kinds: dict[str, Kind], steps: Iterable[Step]) -> list[str]:
+    """Replay *steps* from an empty state. Returns the first difference of each method."""
+    service = _Twice(kinds)
+    with environment(is_portable=True), _isolated():
+        for operation, context in steps:
+            with suppress(Exception, SystemExit):  # as at a replica (GUARD-1)
+                if operation is None:
+                    service.tick(context)
+                else:
+                    service.go_on(operation, context)
+    return list(service.differences.values())
+
+
+class _Twice(ObjectsService):
+    """Before each operation and timer it makes a dry run, whose writes are only recorded."""
+
+    def __init__(self, kinds: dict[str, Kind]) -> None:
+        super().__init__(kinds)
+        self.differences: Final[dict[tuple[tuple[str, str], ...], str]] = {}
+        self._is_dry = False
+        self._written: dict[bytes, Any] = {}
+        self._seed: bytes | None = None
+
+    def _execute(self, operation: bytes, context: Context) -> bytes:
+        calls = [call for call in decode_calls(operation) if call != WITH_TYPES]
+        return self._compare(calls, partial(super()._execute, operation, context))
+
+    def _fire(self, served: Served, number: int, timer: Timer, context: Context) -> None:
+        self._compare([timer], partial(super()._fire, served, number, timer, context))
+
+    def _write(self, rows: ChangedRows) -> None:
+        self._written |= {key: row for key, row in rows.changed.items() if row != self.table.get(key)}
+        if not self._is_dry:
+            super()._write(rows)
+
+    def next_seed(self, context: Context) -> bytes:
+        """The same for both executions."""
+        self._seed = self._seed or super().next_seed(context)
+        return self._seed
+
+    def _compare(self, calls: Sequence[Called], run: Callable[[], _Result]) -> _Result:
+        self._seed, self._written, self._is_dry = None, {}, True
+        try:
+            with _later_clock():
+                dry_result = run()
+        finally:
+            dry_rows, self._written, self._is_dry = self._written, {}, False
+        result, methods = run(), tuple((call.kind, call.method) for call in calls)
+        if (result, self._written) != (dry_result, dry_rows) and methods not in self.differences:
+            titles = (f"{call.kind.rpartition(':')[2]}({call.name!r}).{call.method}" for call in calls)
+            effect = "gave different results" if dry_rows == self._written else "stored different values"
+            self.differences[methods] = f"{' with '.join(titles)} {effect} when it was executed twice"
+        return result
+
+
+def _patch_for_thread(owner: Any, name: str, replacement: Callable[..., Any]) -> AbstractContextManager[Any]:
+    original, thread = getattr(owner, name), get_ident()
+
+    def dispatch(*arguments: Any, **named: Any) -> Any:
+        return (replacement if get_ident() == thread else original)(*arguments, **named)
+
+    return patch.object(owner, name, dispatch)
+
+
+@contextmanager
+def _later_clock() -> Iterator[None]:
+    seconds, nanoseconds = time.time, time.time_ns
+    with (
+        _patch_for_thread(time, "time", lambda: seconds() + _SKEW_SECONDS),
+        _patch_for_thread(time, "time_ns", lambda: nanoseconds() + _SKEW_SECONDS * 10**9),
+    ):
+        yield
+
+
+def _refuse(*_: object, **__: object) -> NoReturn:
+    raise PermissionError("a replayed method may not connect or start a process")
+
+
+@contextmanager
+def _isolated() -> Iterator[None]:
+    """No output and no debugger. Nor does a mail go out that the test had mocked."""
+    disabled = logging.root.manager.disable
+    logging.disable()
+    try:
+        with (
+            redirect_stdout(StringIO()),
+            redirect_stderr(StringIO()),
+            warnings.catch_warnings(action="ignore"),
+            _patch_for_thread(sys, "breakpointhook", lambda *_, **__: None),
+            _patch_for_thread(socket.socket, "connect", _refuse),
+            _patch_for_thread(subprocess.Popen, "__init__", _refuse),
+        ):
+            yield
+    finally:
+        logging.disable(disabled)

@@ -1,0 +1,109 @@
+"""The fixture finds non-determinism in the calls of a test, and does not disturb the test."""
+
+import gzip
+import itertools
+import socket
+import subprocess
+import sys
+import time
+from datetime import datetime
+from email.utils import make_msgid
+from unittest.mock import patch
+from uuid import uuid4
+
+import pytest
+
+import quorate
+from quorate.testing import LocalCluster
+
+SOURCES = {
+    "message id": lambda: make_msgid(domain="shop"),
+    "gzip": lambda: gzip.compress(b"", mtime=None),
+    "year": lambda: time.gmtime(time.time()).tm_year,
+    "clock": datetime.now,
+    "uuid": uuid4,
+    "counter": itertools.count().__next__,
+}
+
+
+@quorate.replicated
+class Event:
+    bookings: quorate.Map[int, str] = quorate.Map()
+
+    def book(self) -> int:
+        number = quorate.random().getrandbits(32)
+        self.bookings[number] = str(quorate.now())
+        return number
+
+    def issue(self, number: int, source: str) -> None:
+        self.bookings[number] += str(SOURCES[source]())
+
+    def issue_later(self, number: int, source: str) -> None:
+        quorate.call_later(5, self.issue, number, source)
+
+    @quorate.reads
+    def draw(self, source: str) -> str:
+        return str(SOURCES[source]())
+
+    def notify(self, port: int) -> None:
+        print("notifying")
+        socket.create_connection(("127.0.0.1", port)).close()
+
+
+@pytest.mark.parametrize("source", SOURCES)
+@pytest.mark.parametrize("method", ["issue", "issue_later"])
+def test_each_method_that_differs_is_named_once(source, method):
+    cluster = LocalCluster()
+    event = cluster.open(Event, "gig")
+    for _ in range(2):
+        getattr(event, method)(event.book(), source)
+        cluster.advance(5)
+        event.draw(source)
+    assert cluster.find_nondeterminism() == [
+        "Event('gig').issue stored different values when it was executed twice",
+        "Event('gig').draw gave different results when it was executed twice",
+    ]
+
+
+def test_a_replay_prints_nothing_and_makes_no_connection_that_the_test_has_mocked(capsys):
+    cluster = LocalCluster()
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        with patch("socket.create_connection") as connect:
+            cluster.open(Event, "gig").notify(server.getsockname()[1])
+        assert cluster.find_nondeterminism() == []
+        server.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            server.accept()
+    assert (connect.call_count, capsys.readouterr().out) == (1, "notifying\n")
+
+
+USERS_TEST = """
+import itertools, quorate
+ids = itertools.count()
+
+@quorate.replicated
+class Shop:
+    def order(self, items: list[str]) -> int:
+        return next(ids)
+
+def test_orders(quorate_cluster):
+    assert [quorate_cluster.open(Shop, "a").order([]) for _ in range(2)] == [0, 1]
+"""
+
+
+@pytest.mark.parametrize(
+    ("option", "outcome"),
+    [
+        ("-Werror", "1 passed, 1 warning"),
+        ("--quorate-determinism=error", "1 failed"),
+        ("--quorate-determinism=off", "1 passed in"),
+    ],
+)
+def test_pytest_warns_by_default_and_fails_on_request(tmp_path, monkeypatch, option, outcome):
+    (tmp_path / "test_shop.py").write_text(USERS_TEST)
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    monkeypatch.delenv("PYTEST_ADDOPTS", raising=False)
+    command = [sys.executable, "-m", "pytest", "--color=no", "-p", "quorate.pytest_plugin", option]
+    output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
+    assert outcome in output
+    assert ("Shop('a').order gave different results" in output) != option.endswith("off")
