@@ -88,8 +88,9 @@ INTERNAL: Final = {
         *("stored_tree", "stored_checksums", "checkpoint", "digest", "revert", "release", "fetch", "install"),
         "disk_headroom",
         "read_tracker",
+        "request_budget",
     },
-    "Store": {"tree", "checksums", "is_asked", "budget", "tracker"},
+    "Store": {"operation", "tree", "checksums", "is_asked", "budget", "tracker"},
     "Table": {
         *("is_asked", "freeze", "is_hashed", "unhashed", "hash_some", "record_changes", "digest", "checkpoint"),
         *("revert", "release", "fetch", "install", "damage_value", "damage_digest", "count_growth", "tracker"),

@@ -21,6 +21,12 @@ def new_budget() -> Budget:
     return array("q", [0])
 
 
+def has_deterministic_access(service: object) -> bool:
+    """Whether the class declares that all replicas access the state alike. A subclass may add a cache, so it does not
+    inherit the declaration."""
+    return bool(vars(type(service)).get("deterministic_access"))
+
+
 def budget_of(service: object) -> Budget | None:
     """None: the service does not count its work. A proxy may have a cache, so `__getattr__` is not asked."""
     try:

@@ -138,20 +138,64 @@ class Cached(Blocks):
         return self.by_digest[digest]
 
 
-class Uncounted(Cached):
-    request_budget = None
+class Declared(Cached):
+    deterministic_access = True
 
 
 def test_the_conformance_kit_finds_a_cache_and_its_remedy_works():
-    (problem,) = problems(Cached, [b"GET"] * 80)
-    assert "request_budget = None" in problem
-    assert not problems(Uncounted, [b"GET"] * 80)
+    (problem,) = problems(Declared, [b"GET"] * 80)
+    assert "deterministic_access" in problem
+    assert not problems(Cached, [b"GET"] * 80)
 
 
-def test_a_store_service_with_its_own_revert_is_not_counted():
-    class Reverting(Cached):
-        def revert(self):
-            self.by_digest.clear()
-            super().revert()
+class Counted(Blocks):
+    deterministic_access = True
 
-    assert budget_of(Reverting()) is None
+
+def write_and_undo(service, context):
+    service.store.put(b"scratch", b"x")
+    service.store.write_block(7, b"other")
+    service.store.write_block(7, b"constant")
+    service.store.delete(b"scratch")
+
+
+CACHE_MISSES = {
+    "read": lambda service, _: service.store.read_block(7),
+    "rewrite a row": lambda service, _: service.store.put(b"row", b"constant"),
+    "rewrite a block": lambda service, _: service.store.write_block(7, b"constant"),
+    "write and undo": write_and_undo,
+    "nested operation": lambda service, context: service.execute(b"read 7", context),
+}
+
+
+@pytest.mark.parametrize("base", [Blocks, Counted])
+@pytest.mark.parametrize("miss", CACHE_MISSES)
+def test_exec_3_warm_and_cold_replicas_agree(miss, base):
+    class Service(base):
+        def __init__(self):
+            self.cached = set()
+            self.store.put(b"row", b"constant")
+            self.store.write_block(7, b"constant")
+
+        def execute(self, operation, context):
+            if operation.startswith(b"PUT") and operation not in self.cached:
+                self.cached.add(operation)
+                CACHE_MISSES[miss](self, context)
+            return super().execute(operation, context)
+
+    group, operations = mixed_group(Service), tuple(b"PUT %d" % number for number in range(100))
+    for number in (0, 1):
+        group.services[number].cached.update(operations)
+    assert 0 < len(results_of(group, operations, group.open_session(), 1)) < 100
+    assert len({group.core(number).tables.disks.grown for number in range(4)}) == 1
+
+
+def test_changes_are_always_counted_and_reads_if_declared():
+    operations = [b"read 1", b"WRITE 1", b"WRITE 1", b"read 1"]
+    for service, expected in (Blocks(), [25_000, 50_160, 25_000, 25_000]), (Counted(), [25_000, *[25_160] * 3]):
+        assert [-left for _, left in counts(service, service.execute, operations)] == expected
+
+
+def test_a_subclass_of_redis_may_have_a_cache_unless_it_declares_otherwise():
+    assert budget_of(type("Subclass", (RedisService,), {})()) is None
+    assert budget_of(type("Subclass", (RedisService,), {"deterministic_access": True})()) is not None

@@ -242,15 +242,18 @@ def test_damage_to_the_first_state_is_repaired_without_peers():
 
 
 @pytest.mark.parametrize("changed_bytes_max", [0, 1 << 20])
-def test_a_changed_leaf_counts_as_growth_once_in_an_interval(monkeypatch, changed_bytes_max):
+@pytest.mark.parametrize("is_declared", [False, True])
+def test_a_changed_leaf_counts_as_growth_once_in_an_interval(monkeypatch, changed_bytes_max, is_declared):
     monkeypatch.setattr(tree, "CHANGED_BYTES_MAX", changed_bytes_max)
     store = opened(MemoryEngine())
+    store.tree.deterministic_access = is_declared
     for begin in (store.tree.revert, store.tree.skip_checkpoint, lambda: store.tree.write_checkpoint(1)) * 2:
         begin()
+        is_counted = is_declared or store.read_block(0) != bytes(200)
         before = store.tree.headroom[0]
         for size in (100, 300, 0, 200):
             store.write_block(0, bytes(size))
-        assert before - store.tree.headroom[0] == 1024 + 200
+        assert before - store.tree.headroom[0] == (1024 + 200 if is_counted else 0)
 
 
 @pytest.mark.parametrize("interruption", [None, "restart", "newer tree"])

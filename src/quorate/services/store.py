@@ -5,9 +5,9 @@ from __future__ import annotations
 from array import array
 from collections.abc import Callable, Collection, Mapping
 from functools import wraps
-from typing import ParamSpec, Self, TypeVar
+from typing import ClassVar, ParamSpec, Self, TypeVar
 
-from quorate.budget import Budget
+from quorate.budget import Budget, has_deterministic_access
 from quorate.core.ports import Context, Service, stored_tree_of
 from quorate.headroom import Headroom
 from quorate.messages.tree import Path
@@ -28,15 +28,18 @@ class StoreService:
 
     store: Store
     """The state: rows by their keys, and numbered blocks."""
+    deterministic_access: ClassVar[bool] = False
+    """Set it to True if an operation makes the same calls to the store at every replica, which rules out a cache. Then
+    reads count towards the budget of a request too. Subclasses do not inherit it."""
 
     def __new__(cls, *arguments: object, **named: object) -> Self:
         """Make the store here, so that a subclass may have an `__init__` that does not call this class's."""
         service = super().__new__(cls)
-        service.store = Store()
-        tree = service.store.tree
-        vars(service).update({name: _guarded(getattr(service, name), tree) for name in ("execute", "query", "tick")})
+        store = service.store = Store()
+        store.tree.deterministic_access = has_deterministic_access(service)
+        vars(service).update({name: _guarded(getattr(service, name), store) for name in ("execute", "query", "tick")})
         if cls.next_deadline is not StoreService.next_deadline:
-            vars(service)["next_deadline"] = _due_if_damaged(service.next_deadline, tree)
+            vars(service)["next_deadline"] = _due_if_damaged(service.next_deadline, store.tree)
         return service
 
     # What a service writes
@@ -99,10 +102,9 @@ class StoreService:
         return None if has_own_state(self, StoreService) else self.store.tracker
 
     @property
-    def request_budget(self) -> Budget | None:
-        """The budget of work to which the store charges its accesses. If they can differ between replicas, as with a
-        cache, write `request_budget = None` in your class. Overriding `revert` or `install` has the same effect."""
-        return None if has_own_state(self, StoreService) else self.store.budget
+    def request_budget(self) -> Budget:
+        """See `quorate.budget`."""
+        return self.store.budget
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the store under *sequence_number*. Returns its digest, or None if it is not on disk yet."""
@@ -135,15 +137,17 @@ def tree_of(service: Service) -> Tree | None:
     return tree if isinstance(tree, Tree) else None
 
 
-def _guarded(method: Callable[P, R], tree: Tree) -> Callable[P, R]:
-    """A damaged store gives no result, even if the service catches the error or raises another one (GUARD-2)."""
+def _guarded(method: Callable[P, R], store: Store) -> Callable[P, R]:
+    """A damaged store gives no result, even if the service catches the error or raises another one (GUARD-2). The
+    call is also charged to the request's budget (EXEC-3)."""
 
     @wraps(method)
     def guarded(*arguments: P.args, **named: P.kwargs) -> R:
         try:
-            return method(*arguments, **named)
+            with store.operation():
+                return method(*arguments, **named)
         finally:
-            tree.nodes.raise_if_damaged()
+            store.tree.nodes.raise_if_damaged()
 
     return guarded
 

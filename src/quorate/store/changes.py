@@ -15,6 +15,21 @@ _DISK_OVERHEAD: Final = 1024
 """What it takes on disk besides, mostly for the inner nodes above it."""
 
 
+class NetChanges:
+    """The leaves that differ from what they were at the start, whichever writes led there."""
+
+    def __init__(self) -> None:
+        self.sizes: dict[Path, int] = {}
+        self._originals: dict[Path, bytes] = {}
+
+    def note(self, path: Path, before: bytes, after: bytes, size: int) -> None:
+        """A write has taken a leaf from one digest to another."""
+        if self._originals.setdefault(path, before) == after:
+            self.sizes.pop(path, None)
+        else:
+            self.sizes[path] = size
+
+
 class ChangedLeaves:
     """A leaf is in one of the two tables."""
 
@@ -26,6 +41,7 @@ class ChangedLeaves:
         """The leaves that are among the nodes already."""
         self.charged: dict[Path, int] = {}
         """By leaf, the growth that was counted for it."""
+        self.net = NetChanges()
 
     def __len__(self) -> int:
         return len(self.contents) + len(self.digests)
@@ -37,9 +53,9 @@ class ChangedLeaves:
         self.contents[path] = data
         return self.digests.pop(path, None)
 
-    def charge(self, path: Path, data: bytes) -> int:
+    def charge(self, path: Path, length: int) -> int:
         """The growth that a write causes. A changed leaf counts in full, because checkpoints keep its old version."""
-        size, before = len(data) + _DISK_OVERHEAD if data else 0, self.charged.get(path, 0)
+        size, before = length + _DISK_OVERHEAD if length else 0, self.charged.get(path, 0)
         self.charged[path] = size
         return size - before
 

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from array import array
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final
 from zlib import crc32
 
 from quorate.budget import new_budget
 from quorate.messages.tree import leaf_digest
 from quorate.store import layout
+from quorate.store.changes import NetChanges
 from quorate.store.tree import Tree
 from quorate.tracking import Tracker
 
@@ -86,6 +89,20 @@ class Store:
         self._note_change(b"", _BLOCK % number, data)
         self.tree.write(layout.path_of_block(number), data)
 
+    @contextmanager
+    def operation(self) -> Iterator[None]:
+        """Charge for one operation and its net changes, unless each access is charged. A service's cache may save
+        reads, redundant writes and nested operations at some replicas only, so these are free."""
+        if self.tree.deterministic_access or self.tree.operation_changes is not None:
+            yield
+            return
+        changes = self.tree.operation_changes = NetChanges()
+        try:
+            yield
+        finally:
+            self.tree.operation_changes = None
+            self.budget[0] -= _ACCESS_WORK * (1 + len(changes.sizes)) + _BYTE_WORK * sum(changes.sizes.values())
+
     def _change_row(self, key: bytes, value: bytes | None) -> bool:
         self._note_change(b"delete " if value is None else b"put ", key, value or b"")
         path = layout.path_of_row(key)
@@ -103,12 +120,14 @@ class Store:
         if self.is_asked:
             raise RuntimeError(f"`only_reads` says that this operation changes nothing, but it does: {what!r}")
         self.checksums[0] = crc32(data, crc32(what, self.checksums[0]))
-        self.budget[0] -= _ACCESS_WORK + _BYTE_WORK * len(data)
+        if self.tree.deterministic_access:
+            self.budget[0] -= _ACCESS_WORK + _BYTE_WORK * len(data)
         if self.tracker.watched:
             self.tracker.change_key(key)
 
     def _note_read(self, key: bytes, data: bytes) -> None:
-        self.budget[0] -= _ACCESS_WORK + _BYTE_WORK * len(data)
+        if self.tree.deterministic_access:
+            self.budget[0] -= _ACCESS_WORK + _BYTE_WORK * len(data)
         if self.tracker.reads:
             self.tracker.read_key(key)
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from quorate.headroom import new_headroom
 from quorate.messages.tree import EMPTY, Path, leaf_digest
-from quorate.store.changes import ChangedLeaves, rebuild
+from quorate.store.changes import ChangedLeaves, NetChanges, rebuild
 from quorate.store.engine import Engine, MemoryEngine
 from quorate.store.garbage import Garbage
 from quorate.store.gathering import Gathering, Whole
@@ -43,6 +43,9 @@ class Tree:
         self._changed = ChangedLeaves()
         self._has_disk = False
         self.headroom: Final = new_headroom()
+        self.deterministic_access = False
+        """Whether all replicas make the same reads and writes. Otherwise only net changes may be counted."""
+        self.operation_changes: NetChanges | None = None
         self._begin(MemoryEngine(), None)
 
     def _begin(self, engine: Engine, stable: int | None) -> None:
@@ -124,8 +127,14 @@ class Tree:
 
     def write(self, path: Path, data: bytes) -> None:
         """Change the contents of a leaf."""
-        changed = self._changed
-        self.headroom[0] -= changed.charge(path, data)
+        changed, length = self._changed, len(data)
+        if not self.deterministic_access:
+            write = path, self.digest_of_leaf(path), leaf_digest(path, data), length
+            if self.operation_changes is not None:
+                self.operation_changes.note(*write)
+            changed.net.note(*write)
+            length = changed.net.sizes.get(path, 0)
+        self.headroom[0] -= changed.charge(path, length)
         if (before := changed.put(path, data)) is not None:
             self._garbage.suspect(path, before)
         if changed.size > CHANGED_BYTES_MAX and self._has_disk:
@@ -136,6 +145,7 @@ class Tree:
     def skip_checkpoint(self) -> None:
         """Count further growth as if a checkpoint had been taken."""
         self._changed.charged.clear()
+        self._changed.net = NetChanges()
 
     def revert(self) -> None:
         """Go back to the newest checkpoint."""

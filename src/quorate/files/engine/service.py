@@ -91,6 +91,8 @@ _CHORES: Final = {
 class FileService(StoreService):
     """A POSIX file system. `quorate.files.protocol` has its operations."""
 
+    deterministic_access = True
+
     def __init__(self) -> None:
         tx = Transaction(self.store)
         volumes.provide(tx, volumes.FIRST_VOLUME, now=0)

@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Self
 
 from quorate import features
+from quorate.budget import has_deterministic_access
 from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
@@ -86,6 +87,8 @@ class RedisService:
     operations. No command ever sees an expired key.
     """
 
+    deterministic_access = True
+
     def __init__(self, limits: Limits | None = None) -> None:
         self._limits = limits or Limits()
         self._keyspace = Keyspace()
@@ -99,7 +102,7 @@ class RedisService:
             self.execute = self.compiled.execute  # type: ignore[method-assign]
         self._looked_at: tuple[bytes, Operation, list[list[bytes]]] | None = None
         """The operation that `only_reads` has decoded. Usually `query` gets the same one next."""
-        self.request_budget = self._keyspace.work.request_budget
+        self.request_budget = self._keyspace.work.request_budget if has_deterministic_access(self) else None
         self.disk_headroom = self._keyspace.work.headroom
         self.release = self._keyspace.release
         self.fetch = self._keyspace.fetch
@@ -215,7 +218,7 @@ class RedisService:
             return error.reply
         finally:
             if call is not None and call.is_counted:
-                self.request_budget[0] -= limits.work - max(call.work.left, 0)
+                call.work.request_budget[0] -= limits.work - max(call.work.left, 0)
             self._keyspace.end(source, context.seed)
 
     def tick(self, context: Context) -> None:

@@ -83,8 +83,7 @@ class Trial:
         if self._work.setdefault(index, -budget[0]) != -budget[0] and is_same_result:
             raise self._fail(
                 index,
-                "it counts other work after a restart: remove the service's cache, or write `request_budget = None` in "
-                "its class",
+                "it counts other work after a restart: remove the service's cache, or its `deterministic_access`",
             )
         return result
 
