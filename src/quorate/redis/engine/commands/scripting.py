@@ -108,7 +108,8 @@ def _run(call: Call, arguments: list[bytes], source: bytes | None, *, may_write:
 
 def _has_compiled(call: Call, script: Script, reply: bytes) -> bool:
     if call.keyspace.clock.state_format < features.TYPED_REFUSALS:
-        return not reply.startswith(b"-ERR Error compiling script")  # even if a valid script has returned this
+        # Released replicas also drop a valid script that returns this text, and the kept scripts are replicated state.
+        return not reply.startswith(b"-ERR Error compiling script")
     return not check_script(call, script)  # cached, and already paid for
 
 

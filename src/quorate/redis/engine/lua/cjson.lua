@@ -22,7 +22,7 @@ return function(_, charge, for_scripts, null)
 
         local function encode_string(text)
             charge(#text)
-            return '"' .. string.gsub(text, '[%c"\\/\127]', ESCAPES) .. '"'
+            return '"' .. (SINCE_4 and is_plain_json(text) and text or string.gsub(text, '[%c"\\/\127]', ESCAPES)) .. '"'
         end
 
         local function encode_number(number)

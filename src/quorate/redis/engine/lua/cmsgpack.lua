@@ -27,7 +27,7 @@ return function(ask, _, for_scripts)
             end
             return "\203" .. number("d", 8, value)
         elseif value >= 0 then
-            return header(value, 0, 127, { 204, 205, 206, 207 }, { 1, 2, 4, 8 })
+            return header(value, 0, 127, SINCE_4 and INTEGER_MARKS or { 204, 205, 206, 207 }, SINCE_4 and SIZES or { 1, 2, 4, 8 })
         elseif value >= -32 then
             return string.char(256 + value)
         end
@@ -53,7 +53,7 @@ return function(ask, _, for_scripts)
     local function pack(value, depth)
         local kind = type(value)
         if kind == "string" then
-            return header(#value, 160, 31, { 217, 218, 219 }, { 1, 2, 4 }) .. value
+            return header(#value, 160, 31, SINCE_4 and STRING_MARKS or { 217, 218, 219 }, SINCE_4 and SIZES or { 1, 2, 4 }) .. value
         elseif kind == "number" then
             return pack_number(value)
         elseif kind == "boolean" then

@@ -28,7 +28,7 @@ end
 
 -- So many bytes are about to be written, with so much work for each.
 local function reserve(size, work)
-    charge(size * work)
+    charge(size * (SINCE_4 and size > 2 ^ 19 and box.uncached_price(size, work) or work))
     if size > SHORT and count_memory("count") + size / 1024 > kilobytes_max then
         stop(OUT_OF_MEMORY)
     end

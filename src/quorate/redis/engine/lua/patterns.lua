@@ -94,7 +94,7 @@ return function(charge, for_scripts)
             return cache[pattern]
         end
         charge(#pattern)
-        local items, at, opened, level = {}, 1, {}, 0
+        local items, at, opened, level = SINCE_4 and { first = {}, last = {} } or {}, 1, {}, 0
         local function read_item()
             local code, item = byte(pattern, at), nil
             if code == 40 then -- (
@@ -198,7 +198,7 @@ return function(charge, for_scripts)
                         at = at + 1
                     end
                 else
-                    local furthest = at
+                    local furthest = SINCE_4 and not set and size + 1 or at
                     while furthest <= size and (not set or set[byte(text, furthest)]) do
                         furthest = furthest + 1
                     end
@@ -297,7 +297,7 @@ return function(charge, for_scripts)
         local is_anchored = sub(pattern, 1, 1) == "^"
         local items = read_pattern(is_anchored and sub(pattern, 2) or pattern)
         for from = init, is_anchored and init or #text + 1 do
-            local first, last = {}, {}
+            local first, last = SINCE_4 and items.first or {}, SINCE_4 and items.last or {}
             local behind = match(items, 1, text, from, first, last)
             if behind then
                 if wants_places and items.captures == 0 then
@@ -352,7 +352,7 @@ return function(charge, for_scripts)
         return for_scripts(function()
             items = items or read_pattern(pattern)
             while from <= #text + 1 do
-                local first, last = {}, {}
+                local first, last = SINCE_4 and items.first or {}, SINCE_4 and items.last or {}
                 local behind = match(items, 1, text, from, first, last)
                 if behind then
                     local found, count = captures(items, text, from, behind, first, last)
@@ -377,7 +377,7 @@ return function(charge, for_scripts)
         local parts, count, from = {}, 0, 1
         most = tonumber(most) or #text + 1
         while count < most do
-            local first, last = {}, {}
+            local first, last = SINCE_4 and items.first or {}, SINCE_4 and items.last or {}
             local behind = match(items, 1, text, from, first, last)
             if behind then
                 count = count + 1

@@ -66,7 +66,7 @@ local function single_field(name)
             text = sub(text, 1, 1) == "-" and sub(text, 2) or text
             text = find(text, " ", 1, true) and text or "ERR " .. text
         end
-        return { [name] = text }
+        return SINCE_4 and box.new_reply(name, text) or { [name] = text }
     end
 end
 

@@ -96,7 +96,7 @@ function charged.gsub(text, pattern, replace)
 end
 
 local function find_plain(text, pattern, init)
-    local a_place = 4 + #pattern / 16
+    local a_place = SINCE_4 and box.search_price(text, pattern) or 4 + #pattern / 16
     if #pattern > 256 then
         charge(#text * a_place)
     end

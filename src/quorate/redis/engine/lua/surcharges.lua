@@ -6,6 +6,8 @@ local ipairs, strings = ipairs, box.viewed[globals.string]
 
 local PARSED_NUMBER = 100
 local NAMED_VALUE = 150
+local NEW_TABLE = 70
+local MODULE_FORMAT = 350
 local REPETITION = 3
 local LAYOUT_BYTE = 5
 local QUOTED_BYTE = 4
@@ -69,3 +71,36 @@ function globals.tostring(value)
     charge(type(value) == "string" and 0 or NAMED_VALUE)
     return tostring(value)
 end
+
+------------------------------------------------------------------------ what the shared files use after `SINCE_4`
+
+local charged, find, plain_format = box.charged, string.find, string.format
+
+-- A string that exceeds the CPU's caches is slower to copy.
+function box.uncached_price(size, price)
+    return price + math.min(price * size / 2 ^ 22, 0.5)
+end
+
+-- For each byte of the text. The search for a single byte is one call of memchr.
+function box.search_price(text, pattern)
+    return #pattern == 1 and 1 / 64 + #text / 2 ^ 28 or 1.5 + #pattern / 64
+end
+
+function box.new_reply(name, text)
+    charge(NEW_TABLE)
+    return { [name] = text }
+end
+
+-- Most keys and short values need no escapes.
+function charged.is_plain_json(text)
+    return #text < 32 and not find(text, "[^#-.0-Z_-z]")
+end
+
+function charged.string.format(...)
+    charge(MODULE_FORMAT)
+    return plain_format(...)
+end
+
+-- For cmsgpack. Garbage is never collected, so new tables for each value would use up a script's memory.
+charged.INTEGER_MARKS, charged.STRING_MARKS, charged.SIZES = { 204, 205, 206, 207 }, { 217, 218, 219 }, { 1, 2, 4, 8 }
+charged.SINCE_4 = SINCE_4 -- saves a lookup through the metatable

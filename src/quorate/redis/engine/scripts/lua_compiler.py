@@ -52,20 +52,24 @@ def _dump(source: bytes, name: bytes) -> tuple[bytes, bytes]:
     """The bytecode, or what is wrong. A new state has the same room for nested expressions every time."""
     require_free_memory((1 << 20) + 16 * len(source))
     bytecode, problem = new_state().execute(_DUMP, source, name)
-    if problem == b"not enough memory":
+    if problem == b"not enough memory":  # `loadstring` has no status code. A syntax error begins with its position
         raise MemoryError("a script cannot be compiled")
     return bytecode, problem
+
+
+def _as_released(source: bytes) -> bytes:
+    """Formats 2 and 3 count the sandbox's own instructions, so looking up a value would change where a script ends.
+    For them `PRICE.name` becomes its number, and `SINCE_4 and new or old` becomes `old`. `new` must have no `or`."""
+    source = re.sub(rb"SINCE_4 and .*? or ", b"", source)
+    return re.sub(rb"PRICE\.(\w+)", lambda found: b"%r" % getattr(FORMAT_3, found[1].decode()), source)
 
 
 @cache
 def own_file(name: str, pays_for_strings: bool, prices: Prices = FORMAT_3) -> bytes:
     """A file of the folder `lua`, as bytecode."""
     source = (files("quorate.redis.engine") / "lua" / f"{name}.lua").read_bytes()
-    for file, old, new in prices.patches:
-        if file == name:
-            assert old in source, (name, old)
-            source = source.replace(old, new)
-    source = re.sub(rb"PRICE\.(\w+)", lambda found: b"%r" % getattr(prices, found[1].decode()), source)
+    if prices == FORMAT_3:
+        source = _as_released(source)
     bytecode, problem = _dump(source, b"=sandbox")
     assert bytecode, problem
     return guarded(bytecode, is_trusted=True) if pays_for_strings else bytecode

@@ -1,7 +1,6 @@
 """What Lua code is charged in each state format, in the units of `work`. `benchmarks.lua_prices` measures the fit.
 
-The sandbox's own instructions count as work too, so in a released format its bytecode must not change. A Lua file
-therefore names a price as `PRICE.name`, and the compiler replaces that with the number.
+The Lua files get the prices as the table `PRICE`.
 """
 
 from __future__ import annotations
@@ -59,34 +58,7 @@ class Prices(NamedTuple):
     padding: Padding = ()
     parts: tuple[str, ...] = (*_BASE, *_LIBRARIES)
     """The Lua files of the sandbox, in the order in which they run."""
-    patches: tuple[tuple[str, bytes, bytes], ...] = ()
-    """Replacements in the files that older formats share: the file, the old text and the new text."""
 
-
-_PATCHES_4: Final = (
-    # A string that exceeds the CPU's caches is slower to copy.
-    ("limits", b"(size * work)", b"(size * (size > 2 ^ 19 and work + math.min(work * size / 2 ^ 22, 0.5) or work))"),
-    # The search for a single byte is one call of memchr.
-    ("strings", b"4 + #pattern / 16", b"#pattern == 1 and 1 / 64 + #text / 2 ^ 28 or 1.5 + #pattern / 64"),
-    # Status and error replies allocate a table.
-    ("redis", b"return { [name]", b"charge(100) return { [name]"),
-    # Both call sprintf. Modules charge in steps.
-    ("cjson", b"function new()", b"function new() charge(5000)"),
-    ("cjson", b"encode_number(number)", b"encode_number(number) charge(100)"),
-    # Most keys and short values need no escapes.
-    ("cjson", b"string.gsub(text, ", b"(#text < 32 and not find(text, '[^#-.0-Z_-z]') and text or string.gsub(text, "),
-    ("cjson", b", ESCAPES)", b", ESCAPES))"),
-    # Garbage is never collected, so new tables for each value or position would use up a script's memory.
-    ("cmsgpack", b"{ 204, 205, 206, 207 }, { 1, 2, 4, 8 }", b"INTEGERS, SIZES"),
-    ("cmsgpack", b"{ 217, 218, 219 }, { 1, 2, 4 }", b"STRINGS, SIZES"),
-    (
-        "cmsgpack",
-        b"local NESTING_MAX",
-        b"local INTEGERS, STRINGS, SIZES = { 204, 205, 206, 207 }, { 217, 218, 219 }, { 1, 2, 4, 8 } local NESTING_MAX",
-    ),
-    ("patterns", b"items.captures = level", b"items.captures, items.first, items.last = level, {}, {}"),
-    ("patterns", b"local first, last = {}, {}", b"local first, last = items.first, items.last"),
-)
 
 FORMAT_3: Final = Prices()
 FORMAT_4: Final = Prices(
@@ -124,7 +96,6 @@ FORMAT_4: Final = Prices(
     undoable_write=4000,
     padding=((Op.GETGLOBAL, 2), (Op.TFORLOOP, 3), (Op.NEWTABLE, 14), (Op.CLOSURE, 12)),
     parts=(*_BASE, "string_guards", *_LIBRARIES, "surcharges"),
-    patches=_PATCHES_4,
 )
 
 

@@ -22,7 +22,7 @@ from quorate.redis.engine.limits import SCRIPT_MEMORY
 from quorate.redis.engine.scripts.free_memory import require_free_memory
 from quorate.redis.engine.scripts.lua_compiler import CompiledScripts, compile_script, new_state, own_file
 from quorate.redis.engine.scripts.lua_numbers import Random, operate, pack, unpack
-from quorate.redis.engine.scripts.lua_prices import Prices
+from quorate.redis.engine.scripts.lua_prices import FORMAT_3, Prices
 from quorate.redis.engine.work import OutOfMemory, OutOfWork, Work
 
 _GARBAGE_MAX: Final = 8 << 20
@@ -235,6 +235,11 @@ class Sandbox:
         self._loaded.clear()
         require_free_memory(2 * SCRIPT_MEMORY)
         state = new_state()
+        if self.prices != FORMAT_3:  # which has them in its bytecode
+            numbers = {
+                name.encode(): price for name, price in self.prices._asdict().items() if type(price) is not tuple
+            }
+            state.globals()[b"PRICE"], state.globals()[b"SINCE_4"] = state.table_from(numbers), True
         parts = state.table_from([own_file(name, False, self.prices) for name in self.prices.parts])
         modules = state.table_from({name.encode(): own_file(name, True, self.prices) for name in _MODULES})
         sandbox = own_file("sandbox", False, self.prices)
