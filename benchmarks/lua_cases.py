@@ -137,6 +137,19 @@ _CACHE: Final = _for_all(f"redis.call('set', 'cache:views:product:' .. {_HEX} ..
 LOOPS: Final = [case for call in _CALLS for case in _loops(call)]
 """The library functions and operators. Those that take a string or a table have a small and a large case."""
 
+LOOPS += [
+    Case(
+        f"drain {size} {kind} by {how}",
+        f"for _ = 1, n do local t = {{}} for i = 1, {size} do t[{key}] = i end {loop} end",
+    )
+    for size in (100, 6000)
+    for kind, key in (("elements", "i"), ("fields", "'job:' .. i"))
+    for how, loop in (
+        ("next(t)", "while next(t) do t[next(t)] = nil end"),
+        ("pairs(t)", f"for i = 1, {size} do for key in pairs(t) do t[key] = nil break end end"),
+    )
+]
+
 _OVERCHARGED: Final = [
     # A caught error or a coroutine can hide up to 1,000 instructions from the count, and pays for them all.
     *("pcall(function() error(text) end)", "pcall(string.rep)", "pcall(function() table.setn(t) end)"),

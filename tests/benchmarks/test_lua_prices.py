@@ -32,3 +32,10 @@ def test_each_case_gets_a_rate():
 @pytest.mark.parametrize("case", SCRIPTS, ids=lambda case: case.name)
 def test_the_default_budget_covers_30_000_elements(case, count):
     assert Runner(STATE_FORMAT).sample(case, count).work / count < Limits().work / 30_000
+
+
+@pytest.mark.parametrize(
+    "case", [case for case in SCRIPTS if "rpoplpush" not in case.script], ids=lambda case: case.name
+)
+def test_typical_scripts_cost_no_more_than_in_format_3(case):
+    assert Runner(STATE_FORMAT).sample(case, 200).work <= Runner(3).sample(case, 200).work

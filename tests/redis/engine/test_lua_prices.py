@@ -108,3 +108,31 @@ def test_encoders_write_every_byte_and_size_as_in_format_3():
     reply = Subject().ask("EVAL", script, 0)
     assert reply.startswith(b"*2\r\n")
     assert reply == Subject(state_format=3).ask("EVAL", script, 0)
+
+
+def test_the_default_budget_covers_170_000_writes():
+    script = "for i = 1, ARGV[1] do redis.call('set', 'k' .. i, 'v') end"
+    (none, _), (many, _) = (run(Subject(), script, count) for count in (0, 1000))
+    assert 170 * (many - none) < Limits().work
+
+
+@pytest.mark.parametrize("take", ["t[next(t)] = nil", "for key in pairs(t) do t[key] = nil break end"])
+def test_draining_pays_for_empty_slots_but_a_short_queue_does_not(take):
+    subject, loop, add = Subject(), "for i = 1, 6000 do", "t['job' .. i] = i"
+    drain = f"local t = {{}} {loop} {add} end {loop} {take} end"
+    queue = f"local t = {{}} {loop} {add} {take} end"
+    assert run(subject, drain)[0] > 1.5 * run(subject, queue)[0]
+    assert run(subject, drain) == run(subject, drain)
+
+
+@pytest.mark.parametrize("function", ["next", "pairs", "table.maxn"])
+def test_surcharged_functions_keep_their_results_and_errors(function):
+    old, new = Subject(state_format=3), Subject()
+    for arguments in ("", "1", "{}", "{7}", "{7}, 1", "{7}, 5", "{[false] = 1}", "math", "cjson"):
+        script = f"\nreturn {{select('#', {function}({arguments})), ({function}({arguments}))}}"
+        assert new.ask("EVAL", script, 0) == old.ask("EVAL", script, 0), arguments
+
+
+def test_a_repeated_command_is_checked_for_its_new_arguments():
+    script = "for _, option in ipairs({'count', 'block'}) do redis.call('xread', option, 1, 'streams', 's', 0) end"
+    assert b"not allowed with BLOCK" in Subject().ask("EVAL", script, 0)

@@ -22,6 +22,7 @@ from quorate.redis.engine.errors import (
 from quorate.redis.engine.limits import LONGEST_NUMBER
 from quorate.redis.engine.memory import OUT_OF_MEMORY
 from quorate.redis.engine.permission import check_command
+from quorate.redis.engine.scripts.lua_prices import prices_in
 from quorate.redis.engine.watcher import discarded_transaction
 from quorate.redis.engine.work import A_COMMAND, AN_ARGUMENT, POSTPONED, OutOfWork, too_much_work
 
@@ -160,7 +161,6 @@ class Interpreter:
     def sandbox(self, state_format: int) -> Sandbox:
         """Where scripts run. Only who runs them pays for the import of Lua."""
         if state_format not in self._sandboxes:
-            from quorate.redis.engine.scripts.lua_prices import prices_in
             from quorate.redis.engine.scripts.lua_script import Sandbox
 
             self._sandboxes = {state_format: Sandbox(prices_in(state_format))}  # frees that of the previous format

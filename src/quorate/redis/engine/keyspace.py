@@ -155,8 +155,13 @@ class Database:
         there is no such key."""
         if self.read(key, kind) is None:
             return None
+        value: Kind = self.change_existing(key)
+        return value
+
+    def change_existing(self, key: bytes) -> Any:
+        """`change` for a key that `read` has just found."""
         value, level = self._own(key).value, self._journal.level
-        return cast(Kind, value if level is None or isinstance(value, Paged) else recording(value, level, self._work))
+        return value if level is None or isinstance(value, Paged) else recording(value, level, self._work)
 
     def change_or_create(self, key: bytes, kind: type[Kind]) -> Kind:
         """The value of a key, to be changed in place. If there is no such key, it gets a new empty value."""

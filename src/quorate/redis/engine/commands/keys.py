@@ -33,8 +33,10 @@ often."""
 
 def delete(call: Call, arguments: list[bytes]) -> bytes:
     """DEL key [key ...]"""
-    database = call.database
-    return integer(sum(database.find(key) is not None and database.delete(key) for key in arguments[1:]))
+    database, removed = call.database, 0
+    for key in arguments[1:]:
+        removed += database.find(key) is not None and database.delete(key)
+    return integer(removed)
 
 
 def exists(call: Call, arguments: list[bytes]) -> bytes:

@@ -237,12 +237,12 @@ def move(call: Call, source: bytes, target: bytes, from_left: bool, to_left: boo
     present = call.database.read(source, deque)
     if present is None:
         return call.dialect.null
-    call.database.read(target, deque)  # refuse a target of another kind before anything changes
+    is_new = call.database.read(target, deque) is None  # refuse a target of another kind before anything changes
     reply = bulk(present[0 if from_left else -1])
     call.check_room(reply)
-    values: List = call.database.change(source, deque) or deque()
+    values: List = call.database.change_existing(source)
     element = values.popleft() if from_left else values.pop()
-    destination = call.database.change_or_create(target, deque)
+    destination = call.database.change_or_create(target, deque) if is_new else call.database.change_existing(target)
     if to_left:
         destination.appendleft(element)
     else:

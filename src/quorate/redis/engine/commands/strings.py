@@ -90,7 +90,7 @@ def _options(arguments: list[bytes], allowed: set[bytes]) -> dict[bytes, bytes]:
         time = next(rest, None) if takes_time else b""
         if (name not in allowed and not takes_time) or time is None:
             raise CommandError(SYNTAX)
-        if any(name in group and not (options.keys() & group) <= {name} for group in _EXCLUSIVE):
+        if options and any(name in group and not (options.keys() & group) <= {name} for group in _EXCLUSIVE):
             raise CommandError(SYNTAX)
         options[name] = time
     return options

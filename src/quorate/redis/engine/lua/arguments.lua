@@ -5,7 +5,7 @@
 local box = ...
 local charge, error, select, tonumber, type, unpack = box.charge, error, select, tonumber, type, unpack
 
-local NUMBER_TO_TEXT = 500 -- between the work for a small number and for the largest
+local NUMBER_TO_TEXT = PRICE.number_to_text -- between the work for a small number and for the largest
 local INTEGER_END = 2 ^ 63
 
 local function bad_argument(place, problem)

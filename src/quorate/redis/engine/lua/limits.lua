@@ -5,7 +5,7 @@ local answer, count_memory, error, pcall, select, type = box.answer, collectgarb
 local floor, getinfo, gsub, sethook, sub = math.floor, debug.getinfo, string.gsub, debug.sethook, string.sub
 
 local OUT_OF_WORK, OUT_OF_MEMORY, HOST_FAILED = 1, 2, 3
-local INSTRUCTION = 8 -- in the units of `quorate.redis.engine.work`, as all work
+local INSTRUCTION = PRICE.instruction -- in the units of `quorate.redis.engine.work`, as all work
 local LOOK_EVERY = 1000 -- instructions
 local LOOK = LOOK_EVERY * INSTRUCTION
 local QUESTION = PRICE.host_call
@@ -54,7 +54,7 @@ end
 
 local function ask(...)
     local count = select("#", ...)
-    charge(2 * count * count) -- the binding copies all earlier values for each
+    charge(PRICE.argument_copy * count * count) -- the binding copies all earlier values for each
     return call_host(answer, ...)
 end
 

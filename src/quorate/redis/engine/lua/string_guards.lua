@@ -4,7 +4,7 @@ local box = ...
 local guards, charge, byte, find, type = box.guards, box.charge, string.byte, string.find, type
 local reserve, select, NUMBER_TO_TEXT = box.reserve, select, box.NUMBER_TO_TEXT
 
-local JOINED_BYTE = 1 / 16
+local JOINED_BYTE = 1 / 24
 
 -- Any other operand is a number, or has a metamethod.
 local function joined_size(value)
@@ -33,9 +33,9 @@ guards["guard compare"] = function(one, other)
         local shorter = #one < #other and one or other
         local size = #shorter
         if size > 64 and not find(shorter, "\0", 1, true) then
-            charge(size * (1 / 32 + size / 2 ^ 26)) -- slower beyond the CPU's caches
+            charge(size * (1 / 44 + size / 2 ^ 26)) -- slower beyond the CPU's caches
         else
-            charge(4 * size)
+            charge(3.5 * size)
         end
     end
 end

@@ -96,14 +96,14 @@ function charged.gsub(text, pattern, replace)
 end
 
 local function find_plain(text, pattern, init)
-    local a_place = SINCE_4 and box.search_price(text, pattern) or 4 + #pattern / 16
+    local a_place = SINCE_4 and box.search_price(text, pattern, 1) or 4 + #pattern / 16
     if #pattern > 256 then
         charge(#text * a_place)
     end
     local first, last = find(text, pattern, init, true)
     init = init < 0 and #text + init or init
     local passed = (last or #text) - (init > 0 and init <= #text and init or 0)
-    charge(passed > 0 and passed * a_place or 0)
+    charge(passed > 0 and passed * (SINCE_4 and passed > 2048 and box.long_search_price(text, pattern, last, passed) or a_place) or 0)
     if first then
         return first, last
     end

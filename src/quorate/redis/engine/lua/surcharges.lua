@@ -6,11 +6,12 @@ local ipairs, strings = ipairs, box.viewed[globals.string]
 
 local PARSED_NUMBER = 100
 local NAMED_VALUE = 150
+local VISITED_ELEMENT = 20
 local NEW_TABLE = 70
-local MODULE_FORMAT = 350
-local REPETITION = 3
+local NEW_STRING = 400
+local REPETITION = 1.5
 local LAYOUT_BYTE = 5
-local QUOTED_BYTE = 4
+local QUOTED_BYTE = 2.5
 local LONG_FLOAT = 8000 -- up to 400 digits
 
 -- The wrappers end in tail calls, so errors still name the line of the script.
@@ -31,7 +32,7 @@ end
 function strings.format(...)
     local values, place, layout = { ... }, 1, ...
     if type(layout) == "string" then
-        charge(LAYOUT_BYTE * #layout)
+        charge(NEW_STRING + LAYOUT_BYTE * #layout)
         for letter in gmatch(layout, "%%[-+ #.0-9]*(.)") do
             if letter ~= "%" then
                 place = place + 1
@@ -43,6 +44,7 @@ function strings.format(...)
 end
 
 function strings.char(...)
+    charge(NEW_STRING)
     for _, value in ipairs({ ... }) do
         if type(value) == "string" then
             charge(PARSED_NUMBER + #value)
@@ -53,8 +55,16 @@ end
 
 function strings.rep(text, count)
     local times = text ~= "" and box.number_of(count) or 0
-    charge(times > 0 and REPETITION * times or 0)
+    charge(times > 0 and NEW_STRING / 2 + REPETITION * times or 0)
     return rep(text, count)
+end
+
+local tables = box.viewed[globals.table]
+local maxn = tables.maxn
+
+function tables.maxn(list)
+    charge(type(list) == "table" and VISITED_ELEMENT * #list or 0)
+    return maxn(list)
 end
 
 function globals.tonumber(...)
@@ -74,16 +84,30 @@ end
 
 ------------------------------------------------------------------------ what the shared files use after `SINCE_4`
 
-local charged, find, plain_format = box.charged, string.find, string.format
+local byte, charged, find = string.byte, box.charged, string.find
+
+local MODULE_STRING = 140
+local SAMPLES = 16
 
 -- A string that exceeds the CPU's caches is slower to copy.
 function box.uncached_price(size, price)
     return price + math.min(price * size / 2 ^ 22, 0.5)
 end
 
--- For each byte of the text. The search for a single byte is one call of memchr.
-function box.search_price(text, pattern)
-    return #pattern == 1 and 1 / 64 + #text / 2 ^ 28 or 1.5 + #pattern / 64
+-- For each byte of the text. Lua calls memchr and memcmp wherever the first byte matches, which is this *share* of all.
+function box.search_price(text, pattern, share)
+    return #pattern == 1 and 1 / 96 + #text / 2 ^ 28 or 0.35 + 2 * share + #pattern / 64
+end
+
+-- Estimates the share from samples, whose uneven gaps keep them out of step with a repeating text.
+function box.long_search_price(text, pattern, last, passed)
+    local first, matches = byte(pattern), 0
+    for sample = 1, #pattern > 1 and SAMPLES or 0 do
+        if byte(text, (last or #text) - sample * 2654435761 % passed) == first then
+            matches = matches + 1
+        end
+    end
+    return box.search_price(text, pattern, matches / SAMPLES)
 end
 
 function box.new_reply(name, text)
@@ -96,9 +120,12 @@ function charged.is_plain_json(text)
     return #text < 32 and not find(text, "[^#-.0-Z_-z]")
 end
 
-function charged.string.format(...)
-    charge(MODULE_FORMAT)
-    return plain_format(...)
+for _, name in ipairs({ "char", "format" }) do
+    local plain = string[name]
+    charged.string[name] = function(...)
+        charge(MODULE_STRING)
+        return plain(...)
+    end
 end
 
 -- For cmsgpack. Garbage is never collected, so new tables for each value would use up a script's memory.

@@ -41,7 +41,7 @@ function box.charged.table.concat(list, separator, first, last)
             break
         end
     end
-    box.reserve(3 * size, PRICE.concat_byte) -- Lua joins the pieces several times
+    box.reserve(3 * size, SINCE_4 and last - first < 2 and PRICE.concat_byte / 2 or PRICE.concat_byte) -- Lua joins many pieces several times
     return box.noted(concat(list, separator, first, last))
 end
 tables.concat = for_scripts(box.charged.table.concat, "concat")

@@ -44,6 +44,8 @@ class LargeList(Paged):
         return chain.from_iterable(map(reversed, map(self._pages.__getitem__, reversed(self._chain))))
 
     def __getitem__(self, place: int) -> bytes:
+        if place in (0, -1):
+            return self._pages[self._chain[place]][place]
         at, offset = self._find(place)
         return self._pages[self._chain[at]][offset]
 

@@ -73,7 +73,9 @@ class _Host:
         try:
             work = self.surroundings.work
             listed = [*words] if len(words) > 1 else _listed(words)
-            work.left = left - self._prices.listed_word * max(len(listed) - _LISTED_MAX, 0)
+            work.left = left
+            if len(listed) > _LISTED_MAX:
+                work.left -= self._prices.listed_word * (len(listed) - _LISTED_MAX)
             reply = self.surroundings.execute(protocol, listed)
             if len(reply) > _LONG:
                 require_free_memory(2 * SCRIPT_MEMORY)
@@ -103,7 +105,7 @@ class _Host:
 
     def _compute(self, name: bytes, *texts: bytes) -> object:
         numbers = [*map(float, texts)]
-        if not (name == b"power" and portable_math.is_small_integer(numbers[1])):
+        if _needs_series(name, numbers):
             self.surroundings.work.spend(self._prices.math_series * _SERIES.get(name, 1))
         return getattr(portable_math, name.decode())(*numbers)
 
@@ -113,6 +115,12 @@ class _Host:
 
     def _seed(self, seed: float) -> None:
         self.random = Random(int(seed))
+
+
+def _needs_series(name: bytes, numbers: list[float]) -> bool:
+    if name == b"power":
+        return not portable_math.is_small_integer(numbers[1])
+    return name != b"atan" or abs(numbers[0]) < 1e30  # beyond that, its series ends at once
 
 
 def _listed(words: tuple[Any, ...]) -> list[bytes]:

@@ -16,6 +16,7 @@ from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError, NoSpace, 
 from quorate.redis.engine.limits import LONGEST_NUMBER, SCRIPT_MEMORY, SCRIPT_STEPS_A_START, SCRIPT_STEPS_AN_OPERATION
 from quorate.redis.engine.memory import GROWING
 from quorate.redis.engine.reply import RESP2, RESP3
+from quorate.redis.engine.scripts.lua_prices import FORMAT_3, Prices
 from quorate.redis.engine.sizes import ELEMENT_BYTES
 from quorate.redis.engine.work import POSTPONED, OutOfMemory
 
@@ -30,8 +31,8 @@ NOT_IN_SCRIPTS = frozenset(
 )
 _RESERVED_REPLIES = (CommandError(REPLY_TOO_LARGE).reply, CommandError(POSTPONED).reply)
 """These tell a gateway to resend a command, so a script that returned one would run twice."""
-_AN_ERROR = 5000
-"""The work of a command that fails, also before it has run."""
+_MOVING = frozenset({"lmove", "rpoplpush"})
+"""These change two lists, and take twice as long as other writes."""
 _LONGEST_SUBCOMMAND = 32
 _TOO_MUCH_MEMORY = f"ERR the script needs more than {SCRIPT_MEMORY >> 20} MB of memory, and has changed nothing"
 
@@ -78,7 +79,7 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
     before = work.left, work.largest_split
 
     def run(is_alone: bool) -> bytes:
-        inside = _Inside(call.for_script(call.scripts), may_write, sandbox.prices.undoable_write)
+        inside = _Inside(call.for_script(call.scripts), may_write, sandbox.prices)
         reply = sandbox.run(inside, (digest, bytecode, function), given, protocol, is_alone)
         if given is not None and len(reply) > LONGEST_NUMBER:
             call.check_room(reply)  # else what it has taken would reach nobody
@@ -116,10 +117,12 @@ def _run_old(call: Call, may_write: bool, run: Callable[[OldLuaScript], bytes]) 
 class _Inside:
     """What a script may do. Satisfies `lua_script.Surroundings`."""
 
-    def __init__(self, call: Call, may_write: bool, write_price: int = 0) -> None:
+    def __init__(self, call: Call, may_write: bool, prices: Prices = FORMAT_3) -> None:
         self._call = call
         self._may_write = may_write
-        self._write_price = write_price
+        self._prices = prices
+        self._checked: dict[tuple[bytes, int], tuple[Command, bool]] = {}
+        """What `_find` has returned, by the name and the number of words."""
         self.work = call.work
 
     def execute(self, protocol: int, words: list[bytes]) -> bytes:
@@ -127,19 +130,18 @@ class _Inside:
         call, is_write = self._call, False
         call.dialect = RESP3 if protocol == 3 else RESP2
         try:
-            command = self._find(words)
-            is_write = Kind.WRITE in command.kind
+            command, is_write = self._checked.get((words[0], len(words))) or self._find(words)
             if is_write and not self._may_write:
                 raise CommandError("ERR Write commands are not allowed from read-only scripts.")
             if is_write:
-                call.work.owe(self._write_price)
+                call.work.left -= self._prices.moving_write if command.name in _MOVING else self._prices.write
             if command.name in GROWING:  # a script can make arguments that are much larger than its request
                 call.work.grow(sum(map(len, words)) + ELEMENT_BYTES * len(words))
             reply = call.interpreter.run(call, command, words)
         except CommandError as error:
             if call.is_counted and isinstance(error, ReplyTooLarge | OutOfHeadroom):
                 raise  # the limit is Quorate's, so the script is ended and undone
-            call.work.owe(_AN_ERROR)
+            call.work.owe(self._prices.failed_command)
             reply = error.reply
             if isinstance(error, NoSpace):
                 return reply
@@ -167,7 +169,8 @@ class _Inside:
         subcommand = b"".join(words[1:2])[:_LONGEST_SUBCOMMAND].lower().decode("latin-1")
         return not self._call.denied.isdisjoint((command.name, f"{command.name}|{subcommand}"))
 
-    def _find(self, words: list[bytes]) -> Command:
+    def _find(self, words: list[bytes]) -> tuple[Command, bool]:
+        """The command, and whether it writes. Raises CommandError if the script may not call it."""
         command = self._call.interpreter.find(words[0])
         if command is None:
             raise CommandError("ERR Unknown Redis command called from script")
@@ -177,6 +180,10 @@ class _Inside:
             raise CommandError("ERR This Redis command is not allowed from script")
         if self._call.denied and self._is_denied(command, words):
             raise CommandError("ERR The user executing the script can't run this command or subcommand")
-        if command.name in ("xread", "xreadgroup") and reading_of(words).milliseconds is not None:
+        may_block = command.name in ("xread", "xreadgroup")
+        if may_block and reading_of(words).milliseconds is not None:
             raise CommandError(f"ERR {command.name} command is not allowed with BLOCK option from scripts")
-        return command
+        found = command, Kind.WRITE in command.kind
+        if not (may_block or self._call.denied):  # those checks depend on the arguments
+            self._checked[words[0], len(words)] = found
+        return found
