@@ -725,7 +725,7 @@ def test_a_client_that_may_only_read_mounts_read_only(rig, a):
     assert added.returncode == 0, added.stderr
     reader = rig.mount("reader", "--json", "--log-level", "error", client=rig.home / "key")
     said = {"folder": str(reader), "volume": "default", "read_only": True, "pid": rig.mounts[reader].pid}
-    assert json.loads(rig.said[reader]) == said
+    assert json.loads(rig.said[reader]) == said | {"subdir": "/"}
     assert (reader / "published").read_text() == "news"
     with fails_with(errno.EROFS):
         (reader / "published").write_text("fake")
