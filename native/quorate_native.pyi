@@ -4,6 +4,7 @@ from array import array
 from collections.abc import Callable, Sequence
 from typing import Any, Protocol
 
+from quorate.call_log import CallLog as CallLog
 from quorate.client.operation_queue import OperationQueue as OperationQueue
 from quorate.client.waiting import Waiting
 from quorate.core.ports import Context
@@ -395,6 +396,7 @@ class Execution:
         execute: Callable[[bytes, Context], bytes],
         words: memoryview | None,
         on_trouble: Callable[[object, bytes, Context], None],
+        calls: CallLog | None = None,
     ) -> None: ...
     def execute(self, operation: bytes, context: Context) -> bytes: ...
 

@@ -90,10 +90,11 @@ INTERNAL: Final = {
         "read_tracker",
         "request_budget",
     },
-    "Store": {"operation", "tree", "checksums", "is_asked", "budget", "tracker"},
+    "Store": {"operation", "tree", "checksums", "is_asked", "budget", "tracker", "call_log"},
     "Table": {
         *("is_asked", "freeze", "is_hashed", "unhashed", "hash_some", "record_changes", "digest", "checkpoint"),
         *("revert", "release", "fetch", "install", "damage_value", "damage_digest", "count_growth", "tracker"),
+        "call_log",
     },
 }
 """Members that only other parts of Quorate call."""

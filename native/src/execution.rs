@@ -7,6 +7,7 @@ use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 
+use crate::call_log::{self, CallLog};
 use crate::python::{field, Object};
 
 #[pyclass(frozen, module = "quorate_native")]
@@ -16,6 +17,7 @@ pub struct Execution {
     /// Where the operation is noted, in case that the process dies of it.
     words: Option<PyBuffer<u8>>,
     on_trouble: Py<PyAny>,
+    calls: Option<Py<CallLog>>,
     /// The operation that is being executed, and its context. Another thread reads it. Both threads hold Python's lock
     /// before they take this one, and never let it go in between.
     present: Mutex<Option<Py<PyTuple>>>,
@@ -24,20 +26,26 @@ pub struct Execution {
 #[pymethods]
 impl Execution {
     #[new]
-    fn new(execute: Py<PyAny>, words: Option<PyBuffer<u8>>, on_trouble: Py<PyAny>) -> Self {
-        Execution { execute, words, on_trouble, present: Mutex::new(None) }
+    #[pyo3(signature = (execute, words, on_trouble, calls=None))]
+    fn new(execute: Py<PyAny>, words: Option<PyBuffer<u8>>, on_trouble: Py<PyAny>, calls: Option<Py<CallLog>>) -> Self {
+        Execution { execute, words, on_trouble, calls, present: Mutex::new(None) }
     }
 
     fn execute<'py>(&self, operation: Object<'py>, context: Object<'py>) -> PyResult<Object<'py>> {
         let py = operation.py();
         let client = field(&context, 0)?.cast_into::<PyBytes>()?;
-        self.note(py, client.as_bytes(), operation.cast::<PyBytes>()?.as_bytes())?;
+        let bytes = operation.cast::<PyBytes>()?.as_bytes();
+        self.note(py, client.as_bytes(), bytes)?;
+        call_log::add(&self.calls, call_log::OPERATION, b"", bytes);
         let call = PyTuple::new(py, [&operation, &context])?;
         self.set_present(Some(call.clone().unbind()));
         let result = self.execute.bind(py).call1(call);
         self.set_present(None);
         match result {
-            Ok(result) if result.is_exact_instance_of::<PyBytes>() => Ok(result),
+            Ok(result) if result.is_exact_instance_of::<PyBytes>() => {
+                call_log::add(&self.calls, call_log::RESULT, b"", result.cast::<PyBytes>()?.as_bytes());
+                Ok(result)
+            }
             Ok(result) => {
                 self.on_trouble.bind(py).call1((&result, operation, context))?;
                 Ok(result)

@@ -3,6 +3,7 @@
 
 use pyo3::prelude::*;
 
+mod call_log;
 mod clocks;
 mod codec;
 mod execution;
@@ -28,7 +29,7 @@ mod votes;
 mod wire;
 
 /// Changes whenever a function or a class of this module changes. `quorate.native.INTERFACE` has to be the same.
-const INTERFACE: u32 = 50;
+const INTERFACE: u32 = 51;
 
 #[pymodule]
 fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
@@ -55,6 +56,7 @@ fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<traffic::PlainTraffic>()?;
     // The state of services, how they are called, and the Redis commands that are used most.
     module.add_class::<state::table::Table>()?;
+    module.add_class::<call_log::CallLog>()?;
     module.add_class::<execution::Execution>()?;
     module.add_class::<objects::DirectCalls>()?;
     module.add_class::<redis::Clock>()?;

@@ -287,6 +287,19 @@ def test_a_skipped_batch_stays_skipped(without_replica_3: tuple[Group, list[Path
     assert total_in(restored_from(folders)[1]) == 2
 
 
+def test_a_repair_refuses_a_replica_that_is_too_far_behind(tmp_path: Path) -> None:
+    group = Group(4, SETTINGS)
+    session = group.open_session()
+    group.reaches = lambda sender, receiver, message: 3 not in (sender, receiver)
+    for timestamp in range(1, 10):
+        add(group, session, timestamp, 1)
+    folders = write_folders(group, tmp_path)
+    with (tmp_path / "backup").open("w+b") as out:
+        assert back_up_folders(folders, out, lambda step: None, str, chosen=folders[2]).folder == folders[2]
+        with pytest.raises(BackupRefused, match="too few folders have all batches after its state at 0"):
+            back_up_folders(folders, out, lambda step: None, str, chosen=folders[3])
+
+
 def test_other_results_than_were_told_are_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     group = Group(4, SETTINGS)
     ring = bytearray(ring_bytes(SETTINGS.window))

@@ -209,7 +209,7 @@ def test_a_damaged_backup_changes_nothing(own: ClusterFolder, own_file: Path, tm
     assert not (tmp_path / "new").exists()
 
 
-@pytest.mark.parametrize("step", ["write_storage", "read_back", "_list_clients", "_sync_all"])
+@pytest.mark.parametrize("step", ["write_storage", "read_back", "_list_clients", "sync_all"])
 def test_a_failure_leaves_no_new_folder(
     file: Path, made: Made, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: str
 ) -> None:

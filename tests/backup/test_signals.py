@@ -37,7 +37,7 @@ def test_a_backup_leaves_no_file(
 def test_a_restore_leaves_no_folder(
     cluster: ClusterFolder, file: Path, monkeypatch: pytest.MonkeyPatch, number: int
 ) -> None:
-    monkeypatch.setattr("quorate.backup.restore._sync_all", lambda _: signal.raise_signal(number))
+    monkeypatch.setattr("quorate.backup.restore.sync_all", lambda _: signal.raise_signal(number))
     done = CliRunner().invoke(restore, [str(file), str(file.parent / "new"), "--keys", str(cluster.path)])
     assert (done.exit_code, done.stderr.strip()) == (1, "Aborted!")
     assert list(file.parent.iterdir()) == [file]

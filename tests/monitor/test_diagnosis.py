@@ -52,7 +52,8 @@ def test_replicas_whose_states_differ_are_named(cluster_folder: ClusterFolder) -
     assert not report.healthy
     assert report.problems == [
         "the state of replica 1 differs from that of replicas 0, 2 and 3 at sequence number 128: "
-        "a machine has another version of Quorate, other settings or bad memory"
+        "a machine has another version of Quorate, other settings or bad memory; "
+        "`quorate repair DIR` shows the calls that differ, and repairs the cluster"
     ]
 
 
@@ -174,6 +175,6 @@ def test_a_long_remark_keeps_its_remedy(cluster_folder: ClusterFolder, capsys: p
 
 
 def test_a_service_of_the_user_may_be_why_states_differ() -> None:
-    assert "`quorate check bank`" in describe_cause("bank")
-    assert "conformance shop:Shop`" in describe_cause("shop:Shop")
+    assert "bank is not deterministic" in describe_cause("bank")
+    assert all("`quorate repair DIR`" in describe_cause(name) for name in ("bank", "shop:Shop", "redis"))
     assert "deterministic" not in describe_cause("quorate.files")

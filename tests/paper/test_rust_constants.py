@@ -120,6 +120,11 @@ EXPECTED = {
     "redis/service:STATE_FORMAT": Context._fields.index("state_format"),
     "redis/service:TIME": Context._fields.index("time"),
     "redis/service:TRACKED_UNTIL": value_of("redis.engine.changes._UNTIL"),
+    **{
+        f"call_log:{name}": value_of(f"call_log.{name}")
+        for name in ("OPERATION", "WRITE", "RESULT", "VALUE_BYTES_MAX", "PREFIX_BYTES")
+    },
+    "call_log:HEADER_BYTES": value_of("call_log._HEADER").size,
     "replica/attempts:BATCH_BYTES": attempts._BATCH.size,
     "replica/execution:EXECUTED": protocol.Outcome.EXECUTED,
     "replica/replay:NOTHING_STORED": value_of("core.replay.NOTHING_STORED"),

@@ -19,6 +19,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "errors": set(),
     "address": {"errors"},
     "budget": set(),
+    "call_log": set(),
     "features": set(),
     "headroom": set(),
     "system": set(),
@@ -185,7 +186,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
-COMMON = {"address", "budget", "features", "headroom", "system", "tracking", "waiters"}
+COMMON = {"address", "budget", "call_log", "features", "headroom", "system", "tracking", "waiters"}
 """Every part may import these."""
 
 COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")

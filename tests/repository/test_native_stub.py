@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorate import native
+from quorate.call_log import CallLog
 from quorate.client.operation_queue import OperationQueue
 from quorate.state.table import Table
 from support.needs import NO_NATIVE
@@ -18,7 +19,7 @@ import quorate_native
 
 STUB = ast.parse((Path(__file__).parents[2] / "native" / "quorate_native.pyi").read_text())
 CLASSES = [node for node in STUB.body if isinstance(node, ast.ClassDef) and hasattr(quorate_native, node.name)]
-TWINS = {"OperationQueue": OperationQueue, "Table": Table}
+TWINS = {"CallLog": CallLog, "OperationQueue": OperationQueue, "Table": Table}
 """The stub says that these are like the Python classes whose work they do."""
 
 

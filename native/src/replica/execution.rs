@@ -177,7 +177,7 @@ impl Replica {
             return Ok(None);
         }
         set!(self.python.objects.guard.bind(py), is_skipping, false);
-        self.state.replay.begin(py)?;
+        self.state.replay.begin(py, number)?;
         let began = Instant::now();
         let executions = self.run_requests(py, number, batch).and_then(|executions| {
             if began.elapsed() >= SLOW_BATCH {
@@ -185,6 +185,7 @@ impl Replica {
             }
             Ok(executions)
         });
+        self.state.replay.end();
         self.unlimit_nesting(py)?;
         self.collect_effects(py)?;
         match executions {

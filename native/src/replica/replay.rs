@@ -5,6 +5,7 @@ use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 
 use super::state::Execution;
+use crate::call_log::CallLog;
 use crate::failure::has_failed;
 use crate::python::{get, Object};
 use crate::wire::Digest;
@@ -23,6 +24,7 @@ pub struct Replay {
     stored: Option<PyBuffer<u32>>,
     /// The highest sequence number that an earlier process noted.
     pub until: u64,
+    calls: Option<Py<CallLog>>,
 }
 
 impl Replay {
@@ -32,12 +34,22 @@ impl Replay {
         let ring = if ring.is_none() { None } else { Some(PyBuffer::get(&ring)?) };
         let stored = get!(replay, stored);
         let stored = if stored.is_none() { None } else { Some(PyBuffer::get(&stored)?) };
-        Ok(Replay { ring, stored, until: get!(replay, until).extract()? })
+        Ok(Replay { ring, stored, until: get!(replay, until).extract()?, calls: get!(replay, calls).extract()? })
     }
 
     /// `Replay.begin`.
-    pub fn begin(&self, py: Python<'_>) -> PyResult<()> {
+    pub fn begin(&self, py: Python<'_>, number: u64) -> PyResult<()> {
+        if let Some(calls) = &self.calls {
+            calls.get().begin(number);
+        }
         self.stored.as_ref().map_or(Ok(()), |stored| stored.copy_from_slice(py, &[NOTHING_STORED]))
+    }
+
+    /// `Replay.end`.
+    pub fn end(&self) {
+        if let Some(calls) = &self.calls {
+            calls.get().end();
+        }
     }
 
     /// `Replay.note`, for a batch of ordinary requests above `until`.

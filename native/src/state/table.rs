@@ -18,6 +18,7 @@ use super::tracker::{Tracker, EVERYTHING, KEY_SET};
 use super::tree::Tree;
 use super::unhashed::Unhashed;
 use super::values::{path_tuple, Values};
+use crate::call_log::{self, CallLog};
 use crate::headroom::Headroom;
 use crate::python::{broken_invariant, error, try_bytes};
 
@@ -55,6 +56,8 @@ pub struct Table {
     record: Option<Py<PyDict>>,
     headroom: Option<Headroom>,
     tracker: Tracker,
+    #[pyo3(get, set)]
+    call_log: Option<Py<CallLog>>,
     /// The nodes that are being hashed, as their digests cover them.
     messages: Vec<Vec<u8>>,
 }
@@ -87,6 +90,7 @@ impl Table {
             record: None,
             headroom: None,
             tracker: Tracker::new(codec.py())?,
+            call_log: None,
             messages: Vec::new(),
             shape,
         })
@@ -150,6 +154,7 @@ impl Table {
         if let Some(headroom) = &self.headroom {
             headroom.subtract(key.py(), -self.size_of(key.py(), self.find(key.as_bytes()))?);
         }
+        call_log::add(&self.call_log, call_log::WRITE, key.as_bytes(), b"");
         Ok(self.remove(key.as_bytes()) && !is_none)
     }
 
@@ -395,7 +400,7 @@ impl Table {
             headroom.subtract(py, self.size_of(py, [item.look()])? - self.size_of(py, before)?);
         }
         self.set_at(address, item);
-        Ok(())
+        self.values.log_write(py, item.look(), &self.call_log)
     }
 
     pub fn has_headroom(&self, py: Python<'_>, size: usize) -> bool {

@@ -9,6 +9,7 @@ use pyo3::types::{PyBytes, PyInt, PyString, PyTuple, PyType};
 
 use super::leaf::{Item, Leaf, NewItem, Object, Value};
 use super::msgpack::{self, Plain, Reader};
+use crate::call_log::{self, CallLog};
 use crate::python::try_bytes;
 
 /// What is known of a table's codec.
@@ -152,6 +153,17 @@ impl Values {
             Value::Written(written) => Ok(written.len()),
             Value::Object(object) => self.encode.bind(py).call1((&object.value,))?.len(),
         }
+    }
+
+    /// Adds an item to the call log, if there is one.
+    pub fn log_write(&self, py: Python<'_>, item: Item<'_>, log: &Option<Py<CallLog>>) -> PyResult<()> {
+        let add = |value: &[u8]| call_log::add(log, call_log::WRITE, item.key(), value);
+        match item.value() {
+            _ if log.is_none() => {}
+            Value::Written(written) => add(written),
+            Value::Object(object) => add(self.encode.bind(py).call1((&object.value,))?.cast::<PyBytes>()?.as_bytes()),
+        }
+        Ok(())
     }
 
     /// Appends the canonical contents of a leaf.

@@ -15,6 +15,7 @@ from textwrap import indent
 from typing import Any, Final, Protocol
 
 from quorate.address import Address
+from quorate.admin.call_watch import DivergenceWatch, newly_stuck
 from quorate.admin.listening import Listener
 from quorate.admin.merged_output import MergedOutput
 from quorate.admin.newcomers import retire
@@ -121,6 +122,7 @@ class Supervisor:
     async def run(self) -> int:
         """Run until Ctrl-C, or until all replicas have ended. Returns the exit code."""
         work = asyncio.create_task(self._work())
+        stuck = asyncio.create_task(self._report_stuck())  # a replay can hang before the cluster is up
         try:
             either: set[asyncio.Future[Any]] = {work, self._end}
             await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
@@ -129,7 +131,8 @@ class Supervisor:
             return await self._end
         finally:
             work.cancel()
-            await asyncio.wait([work])
+            stuck.cancel()
+            await asyncio.wait([work, stuck])
             await self._children.stop(first=self._gateway)  # it needs the replicas for what is in progress
             self._emit("stopped", "all processes have stopped")
 
@@ -386,6 +389,10 @@ class Supervisor:
             except (QuorateError, OSError) as error:
                 self._warn(f"{service} has changed, but was not reloaded: {error}")
 
+    async def _report_stuck(self) -> None:
+        async for text in newly_stuck(lambda: self._cluster):
+            self._emit("stuck", f"PROBLEM: {printable(text)}")
+
     async def _pass_on_output(self, replica: Child) -> None:
         """Show what methods print and log."""
         assert replica.process.stdout is not None
@@ -400,13 +407,16 @@ class Supervisor:
             self._emit("notice", words.removesuffix("\n"))
 
     async def _watch_views(self, client: AsyncClient) -> None:
-        """Report when the replicas have elected a new primary, and when they have a new configuration."""
+        """Report when the replicas have elected a new primary, have a new configuration, or have diverged."""
         number, view = self._cluster.configuration.number, self._cluster.configuration.first_view
-        trouble = ""
+        trouble, divergence = "", DivergenceWatch()
         while True:
             await asyncio.sleep(_WATCH_SECONDS)
             try:
                 standing = await self._look(client)
+                for one in await divergence.news(client, standing.answers):
+                    text = f"PROBLEM: {printable(one.with_remedy(self._cluster.path))}"
+                    self._emit("diverged", text, call=one.call, sequence_number=one.sequence_number)
             except Exception as error:  # noqa: BLE001 - the end of this process would be the end of all replicas
                 if trouble != (trouble := printable(repr(error))):
                     self._emit("notice", f"the replicas continue, but could not be watched: {trouble}")

@@ -6,8 +6,13 @@ from collections.abc import Sequence
 from importlib import invalidate_caches
 from pathlib import Path as FilePath
 
-from quorate.errors import ConfigurationError
+import msgspec
+
+from quorate.core.ports import Context
+from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.tree import Path
+from quorate.objects.calls import Call, Raised, decode_answer, encode_plain
+from quorate.objects.classes import SWITCH
 from quorate.objects.code.sources import is_whole, root_of, split, whole_source
 from quorate.objects.code.versions import IMPORTS, IMPORTS_END, completions, folder_of, staged, version_of, with_imports
 from quorate.service_import import search_current_folder
@@ -95,6 +100,19 @@ def begin_with(service: ObjectsService, name: str, version: str | None, adopts: 
             f"put that file there as {version}.py, or give --adopt to go on with the present {module.name}"
         )
     service.adopt(version if version in staged(module) else version_of(whole_source(module)))
+
+
+def upgrade(service: ObjectsService, name: str, context: Context) -> None:
+    """Switch to the present files as a running cluster would. Raises ConfigurationError if it would refuse them."""
+    if (version := present_version(name)) is None:
+        return
+    operation = encode_plain([Call("", "", SWITCH, msgspec.Raw(encode_plain([version])))])
+    try:
+        answer = decode_answer(service.execute(operation, context))
+    except NotReady as error:
+        raise ConfigurationError(f"nothing was changed: {error}") from error
+    if isinstance(answer, Raised):
+        raise ConfigurationError(f"nothing was changed, as {name} is refused: {', '.join(map(str, answer.arguments))}")
 
 
 def end_with(service: ObjectsService, name: str, adopts: bool, made: FilePath | None) -> None:

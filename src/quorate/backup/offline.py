@@ -24,9 +24,10 @@ from quorate.backup.replay import first_tables
 from quorate.backup.supplement import Ordered, Supplement, Tail
 from quorate.backup.tail import batches_above, highest_known, highest_signed, of_kind
 from quorate.backup.trust import authorities_in
-from quorate.backup.witnesses import Log
+from quorate.backup.witnesses import Log, witnesses_needed
 from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.ports import Service
+from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, ring_bytes
 from quorate.core.tables import TablesSnapshot, decode_snapshot
 from quorate.core.vouchers import Target
@@ -39,6 +40,7 @@ from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
 from quorate.runtime.disk.history import first_version_of
 from quorate.runtime.disk.results_file import RESULTS_FILE
 from quorate.runtime.disk.skipped import Batch, read_skipped
+from quorate.runtime.divergence.recorder import read_saved
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.lifetime import LOCK_FILE, has_started, hold_folder
 from quorate.services.emptying import emptied
@@ -97,9 +99,16 @@ def is_replicas_folder(folder: FilePath) -> bool:
     return (folder / REPLICA_FILE).exists()
 
 
-def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, passphrase_of: PassphraseSource) -> Result:
+def back_up_folders(
+    folders: Sequence[FilePath],
+    file: BinaryIO,
+    tell: Tell,
+    passphrase_of: PassphraseSource,
+    chosen: FilePath | None = None,
+) -> Result:
     """Write what stopped replicas kept to *file*; their folders stay as they are. A folder that is empty or damaged is
-    passed over with a remark.
+    passed over with a remark. The backup begins with the newest state of the *chosen* folder, if there is one, whether
+    the others agree with it or not.
 
     Raises ConfigurationError when a replica runs, none has run or the folders do not belong together, and BackupRefused
     when none of them has a whole state."""
@@ -113,16 +122,50 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
         kept = _read_all(replicas, remarks)
         kept.sort(key=lambda one: -highest_known(one.log.records))  # in a tie the first decides
         kept = kept and _with_usual_settings(kept, remarks)
-        for one in sorted(kept, key=lambda one: -one.log.stable):
-            if not one.has_its_votes and not one.log.stable:
-                continue
+        for one, number in _stable_states(kept) if chosen is None else _own_states(kept, chosen, absent, remarks):
             try:
-                result = _write(one, _base_of(one, stack), kept, absent, file, tell)
+                with ExitStack() as store:
+                    result = _write(one, _base_of(one, number, store), kept, absent, file, tell)
             except _UnusableState as error:
                 remarks.append(f"{one.replica.path}: {error}")
             else:
                 return result._replace(remarks=(*remarks, *result.remarks, *_deadly_batches(kept)))
     raise BackupRefused(f"{'; '.join(remarks)}; take another replica's folder")
+
+
+def _stable_states(kept: Sequence[_Kept]) -> Iterator[tuple[_Kept, int]]:
+    for one in sorted(kept, key=lambda one: -one.log.stable):
+        if one.has_its_votes or one.log.stable:
+            yield one, one.log.stable
+
+
+def _own_states(
+    kept: Sequence[_Kept], chosen: FilePath, absent: Sequence[Absent], remarks: list[str]
+) -> Iterator[tuple[_Kept, int]]:
+    """The checkpoints of one replica with which nothing that was acknowledged is lost, the newest first."""
+    for one in (one for one in kept if one.replica.path == chosen):
+        needed = witnesses_needed(one.replica.configuration.replica_count)
+        for number in sorted({one.log.stable, *_checkpoints_of(one)}, reverse=True):
+            if len(_tail_of(number, kept, absent).witnesses) < needed:
+                remarks.append(f"{chosen}: too few folders have all batches after its state at {number}")
+                return
+            if number == one.log.stable or not _is_overtaken(_checkpoints_of(one)[number], kept):
+                yield one, number
+
+
+def _is_overtaken(record: CheckpointRecord, kept: Sequence[_Kept]) -> bool:
+    """Whether a state ends in a tentative batch, in whose place f + 1 replicas have executed another one."""
+    configuration, seed = kept[0].replica.configuration, decode_snapshot(record.tables).seed
+    rings = (one.notes for one in kept if len(one.notes) == ring_bytes(configuration.settings.window))
+    notes = filter(None, (Replay(memoryview(ring)).noted(record.sequence_number) for ring in rings))
+    return sum(not seed.startswith(noted) for noted, _ in notes) >= quorums_of(configuration.replica_count).weak
+
+
+def _checkpoints_of(kept: _Kept) -> dict[int, CheckpointRecord]:
+    """Those from the stable one on, and the state that the replica saved when it stopped."""
+    saved = read_saved(kept.replica)
+    records = [saved and saved.checkpoint, *of_kind(CheckpointRecord, kept.log.records)]
+    return {one.sequence_number: one for one in records if one and one.sequence_number >= kept.log.stable}
 
 
 def last_batch_of(replica: ReplicaFolder) -> int | None:
@@ -269,7 +312,7 @@ def _supplement(tail: Tail, owner: _Kept, kept: Sequence[_Kept], remarks: list[s
 def _write(
     owner: _Kept, base: _Base, kept: Sequence[_Kept], absent: Sequence[Absent], file: BinaryIO, tell: Tell
 ) -> Result:
-    """Write the backup that begins with the stable checkpoint of *owner*."""
+    """Write the backup that begins with a checkpoint of *owner*."""
     configuration = owner.replica.configuration
     certificate = _signatures_under(base, kept, Voucher(configuration))
     if not owner.has_its_votes and len(certificate) < Voucher(configuration).quorum:
@@ -303,16 +346,16 @@ def _first_version(kept: _Kept) -> str | None:
     return first_version_of(service, storage_of(kept.replica), owner_of(kept.replica), kept.log.records) or present
 
 
-def _base_of(kept: _Kept, stack: ExitStack) -> _Base:
-    """A replica's stable checkpoint. Before the first one it is the state with which the cluster began."""
-    replica, number = kept.replica, kept.log.stable
+def _base_of(kept: _Kept, number: int, stack: ExitStack) -> _Base:
+    """A checkpoint of a replica. Number 0 is the state with which the cluster began."""
+    replica = kept.replica
     service = resume_service(replica.configuration.service, replica.configuration.settings)
     if not number:
         if replica.configuration.restored:
             raise _UnusableState("the state with which this incarnation began is not here")
         tables, service_digest = first_tables(replica.configuration), digest_of(service, 0)
         return _Base(service, Target(0, checkpoint_digest(service_digest, tables.digest())), service_digest, tables)
-    record = next((one for one in of_kind(CheckpointRecord, kept.log.records) if one.sequence_number == number), None)
+    record = _checkpoints_of(kept).get(number)
     if record is None:
         raise _UnusableState(f"its stable checkpoint {number} is not among its records")
     try:

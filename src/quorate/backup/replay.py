@@ -21,7 +21,7 @@ from quorate.core.context import Core
 from quorate.core.execution import run_batch
 from quorate.core.guard import NoAttempts, OwnTrouble
 from quorate.core.log import open_batch
-from quorate.core.ports import Service
+from quorate.core.ports import Context, Service
 from quorate.core.replay import Replay, ring_bytes, stored_by
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import ConfigurationError, NotReady
@@ -98,6 +98,12 @@ class Executor:
         """The agreed time."""
         return self._core.tables.time
 
+    @property
+    def administrator(self) -> Context:
+        """The context of an operation by whoever restores."""
+        tables = self._core.tables
+        return Context(b"", tables.time, tables.seed, self._number, (), tables.state_format, is_administrator=True)
+
     def execute(self, tail: Tail, skipped: Collection[int], tell: Callable[[int], None]) -> list[Difference]:
         """Execute the batches, but for the numbers *skipped*. *tell* is given each number before its turn.
 
@@ -109,7 +115,6 @@ class Executor:
         self._core.guard.attempts = _Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
         for number, one in numbered:
             tell(number)
-            self._core.replay.begin()
             try:
                 executions = run_batch(self._core, number, open_batch(one.batch))
             except OwnTrouble as error:

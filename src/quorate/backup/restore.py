@@ -87,6 +87,8 @@ class Choices(NamedTuple):
     """The present code of the service is put into force, even if it gives the batches other results."""
     time: int = 0
     """What counts as the present, in microseconds since 1970, so that several get the same state. 0: this clock's."""
+    checks_upgrade: bool = False
+    """Adopted classes have to fit the stored objects, as in `quorate upgrade`."""
 
 
 class Restored(NamedTuple):
@@ -156,7 +158,7 @@ class Restorer:
                 if old is not None:
                     trust.hand_over(made, old, wanted.passphrase)
                 has_new_authority = trust.believe_too(made, self._authorities())
-                _sync_all(made.path)
+                sync_all(made.path)
             sync_folder(changed)
         except OSError as error:
             raise ConfigurationError(
@@ -217,6 +219,8 @@ class Restorer:
             _refuse_other_results(differences, self._choices)
             self._different = tuple(one.sequence_number for one in differences)
         if isinstance(service, ObjectsService):
+            if self._choices.checks_upgrade and self._module is None:
+                classes.upgrade(service, configuration.service, executor.administrator)
             classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
             service.raise_token_floor(max(self._choices.time or time.time_ns() // 1000, executor.time))
@@ -479,7 +483,7 @@ def _forget(cluster: ClusterFolder, incarnation: str) -> None:
             storage.rmdir()
 
 
-def _sync_all(folder: FilePath) -> None:
+def sync_all(folder: FilePath) -> None:
     """See that the names below a folder are on disk; the files are."""
     for path in folder.rglob("*"):
         if path.is_dir():

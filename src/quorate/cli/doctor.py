@@ -33,11 +33,12 @@ from quorate.messages.report import CONNECTED
 from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.bundle import events_in
 from quorate.monitor.diagnosis import DAY
+from quorate.monitor.divergence import Divergence, compare_answers, name_calls
 from quorate.monitor.doctor import Check, Evidence, Finding, Trial, examine
-from quorate.monitor.folders import look_into
+from quorate.monitor.folders import look_into, stuck_calls
 from quorate.monitor.health import Health, assess
 from quorate.monitor.survey import survey
-from quorate.runtime.health.monitors import without_data
+from quorate.runtime.health.monitors import LEFT_OUT, without_data
 from quorate.wording import printable
 
 ACT_NOW: Final = 1
@@ -113,23 +114,26 @@ def _gather(directory: Path, backup: Path | None, timeout: float) -> Evidence:
     restorable = _try_backup(backup, directory)
     own = key_pair.public_key.hex()
     is_administrator = any(client.administrator for client in configuration.clients if client.public_key == own)
-    configuration, answers, ordering = asyncio.run(_ask(directory, is_administrator, timeout))
+    configuration, answers, diverged, ordering = asyncio.run(_ask(directory, is_administrator, timeout))
     folders = {
         replica_id: look_into(folder, configuration, ask_passphrase)
         for replica_id, answer in enumerate(answers)
         if isinstance(answer, NoAnswer) and (folder := directory / configuration.name_of(replica_id)).is_dir()
     }
     ending = own_certificate(directory, key_pair, configuration)
-    return Evidence(configuration, answers, ordering, restorable, folders, ending)
+    calls, stuck = [one.with_remedy(directory) for one in diverged], stuck_calls(directory, configuration, folders)
+    return Evidence(configuration, answers, ordering, restorable, folders, ending, calls, stuck)
 
 
 async def _ask(
     directory: Path, is_administrator: bool, timeout: float
-) -> tuple[ClusterConfiguration, list[Answer | NoAnswer], Trial]:
+) -> tuple[ClusterConfiguration, list[Answer | NoAnswer], list[Divergence], Trial]:
     async with connect(directory, wait_seconds=0) as client:
         answers = await survey(client, timeout)
-    report = assess(client.configuration, answers)
-    return client.configuration, answers, await _try_if_possible(directory, report, is_administrator, timeout)
+        configuration = client.configuration
+        diverged = await name_calls(client, compare_answers(answers), timeout)
+    report = assess(configuration, answers)
+    return configuration, answers, diverged, await _try_if_possible(directory, report, is_administrator, timeout)
 
 
 async def _try_if_possible(directory: Path, report: Health, is_administrator: bool, timeout: float) -> Trial:
@@ -224,9 +228,13 @@ def _cell(link: Mapping[str, Any]) -> str:
 def _write_bundle(path: Path, evidence: Evidence, events: Mapping[str, object]) -> None:
     answers = [answer if isinstance(answer, NoAnswer) else without_data(answer) for answer in evidence.answers]
     report = assess(evidence.configuration, answers)
+    diverged = [one.describe() for one in compare_answers(answers)]
+    stuck = [f"a call has not returned {LEFT_OUT}" for _ in evidence.stuck_calls]
     content = {
         "made_by": {"quorate": quorate.__version__, "python": platform.python_version(), "system": platform.platform()},
-        "doctor": _document(examine(evidence._replace(answers=answers)), report),
+        "doctor": _document(
+            examine(evidence._replace(answers=answers, diverged_calls=diverged, stuck_calls=stuck)), report
+        ),
         "status": report.as_json(),
         "settings": asdict(evidence.configuration.settings),
         "logs": events,

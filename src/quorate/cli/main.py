@@ -75,6 +75,7 @@ GROUPS: Final = {
         "stage": _Command("quorate.cli.stage:stage", "Stage a new version of replicated classes."),
         "upgrade": _Command("quorate.cli.upgrade:upgrade", "Switch to staged classes, or finish a rolling upgrade."),
         "recover": _Command("quorate.cli.recover:recover", "Recover a replica that was compromised or lost its disk."),
+        "repair": _Command("quorate.cli.repair:repair", "Show how replicas have diverged, and repair the cluster."),
         "skip": _Command("quorate.cli.skip:skip", "Skip a batch of operations that crashes every replica."),
         "reset-time": _Command("quorate.cli.reset_time:reset_time", "Set the cluster's time back to the clocks."),
     },

@@ -30,6 +30,7 @@ from quorate.messages.reasons import Code
 from quorate.messages.report import JOINING, LOST_VOTES, NORMAL, RECOVERING, STRANGERS, Progress, Refused
 from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.diagnosis import EXPIRY_DAYS, RENEW
+from quorate.monitor.divergence import Divergence, compare_answers, name_calls
 from quorate.monitor.health import Health, describe_report, may_vote, suggest_disaster_recovery
 from quorate.monitor.survey import days_until, survey
 from quorate.net.tls import credentials_of
@@ -85,9 +86,11 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     is not a client's folder.
     """
     key_pair, _ = load_client(directory, ask_passphrase)
-    configuration, answers = asyncio.run(_ask(directory, timeout))
+    configuration, answers, diverged = asyncio.run(_ask(directory, timeout))
     standing = Standing(configuration, answers)
     report, notes = standing.report, standing.report.notes
+    if calls := [*(one.with_remedy(directory) for one in diverged), *_stuck_calls(directory, standing)]:
+        report = report._replace(healthy=False, problems=[*calls, *report.problems])
     notes += [f"under way: {line}" for line in standing.coming]
     notes += [
         f"replica {one} cannot replace its cluster.toml, as a change needs: mount its whole folder, writable"
@@ -102,6 +105,14 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     else:
         _print(configuration, report, laboratory)
     sys.exit(0 if report.healthy else UNHEALTHY)
+
+
+def _stuck_calls(directory: Path, standing: Standing) -> list[str]:
+    if not (silent := [replica.id for replica in standing.report.replicas if not replica.reachable]):
+        return []
+    from quorate.monitor.folders import stuck_calls  # it imports the services, which is slow
+
+    return stuck_calls(directory, standing.configuration, silent)
 
 
 def _how_to_start(directory: Path, configuration: ClusterConfiguration, replicas: list[Replica]) -> Iterator[str]:
@@ -129,10 +140,12 @@ def own_certificate(directory: Path, key_pair: KeyPair, configuration: ClusterCo
     )
 
 
-async def _ask(directory: Path, timeout: float) -> tuple[ClusterConfiguration, list[Answer | NoAnswer]]:
+async def _ask(
+    directory: Path, timeout: float
+) -> tuple[ClusterConfiguration, list[Answer | NoAnswer], list[Divergence]]:
     async with connect(directory, wait_seconds=0) as client:
         answers = await survey(client, timeout)
-        return client.configuration, answers
+        return client.configuration, answers, await name_calls(client, compare_answers(answers), timeout)
 
 
 async def _ask_laboratory(

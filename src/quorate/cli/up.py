@@ -155,7 +155,8 @@ def up(
       replica-exited, gateway-exited      pid, exit_code (negative for a signal)
       output                              call, sequence_number (0 for a read)
       reloaded                            version
-      no-quorum, notice, warning, stopped
+      diverged                            call, sequence_number
+      no-quorum, stuck, notice, warning, stopped
 
     \b
     Example:  quorate up --replicas 7 --redis 127.0.0.1:6380

@@ -11,6 +11,7 @@ import msgspec
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.client.replicas import Replicas
 from quorate.errors import RequestFailed, RequestRefused, RequestTimeout
+from quorate.messages.batch_report import BatchReport, nonce_for_batch
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reasons import Code
 from quorate.messages.report import Report, read_report
@@ -58,17 +59,22 @@ class Inspections:
         """The report, and the JSON object as it came, which may have fields of a later release."""
         try:
             async with asyncio.timeout(timeout):
-                return _parse(replica_id, await self._fetch(replica_id))
+                return _parse(replica_id, await self._fetch(replica_id, secrets.randbits(_NONCE_BITS)))
         except TimeoutError:
             where, remedy = self._replicas.describe(replica_id), self._replicas.remedy(replica_id) or "is it running?"
             text = f"no answer within {timeout:g} seconds from {where}; {remedy}"
             raise NoReport(text, self._replicas.failure_code(replica_id)) from None
 
-    async def _fetch(self, replica_id: int) -> bytes:
+    async def ask_for_batch(self, replica_id: int, sequence_number: int) -> BatchReport | None:
+        """What a recent batch did at one replica; None: it does not say."""
+        nonce = nonce_for_batch(secrets.randbits(_NONCE_BITS), sequence_number)
+        report, _ = _parse(replica_id, await self._fetch(replica_id, nonce))
+        return report.batch
+
+    async def _fetch(self, replica_id: int, nonce: int) -> bytes:
         await self._replicas.until(lambda connected: replica_id in connected)
         if len(self._pending) >= _PENDING_MAX:
             raise RequestRefused(f"{_PENDING_MAX} inspections are under way: wait for some of them")
-        nonce = secrets.randbits(_NONCE_BITS)
         future: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
         self._pending[nonce] = (replica_id, future)
         try:

@@ -7,11 +7,11 @@ from typing import Final, NamedTuple
 NO_ANSWER: Final = "no answer that enough replicas vouch for came in time"
 START_THEM: Final = "start the replicas, or correct their addresses in cluster.toml"
 _DIFFER: Final = (
-    "their answers differ: is the service deterministic? `quorate.services.conformance` checks it, and "
-    "`quorate status` says which replicas agree"
+    "their answers differ: is the service deterministic? `quorate status` names the call, and "
+    "`quorate repair` shows the values and repairs the cluster"
 )
 _THROTTLED: Final = "they throttle this busy client in favour of others: make fewer calls at once, or raise the timeout"
-_LOOK: Final = "`quorate status` says what each of them does"
+_LOOK: Final = "`quorate status` says what each of them does, and names a call that has diverged or does not return"
 
 
 class Reach(NamedTuple):

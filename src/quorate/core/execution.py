@@ -141,7 +141,6 @@ def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
     if core.diverged_at is not None or not guard.may_execute(core, sequence_number, batch.digest):
         return None
     core.guard.attempts.begin(sequence_number, batch.digest)
-    core.replay.begin()
     try:
         executions = run_batch(core, sequence_number, batch)
         if not core.guard.is_skipping:
@@ -185,8 +184,12 @@ def run_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
     core.guard.is_skipping = core.guard.attempts.is_skipped(sequence_number, batch.digest)
     if core.guard.is_skipping:
         core.note("batch-skipped", sequence_number=sequence_number, digest=batch.digest)
-    with equal_nesting():
-        return run_requests(core, sequence_number, batch)
+    core.replay.begin(sequence_number)
+    try:
+        with equal_nesting():
+            return run_requests(core, sequence_number, batch)
+    finally:
+        core.replay.end()
 
 
 def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execution]:

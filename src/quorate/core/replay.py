@@ -31,6 +31,7 @@ from zlib import crc32
 import msgspec
 
 if TYPE_CHECKING:
+    from quorate.call_log import CallLog
     from quorate.core.state import Execution
 
 _NOTE: Final = Struct("<Q16sI")
@@ -71,6 +72,7 @@ class Replay:
         stored: array[int] | None = None,
     ) -> None:
         self.stored: Final = stored
+        self.calls: CallLog | None = None
         self._raise_if_failed: Final = raise_if_failed
         self.ring: Final = ring
         self._explain: Final = explain
@@ -84,10 +86,25 @@ class Replay:
         self.differs_at = 0
         """The batch whose replay had other results; 0: none had."""
 
-    def begin(self) -> None:
+    def begin(self, sequence_number: int) -> None:
         """A batch is executed from now on."""
         if self.stored is not None:
             self.stored[0] = NOTHING_STORED
+        if self.calls is not None:
+            self.calls.begin(sequence_number)
+
+    def end(self) -> None:
+        """The service has finished the batch, or has failed."""
+        if self.calls is not None:
+            self.calls.end()
+
+    def noted(self, sequence_number: int) -> tuple[bytes, int] | None:
+        """The first bytes of a batch's seed, and its checksum; None: there is no note."""
+        if self.ring is None:
+            return None
+        note, seal = _SEALED.unpack_from(self.ring, sequence_number * _SEALED.size % len(self.ring))
+        number, seed, checksum = _NOTE.unpack(note)
+        return (seed, checksum) if number == sequence_number and crc32(note) == seal else None
 
     def note(self, sequence_number: int, seed: bytes, executions: Iterable[Execution]) -> str | None:
         """DISK-7: a batch was executed. Note its results and return None; or say why they must not be answered."""

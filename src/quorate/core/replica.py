@@ -36,6 +36,7 @@ from quorate.core.report import ReplicaReport, report_of
 from quorate.core.reserve import Space
 from quorate.core.state import Mode, check_invariants
 from quorate.core.suspicion import slow_primary, timers, unequal_primary
+from quorate.core.tables import TablesSnapshot
 from quorate.messages import protocol
 from quorate.messages.reads import Await, Read
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
@@ -241,6 +242,11 @@ class Replica:
     def stable_records(self) -> tuple[CheckpointRecord, StableRecord] | None:
         """The records of the stable checkpoint; None: there is none yet."""
         return checkpoints.stable_records(self._core)
+
+    def newest_checkpoint(self) -> tuple[int, TablesSnapshot] | None:
+        """The checkpoint that the present state builds on. None: it is not frozen yet, or another is being fetched."""
+        core = self.core
+        return checkpoints.newest(core) if core.transfer is None and checkpoints.is_taken(core) else None
 
     def report(self) -> ReplicaReport:
         """A snapshot for people and programs."""

@@ -8,6 +8,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta, Struct
 
+from quorate.messages.batch_report import BatchReport
 from quorate.messages.fields import Natural
 from quorate.messages.legacy import legacy_code
 from quorate.messages.reasons import Code
@@ -161,6 +162,10 @@ class Report(Struct, frozen=True, kw_only=True):
     peers: dict[_Digits, Heard] | None = None
     batches_behind: Natural = 0
     not_ready: str | None = None
+    batch_checksums: dict[_Digits, str] = {}
+    """By sequence number, for the batches above the stable checkpoint."""
+    batch: BatchReport | None = None
+    """Only in the answer to a question for one batch, which has no other field."""
     codes: dict[str, str] = {}
     """The codes of the texts in `links`, `refused`, `incidents` and `compiled_parts`, by text. They are listed apart
     because older clients expect plain texts in those fields."""

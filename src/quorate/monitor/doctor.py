@@ -69,6 +69,8 @@ class Evidence(NamedTuple):
     folders: Mapping[int, list[Finding]]
     """What the folders on this machine show of the replicas that do not answer."""
     own_certificate: list[str]
+    diverged_calls: Sequence[str] = ()
+    stuck_calls: Sequence[str] = ()
 
 
 class _Case:
@@ -151,13 +153,15 @@ def _margin(case: _Case) -> Trial:
     report, words = case.report, describe_report(case.report)
     if report.is_refused or not case.answering:
         return Trial(False, [])
-    if report.faults_left < 0 or report.faults_left == 0 < case.quorums.replica_count - case.quorums.quorum:
+    has_stopped = report.faults_left < 0 or report.stalled_seconds is not None
+    if has_stopped or report.faults_left == 0 < case.quorums.replica_count - case.quorums.quorum:
         return Trial(True, [Finding("now", f"{words}: repair what is named here, and restart no other replica")])
     return Trial(True, [Finding("note", words)])
 
 
 def _progress(case: _Case) -> Trial:
     problems = [*diagnosis.stalled(case.replicas, case.terms), *diagnosis.restless(case.replicas, case.quorums)]
+    problems += case.evidence.stuck_calls
     notes = _all("note", describe_busiest(case.answering, case.quorums.weak))
     return Trial(case.evidence.ordering.is_known, _all("now", problems) + case.evidence.ordering.findings + notes)
 
@@ -179,7 +183,7 @@ def _states(case: _Case) -> Trial:
     stable = Counter((each.stable_checkpoint, each.state_digest) for each in in_step if each.state_digest)
     common += [number for (number, _), count in stable.items() if count == len(in_step) >= case.quorums.quorum]
     remark = f"compared at sequence number {max(common)}" if common else "no quorum has a checkpoint in common yet"
-    problems = _all("now", [*diagnosis.disagreeing(case.replicas, case.terms), *classes])
+    problems = _all("now", [*case.evidence.diverged_calls, *diagnosis.disagreeing(case.replicas, case.terms), *classes])
     return Trial(bool(common), problems or [Finding("note", remark)])
 
 

@@ -4,6 +4,9 @@ be starting."""
 from __future__ import annotations
 
 import os
+import shlex
+from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 
 from quorate import system
@@ -15,6 +18,8 @@ from quorate.monitor.disks import is_nearly_full
 from quorate.monitor.doctor import Finding, HangingDisk
 from quorate.monitor.processes import why_stuck
 from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
+from quorate.runtime.divergence.slow_call import SlowCall, read_slow_call
+from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.lifetime import LOCK_FILE, has_started
 from quorate.storage.votes import FileJournal
 
@@ -39,6 +44,26 @@ def look_into(path: Path, configuration: ClusterConfiguration, passphrase_of: Pa
         return [Finding("now", f"{path} would not start: {error}")]
     except OSError as error:
         return [Finding("note", f"{path} cannot be read: {error.strerror}; run this as the replica's user")]
+
+
+def stuck_calls(directory: Path, configuration: ClusterConfiguration, replicas: Iterable[int]) -> list[str]:
+    """The calls that these replicas are in, as far as their folders are in *directory*, each with its remedy."""
+    pids: dict[SlowCall, dict[int, int]] = {}
+    for replica in replicas:
+        path = directory / configuration.name_of(replica)
+        with suppress(OSError, ConfigurationError):
+            if (pid := _holder(path)) is not None and (call := read_slow_call(path, configuration, pid)) is not None:
+                pids.setdefault(call, {})[replica] = pid
+    return [_describe_stuck(call, own, shlex.quote(str(directory))) for call, own in pids.items()]
+
+
+def _describe_stuck(call: SlowCall, pids: dict[int, int], directory: str) -> str:
+    title, number = call
+    where, skip = (f" (sequence number {number})", f"`quorate skip {directory} {number}`, ") if number else ("", "")
+    return (
+        f"{title}{where} has not returned at {name_replicas(list(pids))}. If it never does: {skip}"
+        f"`kill -9 {' '.join(map(str, pids.values()))}`, correct the code, and start again"
+    )
 
 
 def _why_silent(path: Path, pid: int) -> Finding:

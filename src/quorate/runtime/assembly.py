@@ -12,9 +12,10 @@ from msgspec.structs import replace
 
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
+from quorate.call_log import CallLog
 from quorate.compiled_replica import CompiledReplica, replica_for
 from quorate.core.quorum import quorums_of
-from quorate.core.replay import stored_by
+from quorate.core.replay import Replay, ring_bytes, stored_by
 from quorate.core.replica import Replica
 from quorate.folders.folder import ReplicaFolder
 from quorate.messages.members import Member, Membership, decode_members
@@ -31,6 +32,7 @@ from quorate.runtime.disk.compiled_writer import CompiledKeeper
 from quorate.runtime.disk.durability import Found, find, go_on_with, storage_of
 from quorate.runtime.disk.results_file import ResultsFile
 from quorate.runtime.disk.space_watch import SpaceWatch
+from quorate.runtime.divergence.recorder import Recorder, attach_call_log
 from quorate.runtime.driver import Outlet
 from quorate.runtime.health.disk_probe import DiskProbe
 from quorate.runtime.health.inspection import Inspector, Parts
@@ -104,9 +106,11 @@ class Assembly:
         """KEY-5: the keys of its MACs to clients follow from this, until it stops."""
         self.telemetry: Final = Telemetry(folder.replica_id, clock.now, lambda: _standing(self.replica))
         attempts = Executing(folder.path, configuration.incarnation)  # GUARD-4
-        self.service: Final = WatchedService(found.service, self.telemetry, attempts.words)
+        calls = attach_call_log(found.service, configuration.service, configuration.settings.window)
+        self.service: Final = WatchedService(found.service, self.telemetry, attempts.words, calls)
         self.replica: Replica = self._replica(attempts, fittings.tracing, ended)
-        self.results: Final = self._note_results()
+        self.results: Final = self._note_results(calls)
+        self.recorder: Final = Recorder(folder, self.replica, found.service)
         self.switchboard: Final = switchboard_if_compiled()
         roster = self.roster = Roster(None if self.switchboard is None else self.switchboard.route)
         self.reachability: Final = self._check_newcomers(clock)
@@ -122,7 +126,7 @@ class Assembly:
         meter = self.replica.core.meter
         meter.clock = microseconds_now
         self.throttle: Final = Throttle(meter, roster.origin, self.replica.parked_requests, self._advice)
-        self.inspector: Final = Inspector(parts, self._heard, self._monitors, self.throttle)
+        self.inspector: Final = Inspector(parts, self._heard, self._monitors, self.throttle, self.recorder)
         self.node: Final = self._node(fittings, refusals)
         self.handler: Final = fittings.handler_of(self)
 
@@ -179,14 +183,16 @@ class Assembly:
         )
         return Lookout(sources, quorums_of(configuration.replica_count), clock, self.telemetry, configuration.service)
 
-    def _note_results(self) -> ResultsFile | None:
-        """Let a replica that keeps its log check the replay of it (DISK-7)."""
-        if self.found.conditions is None:
-            return None
+    def _note_results(self, calls: CallLog | None) -> ResultsFile | None:
+        """Keep a checksum of each batch, to compare with a replay (DISK-7) and with other replicas."""
         window = self.folder.configuration.settings.window
         stored = stored_by(self.found.service)
-        results = ResultsFile(storage_of(self.folder), window, self.found.conditions.periods, stored)
-        self.replica.core.replay = results.replay
+        results, replay = None, Replay(memoryview(bytearray(ring_bytes(window))), stored=stored)
+        if self.found.conditions is not None:
+            results = ResultsFile(storage_of(self.folder), window, self.found.conditions.periods, stored)
+            replay = results.replay
+        replay.calls = calls
+        self.replica.core.replay = replay
         return results
 
     def _driver(self, fittings: Fittings) -> Outlet:

@@ -26,6 +26,7 @@ from quorate.net.tls import Credentials, credentials_of
 from quorate.net.waiting import LOG_SECONDS, wait_for_address
 from quorate.runtime.assembly import Assembly, Fittings
 from quorate.runtime.disk.durability import let_recover
+from quorate.runtime.divergence.slow_call import write_slow_call
 from quorate.runtime.hand_over import hand_over
 from quorate.runtime.health.disk_probe import HANGS_SECONDS
 from quorate.runtime.health.first_start import warn_if_late
@@ -100,6 +101,8 @@ async def _run_configurations(
                 async with fittings.around(assembly):
                     successor = await _work(assembly, end, fittings, is_first)
             if successor is None:
+                if assembly.found.keeper is not None:
+                    await assembly.recorder.save(assembly.telemetry)
                 assembly.telemetry.say(logging.INFO, "stopped")
                 return folder
             folder, is_first = await keep_trying(partial(enter, folder, successor), assembly.telemetry, end), False
@@ -165,10 +168,11 @@ async def _work(
     moved: asyncio.Future[ClusterConfiguration] = asyncio.get_running_loop().create_future()
     assembly.driver.when_moved = moved.set_result
     identity, listener, dialers = await _connect(assembly)
-    slow_calls = SlowCalls(assembly.service, assembly.telemetry)
+    slow_calls = SlowCalls(assembly.service, assembly.telemetry, partial(write_slow_call, assembly.folder.path))
     tasks: list[asyncio.Future[None]] = []
     try:
         _note_start(assembly, end)
+        write_slow_call(assembly.folder.path, None)  # in a container, a killed process had the same pid
         slow_calls.start()
         assembly.node.start()
         Stopping(assembly.replica, assembly.node, assembly.roster, end).take_signals()

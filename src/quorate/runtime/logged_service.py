@@ -16,10 +16,15 @@ from typing import Final, NamedTuple, ParamSpec, TypeVar
 
 from quorate import native
 from quorate.budget import budget_of
+from quorate.call_log import OPERATION, RESULT, CallLog
 from quorate.core.ports import Context, Service, stored_tree_of
 from quorate.headroom import headroom_of
 from quorate.messages.tree import Path
+from quorate.objects.naming import Target
+from quorate.objects.surroundings import current_surroundings
 from quorate.runtime.disk.attempts import note_operation, show_operation
+from quorate.runtime.divergence.reports import title_of
+from quorate.runtime.divergence.slow_call import SlowCall
 from quorate.runtime.service_exits import raise_as_exception
 from quorate.runtime.telemetry import Telemetry
 from quorate.tracking import tracker_of
@@ -69,10 +74,15 @@ class Execution:
     raises, or returns if that is not bytes. It may raise something else instead."""
 
     def __init__(
-        self, execute: Callable[[bytes, Context], bytes], words: memoryview | None, on_trouble: OnTrouble
+        self,
+        execute: Callable[[bytes, Context], bytes],
+        words: memoryview | None,
+        on_trouble: OnTrouble,
+        calls: CallLog | None = None,
     ) -> None:
         self._execute = execute
         self._words = words
+        self._calls = calls
         self._on_trouble = on_trouble
         self.present: Present | None = None
         """The operation that is being executed, and its context. Another thread reads it."""
@@ -81,6 +91,8 @@ class Execution:
         """The service's result, or what it raises."""
         if self._words is not None:
             note_operation(self._words, context.client, operation)
+        if self._calls is not None:
+            self._calls.add(OPERATION, b"", operation)
         self.present = operation, context
         try:
             result = self._execute(operation, context)
@@ -91,6 +103,8 @@ class Execution:
             self.present = None
         if type(result) is not bytes:
             self._on_trouble(result, operation, context)
+        elif self._calls is not None:
+            self._calls.add(RESULT, b"", result)
         return result
 
 
@@ -102,9 +116,11 @@ class WatchedService:
     """A service that logs what it raises, and raises it all the same. Only `fetch` and `release` do not raise:
     `fetch` then says that it has nothing, and `release` leaves something for the next time."""
 
-    def __init__(self, service: Service, telemetry: Telemetry, words: memoryview | None = None) -> None:
+    def __init__(
+        self, service: Service, telemetry: Telemetry, words: memoryview | None = None, calls: CallLog | None = None
+    ) -> None:
         self._service = service
-        self.execution: Final = Execution(service.execute, words, self._judge)
+        self.execution: Final = Execution(service.execute, words, self._judge, calls)
         self._telemetry = telemetry
         self._counts: Counter[tuple[str, str, str]] = Counter()
         self._present: Call | None = None
@@ -223,9 +239,14 @@ class WatchedService:
 
 
 class SlowCalls:
-    """Logs calls that do not end. The replica does nothing else meanwhile, so a thread checks."""
+    """Logs calls that do not end. The replica does nothing else meanwhile, so a thread checks. *publish* is told
+    of such a call earlier than the log, and gets None when it has returned."""
 
-    def __init__(self, service: WatchedService, telemetry: Telemetry) -> None:
+    def __init__(
+        self, service: WatchedService, telemetry: Telemetry, publish: Callable[[SlowCall | None], None] = lambda _: None
+    ) -> None:
+        self._publish = publish
+        self._published: SlowCall | None = None
         self._service = service
         self._telemetry = telemetry
         self._end = Event()
@@ -250,16 +271,34 @@ class SlowCalls:
     def look(self, now: float) -> None:
         """Check whether the call of the last check still goes on."""
         present = self._service.present
+        slow = None
         if present is None or present is not self._seen:
             self._seen, self._since, self._due = present, now, SLOW_SECONDS
-        elif now - self._since >= self._due:
-            lasted = now - self._since
-            self._due = lasted + min(lasted, _REPEAT_SECONDS)
-            self._tell(present if isinstance(present, Call) else Call("execute", *present), lasted)
+        else:
+            call = present if isinstance(present, Call) else Call("execute", *present)
+            slow = _describe_running(call)
+            if (lasted := now - self._since) >= self._due:
+                self._due = lasted + min(lasted, _REPEAT_SECONDS)
+                self._tell(call, slow.title, lasted)
+        if slow != self._published:
+            self._published = slow
+            self._publish(slow)
 
-    def _tell(self, call: Call, seconds: float) -> None:
+    def _tell(self, call: Call, title: str, seconds: float) -> None:
         fields: dict[str, object] = {"call": call.method, "seconds": round(seconds), **call.fields()}
         if call.operation is not None:
             fields["operation"] = show_operation(call.operation)
-        fields["remedy"] = _ENDLESS
+        fields |= {"what": title, "remedy": _ENDLESS}
         self._telemetry.say(logging.WARNING, "service-is-slow", fields)
+
+
+def _describe_running(call: Call) -> SlowCall:
+    surroundings = current_surroundings()
+    if surroundings is not None and (method := surroundings.call) is not None:
+        title = Target(method.kind, method.name, method.method).title(shows_data=True)
+        title = f"the timer {title}" if call.method == "tick" else title
+    elif call.operation is not None:
+        title = title_of(call.operation, has_classes=surroundings is not None)
+    else:
+        title = f"the service's `{call.method}`"
+    return SlowCall(title, 0 if call.context is None or call.method == "query" else call.context.sequence_number)

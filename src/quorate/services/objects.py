@@ -16,6 +16,7 @@ import msgspec
 
 from quorate import features, native
 from quorate.budget import new_budget
+from quorate.call_log import TIMER
 from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, NotReady
@@ -230,6 +231,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         sweep(rows, _SWEPT_A_TICK)
         self._write(rows)
         for number, timer in self._take_due(context):
+            if self.table.call_log is not None:
+                self.table.call_log.add(TIMER, b"", encode_plain((timer.kind, timer.name, timer.method)))
             call_nested(self._fire, served, number, timer, context._replace(client=timer.client))
 
     def skip_tick(self, context: Context) -> None:

@@ -22,6 +22,7 @@ from typing import Any, Final, Generic
 
 import msgspec
 
+from quorate.call_log import WRITE, CallLog
 from quorate.errors import require
 from quorate.messages.tree import EMPTY, Path, leaf_digest
 from quorate.state.changes import Changes, Index
@@ -84,6 +85,7 @@ class Table(Generic[Value]):
         """Whether a service answers a query. Then nothing can be changed: a change outside the order would make this
         replica's state differ from the others'."""
         self.tracker = Tracker()
+        self.call_log: CallLog | None = None
 
     # Contents
 
@@ -113,6 +115,8 @@ class Table(Generic[Value]):
             if key not in self._values:
                 self.tracker.change(KEY_SET)
         self._set(key, value)
+        if self.call_log is not None:
+            self.call_log.add(WRITE, key, self._encode(value))
 
     def count_growth(self, headroom: array[int]) -> None:
         """From now on subtract added bytes from *headroom*, and give removed ones back (`quorate.headroom`)."""
@@ -146,6 +150,8 @@ class Table(Generic[Value]):
         self._refuse_if_asked(key)
         if self._headroom is not None:
             self._headroom[0] += self._size_of(key, self._values.get(key))
+        if self.call_log is not None and isinstance(key, bytes):
+            self.call_log.add(WRITE, key, b"")
         value = self._values.pop(key, None)
         if value is None:
             return False

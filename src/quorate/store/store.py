@@ -9,6 +9,7 @@ from typing import Final
 from zlib import crc32
 
 from quorate.budget import new_budget
+from quorate.call_log import WRITE, CallLog
 from quorate.messages.tree import leaf_digest
 from quorate.store import layout
 from quorate.store.changes import NetChanges
@@ -42,6 +43,7 @@ class Store:
         self.is_asked = False
         self.budget: Final = new_budget()
         self.tracker: Final = Tracker()
+        self.call_log: CallLog | None = None
 
     def get(self, key: bytes) -> bytes | None:
         """The value of a row; None: there is none."""
@@ -122,6 +124,8 @@ class Store:
         self.checksums[0] = crc32(data, crc32(what, self.checksums[0]))
         if self.tree.deterministic_access:
             self.budget[0] -= _ACCESS_WORK + _BYTE_WORK * len(data)
+        if self.call_log is not None:
+            self.call_log.add(WRITE, key, data)
         if self.tracker.watched:
             self.tracker.change_key(key)
 

@@ -133,7 +133,8 @@ def test_states_that_differ_are_logged_with_the_replicas_and_the_cause(bench: Be
     bench.report.checkpoints = {0: {128: "a"}, 1: {128: "b"}, 2: {128: "c"}, 3: {128: "d"}}
     assert bench.look() == ["states-differ"]
     assert "replica 0 | replica 1 | replica 2 | replica 3" in str(bench.fields()["what"])
-    assert "`python -m quorate.services.conformance shop:Stock`" in str(bench.fields()["cause"])
+    assert "shop:Stock is not deterministic" in str(bench.fields()["cause"])
+    assert "`quorate repair DIR`" in str(bench.fields()["cause"])
 
 
 def test_an_agreed_time_that_is_ahead_of_the_clock_is_logged(bench: Bench) -> None:

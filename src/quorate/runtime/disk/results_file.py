@@ -26,9 +26,9 @@ from quorate.storage.conditions import Period
 RESULTS_FILE: Final = "results"
 SYNC_SECONDS: Final = 1.0
 _REMEDY: Final = (
-    "If only this replica says so, it fetches the state of the others. If all do, nothing is lost: start them as they "
-    "were before, and run `quorate backup` before you change them, so that nothing is left to replay. To accept the "
-    "new results instead, stop each replica and remove its {path}"
+    "If only this replica says so, it fetches the state of the others. If all do, nothing is lost. If you have "
+    "changed them, start them as they were, and run `quorate backup` first, so that nothing is left to replay. "
+    "Otherwise, or to accept the new results, run `quorate repair DIR`"
 )
 
 
@@ -65,7 +65,7 @@ class ResultsFile:
             system.sync_data(file.fileno())  # `mmap.flush` would hold Python's lock meanwhile
 
     def _explain(self, sequence_number: int) -> str:
-        return f"{probable_cause(self._periods, sequence_number)}. {_REMEDY.format(path=self._path)}"
+        return f"{probable_cause(self._periods, sequence_number)}. {_REMEDY}"
 
 
 def _open(path: Path, size: int) -> mmap.mmap:

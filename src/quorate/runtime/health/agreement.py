@@ -55,11 +55,7 @@ def describe_cause(service: str) -> str:
     from quorate.services.registry import BUILT_IN  # `quorate status` rarely gets here
 
     machine = "a machine has another version of Quorate, other settings or bad memory"
+    remedy = "`quorate repair DIR` shows the calls that differ, and repairs the cluster"
     if service in BUILT_IN:
-        return machine
-    if ":" not in service:
-        return f"either a method of {service} is not deterministic (`quorate check {service}` finds that), or {machine}"
-    return (
-        f"either {service} is not deterministic (`python -m quorate.services.conformance {service}` finds that; once "
-        f"all replicas run mended code, the cluster goes on by itself), or {machine}"
-    )
+        return f"{machine}; {remedy}"
+    return f"either {service} is not deterministic, or {machine}; {remedy}"

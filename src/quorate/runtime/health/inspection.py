@@ -21,6 +21,7 @@ from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
 from quorate.core.sessions import connections_max
 from quorate.folders.folder import ReplicaFolder
+from quorate.messages.batch_report import BatchReport, asks_for_batch, nonce_for_batch
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import CONNECTED, STRANGERS, ClientWork, Heard, Refused, Report
@@ -28,6 +29,7 @@ from quorate.net.handshake import NO_HALF, Refusal, names_halves
 from quorate.net.links import Dialer
 from quorate.objects.code.versions import kept_versions
 from quorate.runtime.disk.durability import Found
+from quorate.runtime.divergence.recorder import Recorder
 from quorate.runtime.driver import Outlet
 from quorate.runtime.health.hearing import is_silent
 from quorate.runtime.health.lookout import Lookout
@@ -44,6 +46,11 @@ from quorate.services.objects import ObjectsService
 _NAMES_MAX: Final = 16
 _REPORT_US: Final = 10_000
 """A report is made at most this often, however often somebody asks."""
+_CHECKSUM_US: Final = 20
+"""A long window makes it costlier, and so rarer."""
+_BATCH_PAUSE_FACTOR: Final = 50
+_BATCH_CREDIT_US: Final = 5_000_000
+"""Reports of batches may take a fiftieth of the time, and 0.1 seconds in a burst."""
 _BUSIEST_MAX: Final = 5
 _HANDSHAKE_REASONS: Final = frozenset(refusal.text for refusal in Refusal if refusal is not Refusal.MOVED)
 
@@ -66,8 +73,15 @@ class Inspector:
     """Answers INSPECT."""
 
     def __init__(
-        self, parts: Parts, heard: Callable[[], Mapping[int, Heard]], monitors: Monitors, throttle: Throttle
+        self,
+        parts: Parts,
+        heard: Callable[[], Mapping[int, Heard]],
+        monitors: Monitors,
+        throttle: Throttle,
+        recorder: Recorder,
     ) -> None:
+        self._recorder = recorder
+        self._batches_paused_until = 0
         self._throttle = throttle
         self._parts = parts
         self._heard = heard
@@ -91,14 +105,33 @@ class Inspector:
         if not is_client and self._monitors.name_of(inspect.client) is None:
             link.close("its key may not ask any more")
             return
-        now = self._parts.clock.now()
-        if now >= self._latest_until:
-            report = self.report()
-            self._latest, self._latest_for_monitors = map(msgspec.json.encode, (report, without_data(report)))
-            self._latest_until = now + _REPORT_US
-        told = self._latest if is_client else self._latest_for_monitors
+        if asks_for_batch(inspect.nonce):
+            told = msgspec.json.encode({"batch": self._batch_report(inspect)})
+        else:
+            told = self._encoded_report(is_client)
         inspection = Inspection(inspect.nonce, told, self._parts.folder.replica_id)
         link.send(self._parts.authenticator.seal_inspection(inspection, inspect.client))
+
+    def _batch_report(self, inspect: Inspect) -> BatchReport | None:
+        """Only an administrator sees data. All others together get a bounded share of the replica's time."""
+        nonce, began = inspect.nonce, self._parts.clock.now()
+        is_administrator = self._parts.replica.core.tables.may_administer(inspect.client)
+        if not is_administrator and began < self._batches_paused_until:
+            return None
+        number = next((one for one in self._recorder.numbers() if nonce_for_batch(nonce, one) == nonce), None)
+        report = None if number is None else self._recorder.report(number, shows_data=is_administrator)
+        if not is_administrator:
+            pause = _BATCH_PAUSE_FACTOR * (self._parts.clock.now() - began)
+            self._batches_paused_until = max(self._batches_paused_until, began - _BATCH_CREDIT_US) + pause
+        return report
+
+    def _encoded_report(self, is_client: bool) -> bytes:
+        now = self._parts.clock.now()
+        if now >= self._latest_until:
+            report = replace(self.report(), batch_checksums=self._recorder.checksums())
+            self._latest, self._latest_for_monitors = map(msgspec.json.encode, (report, without_data(report)))
+            self._latest_until = now + _REPORT_US + _CHECKSUM_US * len(report.batch_checksums)
+        return self._latest if is_client else self._latest_for_monitors
 
     def brief_report(self) -> Report:
         """The fields of the protocol and of the disk. They tell whether this replica votes, and need no system call."""

@@ -1,0 +1,57 @@
+"""Tells the user of `quorate up` about calls that have diverged or do not return, once each."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Sequence
+from itertools import takewhile
+from typing import Final
+
+from quorate.client.aio import AsyncClient
+from quorate.folders.folder import ClusterFolder
+from quorate.monitor.answers import Answer, NoAnswer
+from quorate.monitor.divergence import Divergence, compare_answers, name_calls
+from quorate.monitor.folders import stuck_calls
+
+_STUCK_SECONDS: Final = 3.0
+_ANSWER_SECONDS: Final = 5.0
+_REMEMBERED_MAX: Final = 1000
+
+
+class DivergenceWatch:
+    """Remembers what has been reported."""
+
+    def __init__(self) -> None:
+        self._previous: set[int] = set()
+        self._examined: list[Divergence] = []
+        self._after = 0
+        self._reported: deque[tuple[str, bool]] = deque(maxlen=_REMEMBERED_MAX)
+
+    async def news(self, client: AsyncClient, answers: Sequence[Answer | NoAnswer]) -> list[Divergence]:
+        """A batch has to differ in two surveys, so that a replica that executes it a moment later counts."""
+        found = compare_answers(answers, self._after)
+        batches = list(takewhile(lambda one: one.sequence_number in self._previous, found))
+        self._previous = {one.sequence_number for one in found}
+        if not batches or batches == self._examined:
+            return []
+        self._examined = batches
+        if batches[-1].is_split:
+            self._after = batches[-1].sequence_number
+        named = await name_calls(client, batches, _ANSWER_SECONDS)
+        new = [one for one in named if (one.call, one.is_split) not in self._reported]
+        self._reported += ((one.call, one.is_split) for one in new)
+        return new
+
+
+async def newly_stuck(cluster: Callable[[], ClusterFolder]) -> AsyncIterator[str]:
+    """Each call that is seen running twice in a row, with its remedy."""
+    previous: set[str] = set()
+    reported: set[str] = set()
+    while True:
+        await asyncio.sleep(_STUCK_SECONDS)
+        path, configuration = cluster().path, cluster().configuration
+        current = set(await asyncio.to_thread(stuck_calls, path, configuration, range(configuration.replica_count)))
+        for text in sorted((current & previous) - reported):
+            yield text
+        previous, reported = current, current & previous

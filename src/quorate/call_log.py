@@ -1,0 +1,95 @@
+"""What the recent batches have executed, written and returned at one replica.
+
+It is read only after replicas have been found to differ, to name the call. A second execution could not tell, as it
+would give yet other values. So writing is a plain copy, and all decoding is left to the reader. No result depends on
+the log.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from struct import Struct
+from typing import Final, NamedTuple
+from zlib import crc32
+
+OPERATION: Final = 0
+TIMER: Final = 1
+WRITE: Final = 2
+RESULT: Final = 3
+VALUE_BYTES_MAX: Final = 16 << 10
+PREFIX_BYTES: Final = 256
+"""What is kept of a value above the maximum."""
+_HEADER: Final = Struct("<BIII")
+
+
+class Record(NamedTuple):
+    """An operation or a timer, or one of the writes or the result that follow it."""
+
+    kind: int
+    key: bytes
+    value: bytes
+    """Empty for a deletion."""
+    rest: int = 0
+    """The CRC-32 of the part of the value that was not kept."""
+
+
+@dataclass(slots=True)
+class _Batch:
+    number: int
+    records: bytearray
+    checksum: int = 0
+    is_truncated: bool = False
+
+
+class CallLog:
+    """Up to *batch_bytes* of each of the last *window* batches. It *sums_writes* for a service that does not."""
+
+    def __init__(self, window: int, batch_bytes: int, sums_writes: bool) -> None:
+        self._slots = [_Batch(0, bytearray())] * window
+        self._current: _Batch | None = None
+        self._batch_bytes = batch_bytes
+        self.sums_writes: Final = sums_writes
+
+    def begin(self, sequence_number: int) -> None:
+        """Record a batch, in place of any earlier execution of it."""
+        self._current = self._slots[sequence_number % len(self._slots)] = _Batch(sequence_number, bytearray())
+
+    def end(self) -> None:
+        """Record nothing until the next batch."""
+        self._current = None
+
+    def add(self, kind: int, key: bytes, value: bytes) -> None:
+        """Append a record."""
+        if (batch := self._current) is None:
+            return
+        if self.sums_writes and kind == WRITE:
+            batch.checksum += crc32(value, crc32(key))
+        rest = 0
+        if len(value) > VALUE_BYTES_MAX:
+            value, rest = value[:PREFIX_BYTES], crc32(memoryview(value)[PREFIX_BYTES:])
+        record = _HEADER.pack(kind, len(key), len(value), rest) + key + value
+        if batch.is_truncated or len(batch.records) + len(record) > self._batch_bytes:
+            batch.is_truncated = True
+        else:
+            batch.records += record
+
+    def checksum(self, sequence_number: int) -> int | None:
+        """The sum of all writes of a batch, in which their order does not count. None: it is not in the log."""
+        batch = self._slots[sequence_number % len(self._slots)]
+        return batch.checksum & 0xFFFF_FFFF if batch.number == sequence_number else None
+
+    def records(self, sequence_number: int) -> tuple[bytes, bool]:
+        """The encoded records of a batch, and whether they are complete."""
+        batch = self._slots[sequence_number % len(self._slots)]
+        return (bytes(batch.records), not batch.is_truncated) if batch.number == sequence_number else (b"", False)
+
+
+def decode_records(data: bytes) -> Iterator[Record]:
+    """Decode what `CallLog.records` has returned."""
+    end = 0
+    while end < len(data):
+        kind, key_bytes, value_bytes, rest = _HEADER.unpack_from(data, end)
+        start = end + _HEADER.size
+        end = start + key_bytes + value_bytes
+        yield Record(kind, data[start : start + key_bytes], data[start + key_bytes : end], rest)

@@ -1,0 +1,46 @@
+"""What one batch did at one replica. Clients ask for it with INSPECT after they have found that replicas differ."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+from msgspec import Meta, Struct
+
+TEXT_MAX: Final = 200
+_Text = Annotated[str, Meta(max_length=TEXT_MAX)]
+_ASKS_FOR_BATCH: Final = 1 << 62
+_NUMBER_MASK: Final = (1 << 20) - 1
+"""Enough to tell the batches of a window apart."""
+
+
+class Output(Struct, frozen=True, array_like=True):
+    """A value that a call has stored or returned."""
+
+    digest: _Text
+    field: _Text = ""
+    """The field of a class, or the key of another service. Empty: it is the result."""
+    value: _Text = ""
+
+
+class CallReport(Struct, frozen=True, array_like=True):
+    """An operation or a timer."""
+
+    title: _Text
+    outputs: list[Output] | None = None
+    """None: they were not recorded."""
+
+
+class BatchReport(Struct, frozen=True):
+    """The calls of a batch, in their order."""
+
+    calls: list[CallReport]
+
+
+def nonce_for_batch(nonce: int, sequence_number: int) -> int:
+    """The question travels in the nonce, because older replicas refuse an INSPECT with another field."""
+    return _ASKS_FOR_BATCH | (nonce & ~_NUMBER_MASK) | (sequence_number & _NUMBER_MASK)
+
+
+def asks_for_batch(nonce: int) -> bool:
+    """Ordinary nonces have only 62 bits."""
+    return nonce >= _ASKS_FOR_BATCH

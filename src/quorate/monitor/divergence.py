@@ -1,0 +1,167 @@
+"""Finds the calls in which replicas differ.
+
+Up to f replicas may lie. So a call or a field is named only if f + 1 name it, and the service is blamed only if more
+than f deviate from the largest group. Nothing but messages for people depends on the outcome.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from quorate.client.aio import AsyncClient
+from quorate.core.quorum import quorums_of
+from quorate.errors import RequestFailed
+from quorate.messages.batch_report import BatchReport, CallReport
+from quorate.monitor.answers import Answer, NoAnswer
+from quorate.monitor.diagnosis import group_by_value
+from quorate.runtime.health.agreement import name_replicas
+
+BATCHES_MAX: Final = 16
+"""Maximum number of batches that are examined at a time."""
+_NAMED_MAX: Final = 3
+
+
+class Divergence(NamedTuple):
+    """A batch in which replicas differ."""
+
+    sequence_number: int
+    groups: list[list[int]]
+    """The replicas that agree with each other, the largest group first."""
+    is_split: bool
+    """Whether correct replicas differ. Otherwise faulty ones could explain it."""
+    call: str = "a call"
+    effect: str = "stored or returned different values"
+    values: Mapping[int, list[str]] = {}
+    """By replica what it says that it has stored and returned."""
+
+    def describe(self) -> str:
+        """What has happened."""
+        groups = " | ".join(map(name_replicas, self.groups))
+        return f"{self.call} (sequence number {self.sequence_number}) {self.effect}: {groups}"
+
+    def with_remedy(self, directory: Path) -> str:
+        """The same, and what to do."""
+        repair = f"`quorate repair {shlex.quote(str(directory))}`"
+        if self.is_split:
+            return f"{self.describe()}. It is not deterministic, and can stop the cluster: correct it, and run {repair}"
+        return (
+            f"{self.describe()}. Either it is not deterministic, or a replica is faulty. A minority fetches the state "
+            f"of the others at the next checkpoint; {repair} shows the values"
+        )
+
+
+def _groups(values: Mapping[int, Any]) -> list[list[int]]:
+    return [group for _, group in group_by_value(values)]
+
+
+def _deviating(groups: Sequence[list[int]]) -> int:
+    return sum(map(len, groups[1:]))
+
+
+def differing_batches(checksums: Mapping[int, Mapping[str, str]], faults: int, after: int = 0) -> list[Divergence]:
+    """The first batches above *after* whose checksums differ. Those that a liar could cause hide no others."""
+    told: dict[int, dict[int, str]] = {}
+    for replica, own in checksums.items():
+        for number, checksum in own.items():
+            told.setdefault(int(number), {})[replica] = checksum
+    grouped = ((number, _groups(told[number])) for number in sorted(told) if len(set(told[number].values())) > 1)
+    found = [Divergence(number, groups, _deviating(groups) > faults) for number, groups in grouped]
+    chosen = [one for one in found if one.is_split] or found[:1]
+    return [one for one in chosen if one.sequence_number > after][:BATCHES_MAX]
+
+
+def name_call(found: Divergence, reports: Mapping[int, BatchReport], faults: int) -> Divergence | None:
+    """Add the first call of the batch that differs, as far as the *reports* show it. None: all calls have ended alike
+    everywhere. The checksums also cover a value that a call has overwritten itself."""
+    if len(reports) >= sum(map(len, found.groups)) and _are_alike(list(reports.values())):
+        return None
+    tolerated = faults if found.is_split else 0
+    titles = []
+    for index in range(max((len(report.calls) for report in reports.values()), default=0)):
+        calls = {replica: report.calls[index] for replica, report in reports.items() if index < len(report.calls)}
+        title, count = Counter(call.title for call in calls.values()).most_common(1)[0]
+        if count <= faults:
+            break
+        known = {replica: call for replica, call in calls.items() if call.outputs is not None}
+        if _deviating(_groups(_digests(known))) > tolerated:
+            return found._replace(call=title, effect=_effect(known, faults, tolerated), values=_values(known))
+        if len(calls) - len(known) > faults:
+            titles.append(title)
+    return found._replace(call=_some(titles, " or ") or found.call)
+
+
+def _are_alike(reports: Sequence[BatchReport]) -> bool:
+    is_recorded = all(call.outputs is not None for call in reports[0].calls)
+    return is_recorded and all(report == reports[0] for report in reports)
+
+
+def _digests(calls: Mapping[int, CallReport]) -> dict[int, frozenset[str]]:
+    return {replica: frozenset(one.digest for one in call.outputs or ()) for replica, call in calls.items()}
+
+
+def _effect(calls: Mapping[int, CallReport], faults: int, tolerated: int) -> str:
+    by_field: dict[str, dict[int, set[str]]] = {}
+    for replica, call in calls.items():
+        for output in call.outputs or ():
+            by_field.setdefault(output.field, {}).setdefault(replica, set()).add(output.digest)
+    differing = [
+        field
+        for field, told in sorted(by_field.items())
+        if len(told) > faults and _deviating(_groups({one: frozenset(told.get(one, ())) for one in calls})) > tolerated
+    ]
+    if fields := _some(filter(None, differing), ", "):
+        return f"stored different values in {fields}"
+    return "returned different results" if differing else "wrote to different keys"
+
+
+def _values(calls: Mapping[int, CallReport]) -> dict[int, list[str]]:
+    common = frozenset.intersection(*_digests(calls).values())
+    return {
+        replica: [
+            f"{one.field or 'result'} = {one.value}"
+            for one in call.outputs or ()
+            if one.value and one.digest not in common
+        ][:_NAMED_MAX]
+        for replica, call in sorted(calls.items())
+    }
+
+
+def _some(names: Iterable[str], separator: str) -> str:
+    unique = list(dict.fromkeys(names))
+    return separator.join(unique[:_NAMED_MAX] + ["others"] * (len(unique) > _NAMED_MAX))
+
+
+def distinct(found: Iterable[Divergence | None]) -> list[Divergence]:
+    """The first of each call."""
+    firsts: dict[str, Divergence] = {}
+    for one in filter(None, found):
+        firsts.setdefault(one.call, one)
+    return list(firsts.values())
+
+
+def compare_answers(answers: Sequence[Answer | NoAnswer], after: int = 0) -> list[Divergence]:
+    """`differing_batches` for the answers of all replicas."""
+    checksums = {replica: one.batch_checksums for replica, one in enumerate(answers) if isinstance(one, Answer)}
+    return differing_batches(checksums, quorums_of(len(answers)).faults, after)
+
+
+async def name_calls(client: AsyncClient, batches: Sequence[Divergence], timeout: float) -> list[Divergence]:
+    """Ask the replicas what these batches did."""
+    reports: dict[int, dict[int, BatchReport]] = {one.sequence_number: {} for one in batches}
+
+    async def ask(replica: int) -> None:
+        with suppress(RequestFailed, TimeoutError):
+            async with asyncio.timeout(timeout):
+                for number, told in reports.items():
+                    if (report := await client.inspections.ask_for_batch(replica, number)) is not None:
+                        told[replica] = report
+
+    await asyncio.gather(*map(ask, {replica for one in batches for group in one.groups for replica in group}))
+    faults = quorums_of(client.configuration.replica_count).faults
+    return distinct(name_call(one, reports[one.sequence_number], faults) for one in batches)

@@ -1,0 +1,132 @@
+"""Answers questions about recent batches, and saves what `quorate repair` needs when the replica stops."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from quorate import native
+from quorate.auth.files import replace_file
+from quorate.core.ports import Service
+from quorate.core.replay import stored_by
+from quorate.core.replica import Replica
+from quorate.core.tables import encode_snapshot
+from quorate.folders.folder import ReplicaFolder
+from quorate.messages.batch_report import BatchReport
+from quorate.messages.digests import checkpoint_digest
+from quorate.messages.records import CheckpointRecord
+from quorate.runtime.disk.durability import storage_of
+from quorate.runtime.divergence.reports import Reporter, checksums_of, report_operations
+from quorate.runtime.moving import unwrapped
+from quorate.runtime.telemetry import Telemetry
+from quorate.services.registry import BUILT_IN, has_classes
+from quorate.services.store import StoreService
+from quorate.services.table import TableService
+
+if TYPE_CHECKING or not native.is_used:
+    from quorate.call_log import CallLog
+else:
+    from quorate_native import CallLog
+
+DIVERGENCE_FILE: Final = "divergence"
+_LOG_BYTES: Final = 32 << 20
+_SAVED_MAX: Final = 32
+_SAVE_SECONDS: Final = 3.0
+
+
+class Saved(msgspec.Struct):
+    """What a replica knew when it stopped."""
+
+    checksums: dict[str, str]
+    batches: dict[int, BatchReport]
+    checkpoint: CheckpointRecord | None
+
+
+def read_saved(folder: ReplicaFolder) -> Saved | None:
+    """None: it has saved nothing, or the file is damaged."""
+    try:
+        return msgspec.json.decode((storage_of(folder) / DIVERGENCE_FILE).read_bytes(), type=Saved)
+    except (OSError, ValueError, msgspec.DecodeError):
+        return None
+
+
+def attach_call_log(service: Service, name: str, window: int) -> CallLog | None:
+    """Let a service record its writes. Built-in services run no Python code of the user's, and are spared the cost."""
+    if name in BUILT_IN:
+        return None
+    service = unwrapped(service)
+    log = CallLog(window, _LOG_BYTES // window, stored_by(service) is None)
+    if isinstance(service, TableService):
+        service.table.call_log = log
+    elif isinstance(service, StoreService):
+        service.store.call_log = log
+    return log
+
+
+class Recorder:
+    """The batches of one replica since its stable checkpoint."""
+
+    def __init__(self, folder: ReplicaFolder, replica: Replica, service: Service) -> None:
+        self._folder = folder
+        self._replica = replica
+        self._service = unwrapped(service)
+        self._disputed: set[int] = set()
+        """The batches that clients have asked for. Replicas do not compare them with each other."""
+
+    def numbers(self) -> range:
+        """The batches that can be compared, including one whose replay has stopped the replica."""
+        core = self._replica.core
+        return range(core.log.low_watermark + 1, max(core.last_executed, core.replay.differs_at) + 1)
+
+    def checksums(self) -> dict[str, str]:
+        """For the status report."""
+        return checksums_of(self._replica.core.replay, self.numbers())
+
+    def report(self, number: int, shows_data: bool) -> BatchReport | None:
+        """What a batch did here; None: that is not known."""
+        core, classes = self._replica.core, has_classes(self._folder.configuration.service)
+        self._disputed = {number, *self._disputed}.intersection(self.numbers())
+        saved = read_saved(self._folder) if shows_data and number == core.replay.differs_at else None
+        if saved is not None and number in saved.batches:  # the call log has the values of the replay
+            return saved.batches[number]
+        if core.replay.calls is not None and (note := core.replay.noted(number)) is not None:
+            table = self._service.table if isinstance(self._service, TableService) else None
+            return Reporter(table, classes, note[0], shows_data).report(*core.replay.calls.records(number))
+        digest = core.log.decided_digest(number)
+        batch = None if digest is None else core.log.batch(digest)
+        return None if batch is None else report_operations(batch.requests, classes, shows_data)
+
+    async def save(self, telemetry: Telemetry) -> None:
+        """The replica has taken its last turn. If batches are disputed, a replay may never reach its state again."""
+        disputed = sorted(self._disputed.intersection(self.numbers()))[:_SAVED_MAX]
+        path = storage_of(self._folder) / DIVERGENCE_FILE
+        if not disputed or self._replica.core.replay.differs_at:  # the process before this one knew better
+            return
+        try:
+            batches = {number: report for number in disputed if (report := self.report(number, shows_data=True))}
+            saved = Saved(self.checksums(), batches, await asyncio.wait_for(self._checkpoint(), _SAVE_SECONDS))
+            replace_file(path, msgspec.json.encode(saved).decode(), 0o600)
+        except Exception as error:  # noqa: BLE001 - whatever the service or the disk raises, the replica has to stop
+            telemetry.say(logging.WARNING, "state-not-saved", {"why": repr(error)})
+
+    async def _checkpoint(self) -> CheckpointRecord | None:
+        """Write the present state. A restart ignores it, like any checkpoint that is not stable."""
+        core = self._replica.core
+        if (newest := self._replica.newest_checkpoint()) is None:
+            return None
+        number, tables = newest
+        digest = await self._digest(number)
+        # Undoing a tentative batch would replay the disputed ones. It is prepared, so a backup includes it anyway.
+        executed = core.last_executed + (core.tentative is not None)
+        if executed > number:
+            number, tables = executed, core.tables.snapshot()
+            digest = core.service.checkpoint(number) or await self._digest(number)
+        return CheckpointRecord(number, checkpoint_digest(digest, tables.digest()), digest, encode_snapshot(tables))
+
+    async def _digest(self, number: int) -> bytes:
+        while (digest := self._replica.core.service.digest(number)) is None:
+            await asyncio.sleep(0)
+        return digest

@@ -1,0 +1,49 @@
+"""The file that names a call while it does not return. The replica answers nobody meanwhile."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import msgspec
+
+from quorate.auth.files import replace_file
+from quorate.config import ClusterConfiguration
+from quorate.runtime.disk.attempts import read_notes
+from quorate.runtime.divergence.reports import TICK, title_of
+from quorate.services.registry import has_classes
+
+SLOW_CALL_FILE: Final = "slow-call"
+
+
+class SlowCall(NamedTuple):
+    """A call that is still running."""
+
+    title: str
+    sequence_number: int
+    """0: it is in no batch, like a read."""
+
+
+def write_slow_call(folder: Path, call: SlowCall | None) -> None:
+    """None: it has returned. Errors are ignored, since the log names the call too."""
+    with suppress(OSError):
+        if call is None:
+            (folder / SLOW_CALL_FILE).unlink()
+        else:
+            replace_file(folder / SLOW_CALL_FILE, msgspec.json.encode((os.getpid(), call)).decode(), 0o600)
+
+
+def read_slow_call(folder: Path, configuration: ClusterConfiguration, pid: int) -> SlowCall | None:
+    """What the process *pid* is executing. Raises ConfigurationError."""
+    with suppress(OSError, ValueError, msgspec.DecodeError):
+        writer, call = msgspec.json.decode((folder / SLOW_CALL_FILE).read_bytes(), type=tuple[int, SlowCall])
+        if writer == pid:
+            return call
+    # No thread can write that file while a call holds the GIL, as a regular expression does.
+    suspect = read_notes(folder, configuration.incarnation).suspect
+    if suspect is None or not suspect.is_present:
+        return None
+    title = title_of(suspect.operation, has_classes(configuration.service), size=suspect.operation_bytes)
+    return SlowCall(title if suspect.operation_bytes else TICK, suspect.batch.sequence_number)
