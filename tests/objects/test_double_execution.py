@@ -29,6 +29,8 @@ SOURCES = {
 @quorate.replicated
 class Event:
     bookings: quorate.Map[int, str] = quorate.Map()
+    issued: int = 0
+    last: str = ""
 
     def book(self) -> int:
         number = quorate.random().getrandbits(32)
@@ -36,7 +38,8 @@ class Event:
         return number
 
     def issue(self, number: int, source: str) -> None:
-        self.bookings[number] += str(SOURCES[source]())
+        self.issued, self.last = self.issued + 1, str(SOURCES[source]())
+        self.bookings[number] += self.last
 
     def issue_later(self, number: int, source: str) -> None:
         quorate.call_later(5, self.issue, number, source)
@@ -60,8 +63,8 @@ def test_each_method_that_differs_is_named_once(source, method):
         cluster.advance(5)
         event.draw(source)
     assert cluster.find_nondeterminism() == [
-        "Event('gig').issue stored different values when it was executed twice",
-        "Event('gig').draw gave different results when it was executed twice",
+        "`Event.issue` on `gig` stored different values in `bookings`, `last` when it was executed twice",
+        "`Event.draw` on `gig` gave different results when it was executed twice",
     ]
 
 
@@ -106,4 +109,4 @@ def test_pytest_warns_by_default_and_fails_on_request(tmp_path, monkeypatch, opt
     command = [sys.executable, "-m", "pytest", "--color=no", "-p", "quorate.pytest_plugin", option]
     output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
     assert outcome in output
-    assert ("Shop('a').order gave different results" in output) != option.endswith("off")
+    assert ("`Shop.order` on `a` gave different results" in output) != option.endswith("off")

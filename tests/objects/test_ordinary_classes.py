@@ -1,10 +1,12 @@
 """Dataclasses, fields without an annotation, and returned views of dictionaries."""
 
 from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
 
 import quorate
+from quorate.objects.checks.determinism import examine
 from support.objects.migrations import HEAD
 
 
@@ -46,6 +48,10 @@ def test_a_dataclass_keeps_its_constructor_and_is_not_stored_as_a_copy(quorate_c
 def test_a_dataclass_whose_fields_cannot_be_set_is_refused(option):
     with pytest.raises(TypeError, match=f"`{option}=True`"):
         quorate.replicated(dataclass(**{option: True})(type("Fixed", (), {})))
+
+
+def test_reading_the_source_finds_nothing_in_such_a_class():
+    assert examine(Path(__file__).read_bytes()) == []
 
 
 def test_an_unannotated_field_is_shown_and_watched(quorate_cluster):

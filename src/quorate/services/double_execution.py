@@ -12,7 +12,7 @@ import subprocess
 import sys
 import time
 import warnings
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, redirect_stderr, redirect_stdout, suppress
 from functools import partial
 from io import StringIO
@@ -21,12 +21,11 @@ from typing import Any, Final, NamedTuple, NoReturn, TypeVar
 from unittest.mock import patch
 
 from quorate.core.ports import Context
-from quorate.objects.calls import WITH_TYPES, decode_calls
 from quorate.objects.classes import Kind
 from quorate.objects.code.environment import environment
+from quorate.objects.naming import Fields, Target, targets_of
 from quorate.objects.rows import ChangedRows
 from quorate.objects.served import Served
-from quorate.objects.surroundings import Called
 from quorate.objects.timers import Timer
 from quorate.services.objects import ObjectsService
 
@@ -63,17 +62,20 @@ class _Twice(ObjectsService):
         self.differences: Final[dict[tuple[tuple[str, str], ...], str]] = {}
         self._is_dry = False
         self._written: dict[bytes, Any] = {}
+        self._replaced: dict[bytes, Any] = {}
+        """The earlier rows under the keys that either execution has written."""
         self._seed: bytes | None = None
 
     def _execute(self, operation: bytes, context: Context) -> bytes:
-        calls = [call for call in decode_calls(operation) if call != WITH_TYPES]
-        return self._compare(calls, partial(super()._execute, operation, context))
+        return self._compare(targets_of(operation), partial(super()._execute, operation, context))
 
     def _fire(self, served: Served, number: int, timer: Timer, context: Context) -> None:
-        self._compare([timer], partial(super()._fire, served, number, timer, context))
+        target = Target(timer.kind, timer.name, timer.method)
+        self._compare([target], partial(super()._fire, served, number, timer, context))
 
     def _write(self, rows: ChangedRows) -> None:
         self._written |= {key: row for key, row in rows.changed.items() if row != self.table.get(key)}
+        self._replaced = {key: self.table.get(key) for key in self._written} | self._replaced
         if not self._is_dry:
             super()._write(rows)
 
@@ -82,8 +84,8 @@ class _Twice(ObjectsService):
         self._seed = self._seed or super().next_seed(context)
         return self._seed
 
-    def _compare(self, calls: Sequence[Called], run: Callable[[], _Result]) -> _Result:
-        self._seed, self._written, self._is_dry = None, {}, True
+    def _compare(self, calls: list[Target], run: Callable[[], _Result]) -> _Result:
+        self._seed, self._written, self._replaced, self._is_dry = None, {}, {}, True
         try:
             with _later_clock():
                 dry_result = run()
@@ -91,10 +93,18 @@ class _Twice(ObjectsService):
             dry_rows, self._written, self._is_dry = self._written, {}, False
         result, methods = run(), tuple((call.kind, call.method) for call in calls)
         if (result, self._written) != (dry_result, dry_rows) and methods not in self.differences:
-            titles = (f"{call.kind.rpartition(':')[2]}({call.name!r}).{call.method}" for call in calls)
-            effect = "gave different results" if dry_rows == self._written else "stored different values"
-            self.differences[methods] = f"{' with '.join(titles)} {effect} when it was executed twice"
+            title = " with ".join(call.title(shows_data=True) for call in calls)
+            self.differences[methods] = f"{title} {self._describe(calls, dry_rows)} when it was executed twice"
         return result
+
+    def _describe(self, calls: list[Target], dry_rows: dict[bytes, Any]) -> str:
+        fields = Fields([*self._replaced, *(call.key for call in calls)], self.table.get)
+        first, second = (
+            {(name, key, value or row) for key, row in rows.items() for name, value, _ in fields.split(key, row)}
+            for rows in (self._replaced | dry_rows, self._replaced | self._written)
+        )
+        names = sorted({name for name, _, _ in first ^ second})
+        return f"stored different values in {', '.join(names)}" if names else "gave different results"
 
 
 def _patch_for_thread(owner: Any, name: str, replacement: Callable[..., Any]) -> AbstractContextManager[Any]:
