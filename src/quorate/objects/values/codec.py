@@ -60,8 +60,9 @@ def write(value: Any, scope: Scope | None = None, owners: Owners | None = None, 
     """The bytes of a value. Raises TypeError if it cannot be written, or if *scope* would not find a class again. With
     *owners* it is stored, and is also refused if it would then behave otherwise."""
     written, writer = _write(value, scope, DEPTH_MAX)
-    if owners is not None:
+    if owners is not None and writer.mutables:
         owners.claim([*_attributes_of(writer.mutables), *writer.mutables], title)
+    if owners is not None and (writer.in_sets or writer.with_caches):  # rare, and sorting nothing takes time too
         for mutable in sorted(writer.in_sets, key=lambda one: type(one).__name__):  # each element is written by itself
             owners.claim([mutable], f"a set in {title}")
         for problem in sorted(one for layout, made in writer.with_caches for one in layout.stale_caches(made)):
@@ -189,7 +190,8 @@ class Owners:
     def claim(self, mutables: Iterable[Any], title: str) -> None:
         """Raise TypeError if another row has one of these values."""
         mine = {id(value): (value, title) for value in mutables}
-        for value, other in (self._owners[key] for key in reversed(mine) if key in self._owners):
+        if not self._owners.keys().isdisjoint(mine):
+            value, other = next(self._owners[key] for key in reversed(mine) if key in self._owners)
             raise TypeError(
                 f"one {type(value).__name__} is stored both in {other} and in {title}, where it would become two: "
                 "store a copy (`copy.deepcopy`), or its key"
