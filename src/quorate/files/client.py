@@ -2,21 +2,45 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import os
+import time
 from collections.abc import Sequence
-from typing import TypeVar, cast
+from typing import Final, TypeVar, cast
 
 from quorate.client.aio import AsyncClient
 from quorate.client.sync import Client
-from quorate.errors import OperationFailed
+from quorate.errors import OperationFailed, RequestTimeout
 from quorate.files.large_reads import LargeReads, is_large
-from quorate.files.protocol.calls import Call, Caller, decode_answer, encode_call
-from quorate.files.protocol.errors import Refused
-from quorate.files.protocol.operations import Operation
+from quorate.files.protocol.calls import Call, Caller, decode_answer, encode_answer, encode_call
+from quorate.files.protocol.errors import Errno, Refused
+from quorate.files.protocol.operations import Operation, Query
 from quorate.files.protocol.results import Result
 
 R = TypeVar("R", bound=Result)
+
+_LATER: Final = encode_answer(Errno.EINPROGRESS)
+_FIRST_PAUSE_SECONDS: Final = 0.01
+_LONGEST_PAUSE_SECONDS: Final = 0.25
+
+
+class _Retries:
+    """The pauses of a call that waits for a recall, within its timeout."""
+
+    def __init__(self, timeout: float | None) -> None:
+        self.timeout = timeout
+        """What is left for the next try."""
+        self._deadline = None if timeout is None else time.monotonic() + timeout
+        self._pause = _FIRST_PAUSE_SECONDS / 2
+
+    def next_pause(self) -> float:
+        self._pause = min(2 * self._pause, _LONGEST_PAUSE_SECONDS)
+        if self._deadline is not None:
+            self.timeout = self._deadline - time.monotonic() - self._pause
+            if self.timeout <= 0:
+                raise RequestTimeout("a mount has not returned its delegation in time; nothing has changed, so retry")
+        return self._pause
 
 
 class AsyncFiles:
@@ -48,6 +72,11 @@ class AsyncFiles:
         call = Call(operation, caller or self._caller, tuple(after), lease, token)
         return cast(R, await (self._large_reads.read(call) if is_large(call) else self._send(call)))
 
+    async def next_result(self, query: Query[R], known: R, *, lease: int = 0) -> R:
+        """The result of *query*, as soon as it differs from *known*. It raises as `run` does, but has no timeout."""
+        call = Call(query, self._caller, lease=lease)
+        return cast(R, result_of(await self._client.next_answer(encode_call(call), encode_answer(known))))
+
     def bulk(self) -> AsyncFiles:
         """The same over the client's connection for heavy work."""
         client = self._client.bulk()
@@ -57,7 +86,10 @@ class AsyncFiles:
 
     async def _send(self, call: Call) -> Result:
         send = self._client.query if call.only_reads else self._client.invoke
-        return result_of(await send(encode_call(call), self._timeout))
+        data, retries = encode_call(call, can_wait=not call.only_reads), _Retries(self._timeout)
+        while (answer := await send(data, retries.timeout)) == _LATER:
+            await asyncio.sleep(retries.next_pause())
+        return result_of(answer)
 
 
 class Files:
@@ -80,7 +112,10 @@ class Files:
         """The result of *operation*, as `AsyncFiles.run` says."""
         call = Call(operation, caller or self._caller, tuple(after), lease, token)
         send = self._client.query if call.only_reads else self._client.invoke
-        return cast(R, result_of(send(encode_call(call), self._timeout)))
+        data, retries = encode_call(call, can_wait=not call.only_reads), _Retries(self._timeout)
+        while (answer := send(data, retries.timeout)) == _LATER:
+            time.sleep(retries.next_pause())
+        return cast(R, result_of(answer))
 
 
 def this_process() -> Caller:

@@ -82,6 +82,8 @@ def _under_a_lease(random: Random) -> AnyOperation:
         op.Hold(FOUND),
         op.SetLock(FOUND, lock),
         op.WaitForLock(FOUND, lock),
+        op.Delegate(FOUND),
+        op.ReturnDelegation(FOUND),
         op.RenewLease(1),
         op.EndLease(),
     )

@@ -873,7 +873,7 @@ def test_without_a_quorum_a_writer_can_be_killed_and_folders_unmounted(rig, a, b
         has_written = not re.search("^wchar: 1$", Path(f"/proc/{writer.pid}/io").read_text(), re.MULTILINE)
         writer.send_signal(signal.SIGTERM)
         assert writer.wait(SECONDS) == -signal.SIGTERM
-    time.sleep(1)  # so that the kernel's cache cannot answer for the mounts
+    time.sleep(5)  # so that neither the kernel's cache nor a delegation can answer
 
     with program("cat", a / "full") as waiting:
         eventually(lambda: waits_for_the_mount(waiting), "a wait", SECONDS)

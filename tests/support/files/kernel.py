@@ -45,9 +45,14 @@ class Client:
 
     query = invoke
 
+    async def next_answer(self, operation, known):
+        while (answer := self.machine.service.query(operation, self.machine.context())) == known:
+            await asyncio.sleep(0.1)
+        return answer
 
-async def opened_volume():
-    client = Client()
+
+async def opened_volume(client=None):
+    client = client or Client()
     cluster = Cluster(AsyncFiles(client))
     lease = Lease(cluster, 30)
     await lease.begin()

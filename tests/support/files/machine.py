@@ -21,11 +21,11 @@ class Machine:
     def context(self, client=b"a", prefixes=(), is_administrator=True, **more):
         return Context(client * 32, self.time, bytes(32), 1, prefixes, is_administrator=is_administrator, **more)
 
-    def run(self, operation, caller=SUPERUSER, after=(), lease=0, token=b"", **context):
+    def run(self, operation, caller=SUPERUSER, after=(), lease=0, token=b"", can_wait=True, **context):
         call = Call(operation, caller, tuple(after), lease, token)
         answer = self.service.query(encode_call(call), self.context(**context))
         assert (answer is not None) == call.only_reads, "no query needs ordering"
-        return result_of(answer or self.service.execute(encode_call(call), self.context(**context)))
+        return result_of(answer or self.service.execute(encode_call(call, can_wait=can_wait), self.context(**context)))
 
     def refusal(self, *arguments, **named):
         """The name of a call's errno; None if it succeeds."""

@@ -18,11 +18,12 @@ VOLUME_NAMES: Final = Table("volume name", bytes)
 class Execution:
     """What every operation is given."""
 
-    def __init__(self, tx: Transaction, context: Context, call: Call) -> None:
+    def __init__(self, tx: Transaction, context: Context, call: Call, *, can_wait: bool = False) -> None:
         self.tx: Final = tx
         self.context: Final = context
         self.caller: Final = call.caller
         self.lease: Final = call.lease
+        self.can_wait: Final = can_wait
         self.found = FOUND
         """The inode that `FOUND` stands for."""
 

@@ -13,6 +13,9 @@ from quorate.files.engine.blocks import Pointer
 from quorate.files.engine.transaction import Table, Transaction
 from quorate.files.protocol.results import Attributes, Change, HeldLock
 
+DELEGATED_OWNER: Final = -1
+"""Owns the exclusive lock that stands for all locks that the holder of a delegation grants. No client can name it."""
+
 
 class Inode(Struct, frozen=True, array_like=True):
     """A file of any type. `Attributes` explains most fields."""
@@ -60,6 +63,11 @@ class Claims(Struct, frozen=True, array_like=True):
     holders: tuple[int, ...] = ()
     locks: tuple[HeldLock, ...] = ()
 
+    @property
+    def delegated_to(self) -> int | None:
+        """The lease that grants the file's `fcntl` locks itself."""
+        return next((lock.lease for lock in self.locks if lock.owner == DELEGATED_OWNER), None)
+
 
 INODES: Final = Table("inode", Inode)
 CLAIMS: Final = Table("claims", Claims, Claims())
@@ -86,6 +94,8 @@ def change(before: Inode, after: Inode) -> Change:
 def save(tx: Transaction, inode: Inode) -> Inode:
     """Store an inode, or erase it if neither a name nor a claim keeps it. Refuses what a quota has no room for."""
     before = INODES.find(tx, inode.number)
+    if inode != before:
+        tx.conflicts.add(inode.volume)
     after = inode if inode.links or CLAIMS.find(tx, inode.number) else None
     if after is None:
         trees.drop(tx, inode.contents)

@@ -61,6 +61,11 @@ def need_lease(run: Execution) -> None:
     need(is_alive(run.tx, run.lease) and _TERMS.get(run.tx)[run.lease].client == run.context.client, Errno.ETIME)
 
 
+def end_of(tx: Transaction, lease: int) -> int:
+    """When a lease that lasts will end, unless it is renewed."""
+    return _TERMS.get(tx)[lease].ends or 0
+
+
 def begin_lease(run: Execution, operation: operations.BeginLease) -> Lease:
     terms = _TERMS.get(run.tx)
     own = sum(term.client == run.context.client for term in terms.values())
@@ -83,6 +88,8 @@ def hold(run: Execution, operation: operations.Hold) -> Attributes:
     need_lease(run)
     inode = run.inode(operation.inode)
     claims = CLAIMS.get(run.tx, inode.number)
+    if not run.can_wait or claims.delegated_to not in (None, run.lease):  # a mount of 0.3 recalls before it writes
+        run.tx.conflicts.add(inode.volume)
     if run.lease not in claims.holders:
         set_claims(run.tx, run.lease, inode.number, replace(claims, holders=(*claims.holders, run.lease)))
     return inode.attributes

@@ -2,20 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
 
 from msgspec.structs import replace
 
 from quorate import waiters
-from quorate.files.engine import leases, schedule
+from quorate.files.engine import delegations, leases, schedule
 from quorate.files.engine.execution import Execution
-from quorate.files.engine.inodes import CLAIMS
+from quorate.files.engine.inodes import CLAIMS, DELEGATED_OWNER
 from quorate.files.engine.transaction import Table, Transaction
 from quorate.files.protocol.errors import Errno, need
-from quorate.files.protocol.limits import LOCKS_OF_A_FILE_MAX
-from quorate.files.protocol.operations import GetLock, LockKind, LockRange, SetLock, WaitForLock
+from quorate.files.protocol.limits import FILE_BYTES_MAX, LOCKS_OF_A_FILE_MAX
+from quorate.files.protocol.operations import (
+    DelegateLocks,
+    GetLock,
+    LockKind,
+    LockRange,
+    ReturnLocks,
+    SetLock,
+    WaitForLock,
+)
 from quorate.files.protocol.results import Conflict, Done, HeldLock
 
 _Queue = list[waiters.Waiter[tuple[int, HeldLock]]]
@@ -33,15 +41,45 @@ def get_lock(run: Execution, operation: GetLock) -> Conflict:
 
 def set_lock(run: Execution, operation: SetLock) -> Done:
     leases.need_lease(run)
-    number, wanted = run.inode(operation.inode).number, _wanted(run, operation.lock)
-    claims = CLAIMS.get(run.tx, number)
-    locks = [part for lock in claims.locks for part in _left_of(lock, wanted)]
+    inode, wanted = run.inode(operation.inode), _wanted(run, operation.lock)
+    claims = CLAIMS.get(run.tx, inode.number)
     if operation.lock.kind is not LockKind.UNLOCK:
-        need(_blocker(run, number, wanted) is None, Errno.EAGAIN)
-        _store(run.tx, waiters.leave(_WAITERS.get(run.tx), (number, wanted)))
-        locks = _joined(locks, wanted)
+        if claims.delegated_to not in (None, run.lease):
+            run.tx.conflicts.add(inode.volume)
+        need(_blocker(run, inode.number, wanted) is None, Errno.EAGAIN)
+        _store(run.tx, waiters.leave(_WAITERS.get(run.tx), (inode.number, wanted)))
+    return _apply(run, inode.number, claims.locks, [operation.lock])
+
+
+def delegate_locks(run: Execution, operation: DelegateLocks) -> Done:
+    inode = run.inode(operation.inode)
+    delegations.make_exclusive(run, inode.volume)
+    claims = CLAIMS.get(run.tx, inode.number)
+    whole = HeldLock(run.lease, DELEGATED_OWNER, False, True, 0, FILE_BYTES_MAX, 0)
+    is_unused = not claims.locks and set(claims.holders) <= {run.lease}
+    need(is_unused and _blocker(run, inode.number, whole) is None, Errno.EAGAIN)
+    return _apply(run, inode.number, [whole], [])
+
+
+def return_locks(run: Execution, operation: ReturnLocks) -> Done:
+    leases.need_lease(run)
+    need(not any(lock.is_flock for lock in operation.locks), Errno.EINVAL)  # others may have such locks
+    number = run.inode(operation.inode).number
+    claims = CLAIMS.get(run.tx, number)
+    if claims.delegated_to != run.lease:
+        return Done()
+    return _apply(run, number, [lock for lock in claims.locks if lock.owner != DELEGATED_OWNER], operation.locks)
+
+
+def _apply(run: Execution, number: int, locks: Sequence[HeldLock], granted: Sequence[LockRange]) -> Done:
+    """Store a file's locks as they are after some requests."""
+    for request in granted:
+        wanted = _wanted(run, request)
+        locks = [part for lock in locks for part in _left_of(lock, wanted)]
+        if request.kind is not LockKind.UNLOCK:
+            locks = _joined(locks, wanted)
     need(len(locks) <= LOCKS_OF_A_FILE_MAX, Errno.ENOLCK)
-    leases.set_claims(run.tx, run.lease, number, replace(claims, locks=tuple(locks)))
+    leases.set_claims(run.tx, run.lease, number, replace(CLAIMS.get(run.tx, number), locks=tuple(locks)))
     return Done()
 
 

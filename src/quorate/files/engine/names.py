@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from quorate.files.engine import directories, inodes, permissions
+from quorate.files.engine import delegations, directories, inodes, permissions
 from quorate.files.engine.execution import Execution
 from quorate.files.engine.inodes import INODES, Inode
 from quorate.files.engine.permissions import EXECUTE, READ, WRITE, need_rights
@@ -122,6 +122,8 @@ def lose_name(run: Execution, inode: Inode) -> Inode:
     """Count one name less. A directory has to be empty."""
     need(not inode.is_directory or inode.size == 0, Errno.ENOTEMPTY)
     links = 0 if inode.is_directory else inode.links - 1
+    if not links and not inode.is_directory:
+        delegations.keep_for_holders(run, inode)
     return inodes.save(run.tx, inodes.changed(replace(inode, links=links), run.now))
 
 

@@ -32,11 +32,7 @@ def acts_in_group(caller: Caller, gid: int) -> bool:
 
 def rights(caller: Caller, inode: Inode) -> int:
     """What the mode grants the caller."""
-    if is_root(caller):
-        return READ | WRITE | (EXECUTE if inode.is_directory or inode.mode & 0o111 else 0)
-    if caller.uid == inode.uid:
-        return inode.mode >> 6 & 7
-    return inode.mode >> 3 & 7 if acts_in_group(caller, inode.gid) else inode.mode & 7
+    return caller.rights(inode.mode, inode.uid, inode.gid)
 
 
 def need_rights(caller: Caller, inode: Inode, wanted: int, opened: Opened = Opened.NO) -> None:

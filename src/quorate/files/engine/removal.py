@@ -26,6 +26,7 @@ def remove_volume(run: Execution, operation: RemoveVolume) -> Done:
     root = volumes.get_root(run, GetRoot(operation.volume)).inode
     volumes.unregister(run.tx, operation.volume)
     accounts.clear_limits(run.tx, accounts.OF_VOLUMES, root)
+    run.tx.conflicts.add(root)
     _PENDING.push(run.tx, root)
     schedule.plan(run.tx, schedule.Chore.REMOVAL, schedule.AT_ONCE)
     return Done()

@@ -18,6 +18,7 @@ class Chore(IntEnum):
     RECLAIM = 0
     LEASES = 1
     WAITERS = 2
+    KEPT_FILES = 3
     REMOVAL = 4
 
 

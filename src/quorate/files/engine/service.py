@@ -11,6 +11,7 @@ from quorate.files.engine import (
     attributes,
     blocks,
     contents,
+    delegations,
     holders,
     leases,
     locks,
@@ -25,11 +26,20 @@ from quorate.files.engine.answers import Memo
 from quorate.files.engine.execution import Execution
 from quorate.files.engine.transaction import Transaction
 from quorate.files.protocol import operations
-from quorate.files.protocol.calls import Call, decode_call, encode_answer
+from quorate.files.protocol.calls import Call, can_wait, decode_call, encode_answer
 from quorate.files.protocol.errors import Errno, Refused
 from quorate.files.protocol.results import Result
 from quorate.services.store import StoreService
 
+_DELEGATION_HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
+    operations.GetDelegations: delegations.get_delegations,
+    operations.SetDelegations: delegations.set_delegations,
+    operations.Delegate: delegations.delegate,
+    operations.CheckDelegation: delegations.check_delegation,
+    operations.ReturnDelegation: delegations.return_delegation,
+    operations.DelegateLocks: locks.delegate_locks,
+    operations.ReturnLocks: locks.return_locks,
+}
 HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
     operations.GetRoot: volumes.get_root,
     operations.ListVolumes: volumes.list_volumes,
@@ -71,13 +81,16 @@ HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
     operations.SetLock: locks.set_lock,
     operations.GetLock: locks.get_lock,
     operations.WaitForLock: locks.wait_for_lock,
+    **_DELEGATION_HANDLERS,
 }
 _FIRST_FORMATS: Final[dict[type, int]] = {
     operations.WaitForLock: features.FAIR_LOCKS,
     operations.RemoveVolume: features.VOLUME_ADMINISTRATION,
     operations.ListLeases: features.VOLUME_ADMINISTRATION,
     operations.ListClaims: features.VOLUME_ADMINISTRATION,
+    **dict.fromkeys(_DELEGATION_HANDLERS, features.DELEGATIONS),
 }
+_LATER: Final = encode_answer(Errno.EINPROGRESS)
 _STEP_WORK: Final = 20_000
 """What a step of a call costs besides its accesses to the store."""
 _CHORES: Final = {
@@ -85,6 +98,7 @@ _CHORES: Final = {
     schedule.Chore.REMOVAL: removal.delete_slice,
     schedule.Chore.LEASES: leases.expire,
     schedule.Chore.WAITERS: locks.expire_waiters,
+    schedule.Chore.KEPT_FILES: delegations.release_kept_files,
 }
 
 
@@ -104,15 +118,16 @@ class FileService(StoreService):
         if call is None:
             return encode_answer(Errno.EINVAL)
         if not call.token or call.only_reads:
-            return self._answer(call, context)
+            return self._answer(call, context, can_wait=can_wait(operation))
         if isinstance(call.operation, operations.Query):  # its answer may be too large to remember
             return encode_answer(Errno.EINVAL)
         tx, memo = Transaction(self.store), Memo(context.client, operation)
         answer = memo.recall(tx)
         if answer is None:
-            answer = self._answer(call, context)
-            memo.remember(tx, answer)
-            tx.commit()
+            answer = self._answer(call, context, can_wait=can_wait(operation))
+            if answer != _LATER:
+                memo.remember(tx, answer)
+                tx.commit()
         return answer
 
     def only_reads(self, operation: bytes) -> bool:
@@ -152,16 +167,17 @@ class FileService(StoreService):
         tx.commit()
 
     def time_set_back(self, microseconds: int) -> None:
-        """Let leases, waiters and chores keep their remaining time."""
+        """Let leases, delegations, waiters and chores keep their remaining time."""
         tx = Transaction(self.store)
         leases.time_set_back(tx, microseconds)
+        delegations.time_set_back(tx, microseconds)
         locks.time_set_back(tx, microseconds)
         for chore, deadline in schedule.deadlines(tx).items():
             schedule.plan(tx, chore, max(deadline - microseconds, schedule.AT_ONCE))
         tx.commit()
 
-    def _answer(self, call: Call, context: Context) -> bytes:
-        run = Execution(Transaction(self.store, is_disk_full=context.is_disk_full), context, call)
+    def _answer(self, call: Call, context: Context, *, can_wait: bool) -> bytes:
+        run = Execution(Transaction(self.store, is_disk_full=context.is_disk_full), context, call, can_wait=can_wait)
         try:
             if call.lease:
                 leases.need_lease(run)
@@ -169,7 +185,11 @@ class FileService(StoreService):
                 self.store.budget[0] -= _STEP_WORK
                 result = HANDLERS[type(step)](run, step)
         except Refused as refusal:
-            return encode_answer(refusal.errno)
+            may_be_delegated = refusal.errno is Errno.EAGAIN  # a lock that its holder may not need
+            return _LATER if may_be_delegated and delegations.recall(run) else encode_answer(refusal.errno)
+        if delegations.recall(run):
+            return _LATER
+        delegations.note_changes(run)
         run.tx.commit()
         return encode_answer(result)
 

@@ -22,6 +22,8 @@ class Transaction:
         self.rows: Final[dict[bytes, Any]] = {}
         """Decoded rows; None: there is no such row."""
         self.changed: Final[dict[bytes, Any]] = {}
+        self.conflicts: Final[set[int]] = set()
+        """The volumes in which the call conflicts with the delegations of other leases."""
         self._blocks: dict[int, bytes] = {}
 
     def read_block(self, number: int) -> bytes:

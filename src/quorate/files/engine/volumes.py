@@ -80,6 +80,11 @@ def provide(tx: Transaction, wanted: operations.SetVolume, now: int) -> int:
     return root
 
 
+def all_roots(tx: Transaction) -> list[int]:
+    """The root of each volume."""
+    return list(_ROOTS.get(tx).values())
+
+
 def unregister(tx: Transaction, name: bytes) -> None:
     """Free the name of a volume, which makes all its inodes unreachable."""
     roots = dict(_ROOTS.get(tx))

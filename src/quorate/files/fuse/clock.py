@@ -27,8 +27,12 @@ class Clock:
         self._latest = 0
 
     def uptime(self) -> int:
-        """For `learn`."""
+        """The time on a clock that is never set."""
         return _uptime()
+
+    def wall_time(self) -> int:
+        """This machine's own time. It dates nothing, and can only shorten a delegation."""
+        return time.time_ns()
 
     def now(self) -> int:
         """It grows with every call."""

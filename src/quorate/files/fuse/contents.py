@@ -68,7 +68,7 @@ async def _create(job: Job, name: bytes, mode: int, flags: int) -> tuple[Handle,
     is_last_try = job.second_tries.count(job.request.pid)
     for _ in range(TRIES):
         try:
-            file = await job.lease.hold_after([creation], op.FOUND, job.author)
+            file = await job.lease.create(creation, job.author)
         except FileExistsError:
             if flags & os.O_EXCL or not is_last_try:
                 raise refusal(errno.EEXIST if flags & os.O_EXCL else errno.ESTALE) from None

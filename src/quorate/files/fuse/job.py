@@ -20,7 +20,7 @@ from quorate.files.fuse.open_files import OpenFile, OpenFiles
 from quorate.files.fuse.room import Room
 from quorate.files.fuse.root import Root
 from quorate.files.protocol.calls import Caller
-from quorate.files.protocol.operations import GetAttributes, GetLock, Operation, Query, Read
+from quorate.files.protocol.operations import GetAttributes, Operation, Query, Read
 
 _T = TypeVar("_T")
 
@@ -84,7 +84,7 @@ class Job:
 
     async def ask_for_all(self, query: Query[R]) -> R:
         """The same for a query that may outlast this request, as others want its result too."""
-        if type(query) in (Read, GetAttributes, GetLock):  # the kernel reads nothing beyond the size that it knows
+        if type(query) in (Read, GetAttributes):  # the kernel reads nothing beyond the size that it knows
             return await self.lease.ask(query, self.inode, self.author.caller)
         return await self._cluster.run(query, self.author.caller)
 

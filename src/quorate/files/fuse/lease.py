@@ -9,13 +9,16 @@ from __future__ import annotations
 
 import asyncio
 import errno
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from typing import Final, NamedTuple
 
 from quorate.files.calling import Steps
 from quorate.files.client import R, refusal
 from quorate.files.fuse.cluster import MOUNT, Cluster, log
+from quorate.files.fuse.deferred import HOLDS_MAX
 from quorate.files.fuse.gathering import Author
+from quorate.files.fuse.volume_cache import ANY
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.limits import FILE_BYTES_MAX
@@ -37,10 +40,14 @@ class Lease:
     def __init__(self, cluster: Cluster, seconds: int) -> None:
         self.clock: Final = cluster.clock
         self._cluster = cluster
+        self._delegation = cluster.delegation
         self._seconds = seconds
         self._has_begun = False
         self._replacing = asyncio.Lock()
         self._held: set[int] = set()
+        """Also those whose holds are deferred."""
+        self._removals = 0
+        """How many calls are under way that may remove a file's last name."""
         self._lockers: dict[int, dict[Locker, int]] = {}
         """By inode: who has locks on it, and through which handle."""
         self.number = 0
@@ -57,6 +64,7 @@ class Lease:
         holds = [self._cluster.run(op.Hold(inode), lease=number) for inode in self._held]
         await asyncio.gather(*holds, return_exceptions=True)
         self.number, self._has_begun = number, True
+        self._delegation.set_lease(number)
 
     async def keep(self) -> None:
         """Renew the lease until this is cancelled."""
@@ -75,12 +83,17 @@ class Lease:
     async def end(self) -> None:
         """Give up all files and locks."""
         number, self.number, self._has_begun = self.number, 0, False
+        self._delegation.set_lease(0)
         if number:
             with suppress(OSError):
                 await self._cluster.run_at_once(op.EndLease(), MOUNT, lease=number)
 
     async def change(self, operation: op.Operation[R], author: Author, after: Steps = ()) -> R:
         """The result of a call that changes something. Raises EIO if its author may count on a lost lock."""
+        match operation:
+            case op.Unlink(directory, name) | op.Rename(new_directory=directory, new_name=name):
+                async with self._removing(directory, name):
+                    return (await self._run(operation, author, after))[0]
         return (await self._run(operation, author, after))[0]
 
     async def ask(self, query: op.Query[R], inode: int, caller: Caller) -> R:
@@ -104,10 +117,40 @@ class Lease:
             file = await self._cluster.run(op.GetAttributes(inode))
             self._held.add(inode)
             return file
-        return await self.hold_after((), inode, Author(MOUNT, self.epoch))
+        if await self._delegation.acquire():
+            await self._cluster.run(op.GetAttributes(inode))
+            if self._can_defer() and not self._removals and (cached := self._cluster.cache.attributes(inode)):
+                self._delegation.deferred.holds.add(inode)
+                self._held.add(inode)
+                return cached
+        return await self._hold_after((), inode, Author(MOUNT, self.epoch))
 
-    async def hold_after(self, steps: Steps, inode: int, author: Author) -> Attributes:
-        """Hold a file in one call with the *steps* that make it."""
+    async def create(self, creation: op.Create, author: Author) -> Attributes:
+        """Make a file, and hold it from the start."""
+        if self._can_defer() and author.epoch == self.epoch:
+            file = await self._delegation.deferred.create(creation, author.caller)
+            if file is not None:
+                self._held.add(file.inode)
+                return file
+        return await self._hold_after([creation], op.FOUND, author)
+
+    def _can_defer(self) -> bool:
+        return self._delegation.is_valid and len(self._held) < HOLDS_MAX
+
+    @asynccontextmanager
+    async def _removing(self, directory: int, name: bytes) -> AsyncIterator[None]:
+        """The block may remove the file with this name. If that is open, the cluster has to know first."""
+        victims = self._cluster.cache.named(directory, name) if self._delegation.is_valid else {ANY}
+        self._removals += 1
+        try:
+            await self._delegation.deferred.send_holds(self._held if ANY in victims else victims)
+            yield
+        finally:
+            self._removals -= 1
+
+    async def _hold_after(self, steps: Steps, inode: int, author: Author) -> Attributes:
+        if len(self._held) >= HOLDS_MAX:  # later the lease may have no room for them
+            await self._delegation.deferred.send_holds(self._held)
         try:
             file = await self.change(op.Hold(inode), author, steps)
         except OSError as error:
@@ -120,7 +163,10 @@ class Lease:
         if inode in self._held:
             self._held.remove(inode)
             with suppress(OSError):  # then the hold has ended already
-                await self.change(op.Release(inode), Author(MOUNT, self.epoch))
+                was_deferred = await self._delegation.deferred.cancel_hold(inode)
+                if not was_deferred:
+                    await self.change(op.Release(inode), Author(MOUNT, self.epoch))
+                await self._delegation.deferred.send_locks(inode)
 
     # --------------------------------------------------------------------------------------------------- locks
 
@@ -130,6 +176,36 @@ class Lease:
 
     async def lock(self, inode: int, lock: op.LockRange, handle: int) -> Attributes:
         """Take a lock, or raise EAGAIN. Returns how the file is then."""
+        file = await self._lock_locally(inode, lock) or await self._lock_in_cluster(inode, lock)
+        self._lockers.setdefault(inode, {})[Locker(lock.owner, lock.is_flock)] = handle
+        return file
+
+    async def _lock_locally(self, inode: int, lock: op.LockRange) -> Attributes | None:
+        if lock.is_flock or not await self._delegation.acquire():
+            return None
+        if inode not in self._lockers:
+            await self._delegation.deferred.delegate_locks(inode)
+        if not self._can_grant(inode, lock):
+            return None
+        file = await self._cluster.run(op.GetAttributes(inode))
+        if not self._can_grant(inode, lock):  # it was recalled meanwhile
+            return None
+        self._delegation.deferred.grant(inode, lock)
+        return file
+
+    def _can_grant(self, inode: int, lock: op.LockRange) -> bool:
+        return self._delegation.is_valid and self._delegation.deferred.can_grant(inode, lock)
+
+    async def conflict(self, inode: int, lock: op.LockRange, caller: Caller) -> HeldLock | None:
+        """What is in the way of a lock. It raises as `ask` does."""
+        if self._can_grant(inode, lock):
+            return None
+        await self._delegation.deferred.send_locks(inode)
+        return (await self.ask(op.GetLock(inode, lock), inode, caller)).lock
+
+    async def _lock_in_cluster(self, inode: int, lock: op.LockRange) -> Attributes:
+        await self._delegation.deferred.send_holds([inode])
+        await self._delegation.deferred.send_locks(inode)
         while True:
             if not await self._current():
                 raise refusal(errno.ENOLCK)
@@ -137,7 +213,6 @@ class Lease:
             # The file is held already. Unlike a query, `Hold` lets the call have a token.
             file, number = await self._run(op.Hold(inode), author, after=[op.SetLock(inode, lock)])
             if number == self.number:  # else the lease ended while the answer was on its way
-                self._lockers.setdefault(inode, {})[Locker(lock.owner, lock.is_flock)] = handle
                 return file
 
     async def wait(self, inode: int, lock: op.LockRange, *, is_waiting: bool) -> None:
@@ -147,6 +222,7 @@ class Lease:
 
     async def blocker(self, inode: int, lock: op.LockRange) -> HeldLock | None:
         """What keeps a waiter from its lock. Unlike `ask` it always names the lease, which identifies the place."""
+        await self._delegation.deferred.send_locks(inode)
         return (await self.change(op.GetLock(inode, lock), Author(MOUNT, self.epoch))).lock
 
     async def unlock(self, inode: int, locker: Locker, first: int = 0, last: int = FILE_BYTES_MAX) -> None:
@@ -155,7 +231,11 @@ class Lease:
             return
         lock = op.LockRange(locker.owner, op.LockKind.UNLOCK, first, last, locker.is_flock)
         try:
-            await self.change(op.SetLock(inode, lock), Author(MOUNT, self.epoch))
+            if self._can_grant(inode, lock):
+                self._delegation.deferred.grant(inode, lock)
+            else:
+                await self._delegation.deferred.send_locks(inode)
+                await self.change(op.SetLock(inode, lock), Author(MOUNT, self.epoch))
         except OSError:
             if self.number:  # else the lock is gone with the lease
                 raise
@@ -195,6 +275,7 @@ class Lease:
         if number != self.number:
             return
         self.number = 0
+        self._delegation.set_lease(0)
         if self._lockers:
             self.epoch += 1
             remedy = "changes fail until the programs that had locks unlock or close these files"

@@ -24,7 +24,8 @@ from quorate.files.fuse.lease import Locker
 from quorate.files.fuse.open_files import OpenFile
 from quorate.files.fuse.wire import Opcode, Request
 from quorate.files.protocol.limits import FILE_BYTES_MAX
-from quorate.files.protocol.operations import GetLock, LockKind, LockRange
+from quorate.files.protocol.operations import LockKind, LockRange
+from quorate.files.protocol.results import HeldLock
 from quorate.waiters import LEAVE_SECONDS, RENEWAL_SECONDS
 
 WAITERS_MAX: Final = 4096
@@ -44,11 +45,15 @@ def is_unlock(request: Request) -> bool:
 
 async def get_lock(job: Job) -> bytes:
     _, wanted = _decode(job)
-    held = (await job.ask(GetLock(job.inode, wanted))).lock
+    held = await _conflict(job, wanted)
     if held is None:
         return _LOCK_OUT.pack(0, 0, LockKind.UNLOCK, 0)
     pid = held.pid if held.lease == job.lease.number else 0  # that of another machine would mislead
     return _LOCK_OUT.pack(held.first, held.last, LockKind.EXCLUSIVE if held.is_exclusive else LockKind.SHARED, pid)
+
+
+async def _conflict(job: Job, wanted: LockRange) -> HeldLock | None:
+    return await job.wait_for(lambda: job.lease.conflict(job.inode, wanted, job.author.caller))
 
 
 async def set_lock(job: Job) -> bytes:
@@ -64,7 +69,7 @@ async def set_lock(job: Job) -> bytes:
         await asyncio.sleep(pause)
         is_closing = job.open_files.closing > 0
         async with job.open_files.turn(job.inode):
-            held = (await job.ask(GetLock(job.inode, wanted))).lock
+            held = await _conflict(job, wanted)
         if held is None:
             return await _set_at_once(job)
         if held.lease == job.lease.number and not is_closing:  # the kernel holds no `close` back then

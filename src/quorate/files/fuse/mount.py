@@ -55,7 +55,7 @@ async def open_volume(client: AsyncClient, wanted: Wanted) -> Volume:
     if batch_bytes < wire.TRANSFER_BYTES:
         raise ConfigurationError("a mount needs a cluster whose request_bytes_max is 256 KiB or more")
     files = AsyncFiles(client)
-    cluster, top = Cluster(files), await _find_subdir(files, wanted)
+    cluster, top = Cluster(files, client.configuration.settings.clock_skew_ms), await _find_subdir(files, wanted)
     root = Root(cluster, top, await files.run(GetSpace(top.inode)))
     lease = Lease(cluster, wanted.lease_seconds)
     try:
@@ -91,6 +91,7 @@ async def serve(volume: Volume, wanted: Wanted, announce: Callable[[device.Optio
     """Mount the volume until the folder is unmounted, or this is cancelled. Raises RequestFailed if writes are lost."""
     options = wanted.options if volume.lease.number else wanted.options._replace(is_read_only=True)
     chores = [asyncio.create_task(volume.lease.keep()), asyncio.create_task(_flush_now_and_then(volume.open_files))]
+    chores.append(asyncio.create_task(volume.cluster.delegation.keep(volume.root.volume)))
     server = None
     try:
         opened = device.mount(wanted.folder, options)

@@ -19,6 +19,7 @@ class Root:
 
     def __init__(self, cluster: Cluster, attributes: Attributes, space: Space) -> None:
         self.inode: Final = attributes.inode
+        self.volume: Final = attributes.volume
         self._cluster = cluster
         self._attributes = attributes
         self._space = space

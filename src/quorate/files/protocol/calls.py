@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import reduce
 from operator import or_
+from stat import S_ISDIR
 from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
 
 import msgspec
@@ -21,6 +22,8 @@ else:
     AnyOperation = reduce(or_, OPERATIONS)  # the decoder needs the union
 
 _SUCCESS: Final = b"\0"
+_LONG_ARRAY: Final = b"\xdc\x00"
+"""MessagePack's header of an array with a 16-bit length, without the low byte."""
 
 
 class Caller(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
@@ -29,6 +32,14 @@ class Caller(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     uid: Id = 0
     gid: Id = 0
     groups: Annotated[tuple[Id, ...], Meta(max_length=limits.GROUPS_MAX)] = ()
+
+    def rights(self, mode: int, uid: int, gid: int) -> int:
+        """What a file's mode, owner and group grant this user, as a sum of `os.R_OK`, `os.W_OK` and `os.X_OK`."""
+        if self.uid == 0:
+            return 7 if S_ISDIR(mode) or mode & 0o111 else 6
+        if self.uid == uid:
+            return mode >> 6 & 7
+        return mode >> 3 & 7 if gid == self.gid or gid in self.groups else mode & 7
 
 
 class Call(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
@@ -54,9 +65,18 @@ _decode_call = msgspec.msgpack.Decoder(Call).decode
 _decode_result = msgspec.msgpack.Decoder(reduce(or_, results.Result.__subclasses__())).decode
 
 
-def encode_call(call: Call) -> bytes:
-    """What a client submits."""
-    return _encode(call)
+def encode_call(call: Call, *, can_wait: bool = False) -> bytes:
+    """What a client submits. With *can_wait* it promises to repeat the call after EINPROGRESS.
+
+    Replicas of 0.3 refuse a call with a further field. So the flag is the longer form of the array's header, which they
+    accept, and which no client of 0.3 sends."""
+    data = _encode(call)
+    return _LONG_ARRAY + bytes([len(Call.__struct_fields__)]) + memoryview(data)[1:] if can_wait else data
+
+
+def can_wait(data: bytes) -> bool:
+    """Whether a call was encoded with this flag."""
+    return data.startswith(_LONG_ARRAY)
 
 
 def decode_call(data: bytes) -> Call | None:

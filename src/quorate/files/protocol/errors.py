@@ -29,6 +29,8 @@ class Errno(IntEnum):
     ETIME = 62
     """The call names a lease that has ended."""
     EOPNOTSUPP = 95
+    EINPROGRESS = 115
+    """A delegation is being recalled: repeat the call. Only a call that `can_wait` gets this answer."""
     ESTALE = 116
     """No inode has this number, or it is in a volume that the client may not use."""
     EDQUOT = 122

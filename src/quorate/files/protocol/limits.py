@@ -41,3 +41,7 @@ LEASE_SECONDS_MAX: Final = 600
 CLAIMS_OF_A_LEASE_MAX: Final = 4096
 """Held files and locks, together."""
 LOCKS_OF_A_FILE_MAX: Final = 1024
+
+DELEGATION_SECONDS: Final = 10
+DELEGATIONS_OF_A_VOLUME_MAX: Final = 64
+RETURNED_LOCKS_MAX: Final = 32

@@ -415,3 +415,50 @@ class WaitForLock(Operation[results.Done], frozen=True):
     inode: Number
     lock: LockRange
     is_waiting: bool = True
+
+
+# Delegations. Before state format 4 these are EINVAL.
+
+
+class GetDelegations(Query[results.Delegations], frozen=True):
+    """The delegations of the volume of an inode."""
+
+    inode: Number
+
+
+class SetDelegations(Operation[results.Delegations], frozen=True):
+    """Turn delegations on or off for the volume of an inode. For administrators."""
+
+    inode: Number
+    is_enabled: bool
+
+
+class Delegate(Operation[results.Delegation], frozen=True):
+    """Get or renew the lease's right to cache the volume of an inode. EAGAIN: not now. EOPNOTSUPP: it is turned off."""
+
+    inode: Number
+
+
+class CheckDelegation(Query[results.Done], frozen=True):
+    """EAGAIN unless the lease has a delegation that is not recalled."""
+
+    inode: Number
+
+
+class ReturnDelegation(Operation[results.Done], frozen=True):
+    """Give up the lease's delegation, if it has one. Hold the open files and return the locks first."""
+
+    inode: Number
+
+
+class DelegateLocks(Operation[results.Done], frozen=True):
+    """Let the volume's only holder grant a file's `fcntl` locks itself. EAGAIN if anybody else uses the file."""
+
+    inode: Number
+
+
+class ReturnLocks(Operation[results.Done], frozen=True):
+    """Undo `DelegateLocks`, if it is in force, and apply the requests that the holder has granted, in their order."""
+
+    inode: Number
+    locks: Annotated[tuple[LockRange, ...], Meta(max_length=limits.RETURNED_LOCKS_MAX)] = ()

@@ -202,3 +202,27 @@ class Conflict(Result, frozen=True):
     """A lock that is in the way, if there is one."""
 
     lock: HeldLock | None
+
+
+class Delegation(Result, frozen=True):
+    """The agreed times at which a delegation was granted or renewed, and at which it expires."""
+
+    begins: int
+    ends: int
+    is_unchanged: bool
+    """Whether only this lease has changed the volume since its previous delegation began."""
+
+
+class Holder(Struct, frozen=True, array_like=True):
+    """A lease that has not returned its delegation, which may have expired."""
+
+    lease: int
+    client: bytes
+    is_recalled: bool
+
+
+class Delegations(Result, frozen=True):
+    """Whether a volume grants delegations, and who has one."""
+
+    is_enabled: bool
+    holders: list[Holder]
