@@ -75,7 +75,13 @@ def test_an_ordinary_client_only_sees_its_volumes(rig, tmp_path):
     client = tmp_path / "camera"
     CliRunner().invoke(cli, ["client", "add", str(rig.client), "camera", f"--out={client}", "--prefix=taken"])
     assert [row["volume"] for row in volume(client, "list --json")] == ["taken"]
-    for line in ("add taken-2 --size 1G", "resize taken --size 1G", "remove taken --yes", "holders"):
+    for line in (
+        "add taken-2 --size 1G",
+        "resize taken --size 1G",
+        "remove taken --yes",
+        "holders",
+        "delegations taken --off",
+    ):
         assert "administrator" in volume(client, line, code=1)
 
 
@@ -100,3 +106,16 @@ def test_holders_are_shown_and_removal_asks_first(rig):
         assert (done.returncode, "busy" in volume(rig.client, "list")) == (code, bool(code))
     os.close(keyboard)
     os.close(terminal)
+
+
+def test_delegations_are_switched_and_their_holders_shown(rig):
+    assert volume(rig.client, "delegations taken --json") == {"volume": "taken", "enabled": True, "leases": []}
+    assert "are off" in volume(rig.client, "delegations taken --off")
+    assert "are on" in volume(rig.client, "delegations taken --on")
+    with connect_sync(rig.client) as client:
+        files = Files(client)
+        lease = files.run(op.BeginLease(600)).number
+        files.run(op.Delegate(op.FOUND), after=[op.GetRoot(b"taken")], lease=lease)
+        assert volume(rig.client, "delegations taken --json")["leases"] == [lease]
+        assert re.search(rf"{lease} +client .* taken", volume(rig.client, "holders"))
+        files.run(op.EndLease(), lease=lease)

@@ -22,6 +22,7 @@ from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import iso_time, print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError, RequestFailed
+from quorate.files.client import R
 from quorate.files.paths.connection import Connection
 from quorate.files.protocol import limits
 from quorate.files.protocol import operations as op
@@ -205,8 +206,12 @@ def remove(cluster: Connection, name: str, yes: bool, as_json: bool) -> None:
     if not yes:
         if not sys.stdin.isatty():
             raise ConfigurationError(f"there is no terminal to ask on: add --yes to remove {what}")
-        if users := sum(any(claim.volume == key for claim in _claims(cluster, lease)) for lease in leases):
-            click.echo(f"WARNING: it is in use by {counted(users, 'mount')}: see `quorate volume holders`", err=True)
+        users = {holder.lease for holder in _run_in(cluster, name, op.GetDelegations(op.FOUND)).holders}
+        users |= {one.number for one in leases if any(claim.volume == key for claim in _claims(cluster, one))}
+        if users:
+            click.echo(
+                f"WARNING: it is in use by {counted(len(users), 'mount')}: see `quorate volume holders`", err=True
+            )
         click.confirm(f"Remove {what}?", err=True, abort=True)
     cluster.run(op.RemoveVolume(key))
     if as_json:
@@ -216,11 +221,35 @@ def remove(cluster: Connection, name: str, yes: bool, as_json: bool) -> None:
 
 
 @volume.command(cls=ClusterCommand)
+@_connected
+@click.argument("name")
+@click.option("--on/--off", "is_enabled", default=None, help="Turn them on or off.  [default: unchanged]")
+def delegations(cluster: Connection, name: str, is_enabled: bool | None, as_json: bool) -> None:
+    """Show or set whether mounts may cache a volume while nobody else writes to it.
+
+    Delegations are on for new volumes. Turn them off where clients of Quorate 0.3 write.
+
+    \b
+    Example:  quorate volume delegations quorate-data default --on
+
+    Exit codes: 0 done; 1 it was refused, or the request timed out; 2 an argument is wrong.
+    """
+    operation = op.GetDelegations(op.FOUND) if is_enabled is None else op.SetDelegations(op.FOUND, is_enabled)
+    with _needing_format_4():
+        state = _run_in(cluster, name, operation)
+    if as_json:
+        print_json({"volume": name, "enabled": state.is_enabled, "leases": [one.lease for one in state.holders]})
+    else:
+        say(f"delegations of {name} are {'on' if state.is_enabled else 'off'}: {counted(len(state.holders), 'holder')}")
+
+
+@volume.command(cls=ClusterCommand)
 @_common_options
 def holders(directory: Path, timeout: float, as_json: bool) -> None:
-    """Show which clients hold leases, open files and locks.
+    """Show which clients hold leases, delegations, open files and locks.
 
     Each FUSE mount has one lease, unless its key is read-only. `find FOLDER -inum INODE` gives the path of a file.
+    The holder of a delegation does not report all its open files, and its locks may show as one on the whole file.
 
     \b
     Example:  quorate volume holders quorate-data
@@ -229,16 +258,18 @@ def holders(directory: Path, timeout: float, as_json: bool) -> None:
     """
     with _connect(directory, timeout) as cluster:
         found = [(lease, list(_claims(cluster, lease))) for lease in _leases(cluster)]
+        delegated = _delegated_volumes(cluster)
     clients = administer(directory, timeout, lambda access: access.rows())
     names = {row.grant.public_key: row.grant.name for row in clients}
     rows = [_describe(lease, names.get(lease.client, lease.client.hex()), claims) for lease, claims in found]
+    rows = [{**row, "delegations": delegated.get(row["lease"], [])} for row in rows]
     if as_json:
         print_json(rows)
     else:
         _print_holders(rows)
 
 
-def _run_in(cluster: Connection, name: str, operation: op.Operation[Space]) -> Space:
+def _run_in(cluster: Connection, name: str, operation: op.Operation[R]) -> R:
     """Run an operation if the volume exists. `FOUND` stands for its root."""
     return cluster.run(operation, after=[op.GetRoot(os.fsencode(name))])
 
@@ -248,8 +279,24 @@ def _space(cluster: Connection, name: str, uid: int | None = None) -> Space:
 
 
 def _leases(cluster: Connection) -> list[LeaseHolder]:
-    try:
+    with _needing_format_4():
         return cluster.run(op.ListLeases()).leases
+
+
+def _delegated_volumes(cluster: Connection) -> dict[int, list[str]]:
+    """By lease."""
+    volumes: dict[int, list[str]] = {}
+    for name in map(os.fsdecode, cluster.run(op.ListVolumes()).names):
+        with suppress(FileNotFoundError):  # removed meanwhile
+            for holder in _run_in(cluster, name, op.GetDelegations(op.FOUND)).holders:
+                volumes.setdefault(holder.lease, []).append(name)
+    return volumes
+
+
+@contextmanager
+def _needing_format_4() -> Iterator[None]:
+    try:
+        yield
     except OSError as error:
         if error.errno == errno.EINVAL:
             raise RequestFailed("this command needs state format 4: run `quorate upgrade`") from None
@@ -309,9 +356,9 @@ def _print_holders(rows: list[dict[str, Any]]) -> None:
     for row in rows:
         holder = [str(row["lease"]), row["client"]]
         files = ", ".join(f"{count:,} in {name}" for name, count in row["open_files"].items())
-        leases.append([*holder, row["expires"], files or "-"])
+        leases.append([*holder, row["expires"], files or "-", ", ".join(row["delegations"]) or "-"])
         locks += [[*holder, *("end" if cell is None else str(cell) for cell in one.values())] for one in row["locks"]]
-    print_table(["lease", "client", "expires", "open files"], leases)
+    print_table(["lease", "client", "expires", "open files", "delegations"], leases)
     if locks:
         say()
         print_table(["lease", "client", "volume", "inode", "lock", "mode", "first byte", "last byte", "pid"], locks)

@@ -206,6 +206,14 @@ class Mount(Cluster):
         await self.lease.release(inode)
 
 
+def simulate(seed, scenario):
+    loop = asyncio.SelectorEventLoop(time := SimulatedTime())
+    loop.time = lambda: time.now
+    with asyncio.Runner(loop_factory=lambda: loop) as runner:
+        runner.run(scenario(world := World(seed, time)))
+    return world
+
+
 @pytest.mark.parametrize("seeds", [range(8), pytest.param(range(8, 60), marks=pytest.mark.long)], ids=["few", "many"])
 def test_no_history_shows_a_stale_answer_or_loses_a_file_or_a_lock(seeds, monkeypatch):
     monkeypatch.setattr(cached_inode, "CHUNK_BYTES", 8)
@@ -215,10 +223,45 @@ def test_no_history_shows_a_stale_answer_or_loses_a_file_or_a_lock(seeds, monkey
     for seed in seeds:
         print("seed", seed)
         monkeypatch.setattr(volume_cache, "BYTES_MAX", 1 << 20 if seed % 3 else 12_000)
-        loop = asyncio.SelectorEventLoop(time := SimulatedTime())
-        loop.time = lambda time=time: time.now
-        with asyncio.Runner(loop_factory=lambda loop=loop: loop) as runner:
-            runner.run((world := World(seed, time)).play())
-        happened += world.happened
+        happened += simulate(seed, World.play).happened
     cached = [f"cached {kind}" for kind in ("Lookup", "GetAttributes", "Read", "ReadDirectory", "ListXattrs")]
     assert {*cached, "EINPROGRESS", "ETIME", "ReturnDelegation", "DelegateLocks"} <= set(happened)
+
+
+async def idle_mount(world):
+    mount = Mount(world, asyncio)
+    mount.is_idle = True
+    mount.clock.wall_time = lambda: int((world.epoch + world.time.now) * 1e9)
+    await asyncio.sleep(10)
+    return mount
+
+
+@pytest.mark.parametrize("offset", [-3, 0, SKEW])
+def test_a_holder_that_is_cut_off_stops_caching_before_the_agreed_time_can_end_its_delegation(offset):
+    async def scenario(world):
+        world.offset = offset
+        mount = await idle_mount(world)
+        assert await mount.delegation.acquire()
+        mount.paused_until, world.offset = world.time.now + 60, SKEW
+        while is_refusal(world.execute(encode_call(Call(op.Create(op.ROOT, b"a")), can_wait=True))):
+            await asyncio.sleep(0.1)
+        assert not mount.delegation.is_valid
+
+    simulate(0, scenario)
+
+
+@pytest.mark.parametrize("is_changed", [False, True])
+def test_an_idle_holder_returns_its_delegation_and_keeps_its_cache_unless_others_write(is_changed):
+    async def scenario(world):
+        mount = await idle_mount(world)
+        await mount.run(page_query(op.ROOT))
+        await asyncio.sleep(10)
+        assert not world.machine.run(op.GetDelegations(op.ROOT)).holders
+        if is_changed:
+            world.machine.create()
+        await asyncio.sleep(10)
+        assert len((await mount.run(page_query(op.ROOT))).entries) == 3 + is_changed
+        assert mount.delegation.is_valid
+        assert world.happened["ReadDirectory"] == 1 + is_changed
+
+    simulate(0, scenario)

@@ -51,8 +51,7 @@ class Cluster(Calls):
             if outcome is not None:
                 self.clock.learn(operation, outcome, self.clock.uptime())
                 return cast(R, outcome)
-            if isinstance(operation, ReadDirectory):  # lookups of its names usually follow
-                operation = replace(operation, with_attributes=True)
+            return cast(R, await super().run(_with_attributes(operation), caller, lease=lease))
         return await super().run(operation, caller, after, lease)
 
     async def _from_cache(self, query: Operation[Result], caller: Caller) -> Result | Errno | None:
@@ -102,3 +101,8 @@ class Cluster(Calls):
             self._is_silent = True
             remedy = "programs wait; `quorate doctor` says why. After a restore, mount again"
             log.warning("cluster-does-not-answer", extra={"fields": {"remedy": remedy}})
+
+
+def _with_attributes(query: Operation[Result]) -> Operation[Result]:
+    """A listing is usually followed by lookups of its names."""
+    return replace(query, with_attributes=True) if isinstance(query, ReadDirectory) else query

@@ -22,7 +22,7 @@ from quorate.files.fuse.volume_cache import ANY
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.limits import FILE_BYTES_MAX
-from quorate.files.protocol.results import Attributes, HeldLock
+from quorate.files.protocol.results import Attributes, HeldLock, Result
 
 _RENEWALS_A_TERM: Final = 6
 
@@ -90,11 +90,8 @@ class Lease:
 
     async def change(self, operation: op.Operation[R], author: Author, after: Steps = ()) -> R:
         """The result of a call that changes something. Raises EIO if its author may count on a lost lock."""
-        match operation:
-            case op.Unlink(directory, name) | op.Rename(new_directory=directory, new_name=name):
-                async with self._removing(directory, name):
-                    return (await self._run(operation, author, after))[0]
-        return (await self._run(operation, author, after))[0]
+        async with self._holding_removed(operation):
+            return (await self._run(operation, author, after))[0]
 
     async def ask(self, query: op.Query[R], inode: int, caller: Caller) -> R:
         """The result of a query about a file. Raises EIO if a lock on it is lost, as others may have written since."""
@@ -138,9 +135,14 @@ class Lease:
         return self._delegation.is_valid and len(self._held) < HOLDS_MAX
 
     @asynccontextmanager
-    async def _removing(self, directory: int, name: bytes) -> AsyncIterator[None]:
-        """The block may remove the file with this name. If that is open, the cluster has to know first."""
-        victims = self._cluster.cache.named(directory, name) if self._delegation.is_valid else {ANY}
+    async def _holding_removed(self, operation: op.Operation[Result]) -> AsyncIterator[None]:
+        """If the operation in the block may remove an open file, the cluster has to know of its hold first."""
+        match operation:
+            case op.Unlink(directory, name) | op.Rename(new_directory=directory, new_name=name):
+                victims = self._cluster.cache.named(directory, name) if self._delegation.is_valid else {ANY}
+            case _:
+                yield
+                return
         self._removals += 1
         try:
             await self._delegation.deferred.send_holds(self._held if ANY in victims else victims)
