@@ -89,7 +89,20 @@ def test_every_refusal_that_nfs_can_meet_has_a_status():
         return status_of(raised.value)
 
     of_locks_and_xattrs = {Errno.EAGAIN, Errno.ENOLCK, Errno.ETIME, Errno.ERANGE, Errno.ENODATA}
-    assert {refusal for refusal in Errno if status(refusal) is Status.IO} == of_locks_and_xattrs
+    raised = set(Errno) - {Errno.EINPROGRESS}  # the client repeats such a call
+    assert {refusal for refusal in raised if status(refusal) is Status.IO} == of_locks_and_xattrs
+
+
+def test_a_change_waits_for_the_recall_of_a_delegation(cluster, mount, monkeypatch):
+    async def return_it(seconds):
+        cluster.machine.run(op.ReturnDelegation(op.ROOT), lease=lease)
+
+    cluster.machine.run(op.Delegate(op.ROOT), lease=(lease := cluster.machine.run(op.BeginLease()).number))
+    monkeypatch.setattr("asyncio.sleep", return_it)
+
+    mount.ok(wire.MKDIR, mount.root, opaque(b"d"), sattr())
+
+    assert not cluster.machine.run(op.GetDelegations(op.ROOT)).holders
 
 
 @pytest.mark.parametrize(("failure", "status"), [(PermissionDenied(), 13), (OperationFailed(), 5)])
