@@ -79,11 +79,9 @@ def _on_a_file(random: Random) -> AnyOperation:
 def _under_a_lease(random: Random) -> AnyOperation:
     lock = op.LockRange(random.randrange(2), random.choice(list(op.LockKind)), random.randrange(9))
     choices: tuple[AnyOperation, ...] = (
-        op.Hold(FOUND),
+        op.Hold(FOUND) if lock.owner else op.Delegate(FOUND),
         op.SetLock(FOUND, lock),
         op.WaitForLock(FOUND, lock),
-        op.Delegate(FOUND),
-        op.ReturnDelegation(FOUND),
         op.RenewLease(1),
         op.EndLease(),
     )
