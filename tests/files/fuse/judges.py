@@ -9,6 +9,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from itertools import cycle
 from pathlib import Path
@@ -16,11 +17,15 @@ from tempfile import TemporaryDirectory
 
 import click
 
+from quorate import connect_sync
 from quorate.cli.common.options import Seconds
+from quorate.files.client import Files
+from quorate.files.protocol.operations import ROOT, GetDelegations, SetDelegations
 from quorate.lab.attack.members import make_laboratory
-from support.files.rig import Rig, kill, why_no_mount
+from support.files.rig import SECONDS, Rig, kill, why_no_mount
 
 HERE = Path(__file__).resolve().parent
+RECALL_SECONDS = 13
 LIES = (
     *("wrong-replies", "stale-answers", "withhold-replies", "equivocate", "forge-requests", "duplicate-requests"),
     *("wrong-time", "lying-checkpoint", "wrong-bodies", "mutate", "improvise"),
@@ -65,21 +70,37 @@ def pjdfstest(patterns: tuple[str, ...]) -> None:
 @click.option("--seed", type=click.IntRange(0), help="By default a new one.")
 @click.option("--every", default=20.0, show_default=True, type=Seconds(), help="Seconds from one fault to the next.")
 def fsx(operations: int, seed: int | None, every: float) -> None:
-    """Check each read of one file against a model, while the replicas in turn are killed or become traitors."""
+    """Check each read of one file against a model, while the replicas in turn are killed or become traitors, and a
+    second mount recalls the delegation."""
     seed = secrets.randbits(32) if seed is None else seed
     artifacts = HERE.parents[2] / "build" / "fsx"
     artifacts.mkdir(parents=True, exist_ok=True)
     click.echo(f"{operations} operations with seed {seed}")
-    with mounted() as (rig, folder):
+    with mounted() as (rig, folder), ThreadPoolExecutor() as pool:
+        other = rig.mount("other")
         options = ["-f", HERE / "fsx.toml", "-N", str(operations), "-S", str(seed), "-P", artifacts]
         began, judge = time.monotonic(), subprocess.Popen(["fsx", *options, folder / "file"])
+        recalls = pool.submit(force_recalls, rig, other, judge)
         try:
             faults = harm_in_turn(rig, judge, every)
         finally:
             kill(judge)
+    click.echo(f"{recalls.result()} recalls")
     kills = faults["killed"]
     click.echo(f"{time.monotonic() - began:.0f} seconds, {kills} kills, {faults.total() - kills} traitors")
     sys.exit(1 if judge.returncode else 0)
+
+
+def force_recalls(rig: Rig, other: Path, judge: subprocess.Popen[bytes]) -> int:
+    """Change the volume now and then, until the judge ends. Returns how often it had a holder."""
+    recalls = 0
+    with connect_sync(rig.client, wait_seconds=SECONDS) as client:
+        files = Files(client)
+        while not ends_within(judge, RECALL_SECONDS):
+            recalls += bool(files.run(GetDelegations(ROOT)).holders)
+            (other / "recall").touch()
+            files.run(SetDelegations(ROOT, is_enabled=True))  # ends the pause after a slow recall
+    return recalls
 
 
 def harm_in_turn(rig: Rig, judge: subprocess.Popen[bytes], every: float) -> Counter[str]:
