@@ -127,3 +127,24 @@ def test_a_failure_is_not_kept(run, file):
         assert await file.read(0, 3) == file.data[:3]
 
     run(scenario())
+
+
+def test_a_few_long_sequential_reads_use_large_extents_until_their_file_changes(run, file):
+    async def largest_extent(cache):
+        file.cache = cache
+        file.asked.clear()
+        assert await file.read_all(1 << 17) == file.data
+        assert sum(file.asked) < 1.1 * len(file.data)
+        return max(file.asked)
+
+    async def scenario():
+        file.put(file.data * 5)
+        extents = Extents(streams_max=1)
+        first = Cache(extents)
+        assert await largest_extent(first) == 1 << 20
+        assert len(file.asked) < 35
+        assert await largest_extent(Cache(extents)) == 1 << 17
+        first.doubt()
+        assert await largest_extent(Cache(extents)) == 1 << 20
+
+    run(scenario())

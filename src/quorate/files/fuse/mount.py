@@ -21,6 +21,7 @@ from quorate.files.fuse.job import Volume
 from quorate.files.fuse.kernel_cache import KernelCache
 from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.open_files import OpenFiles
+from quorate.files.fuse.reading import STREAMS_MAX
 from quorate.files.fuse.room import Room
 from quorate.files.fuse.root import Root
 from quorate.files.fuse.server import Server
@@ -63,7 +64,9 @@ async def open_volume(client: AsyncClient, wanted: Wanted) -> Volume:
     except OSError as error:
         if not isinstance(error.__cause__, PermissionDenied):
             raise RequestFailed(f"the cluster gives this mount no lease: {error.strerror}") from None
-    return Volume(root, cluster, lease, OpenFiles(lease, batch_bytes), Room(cluster, top.inode))
+    fits_large_extents = client.configuration.settings.reply_bytes_max >= TRANSFER_BYTES_MAX + _CALL_OVERHEAD_BYTES
+    open_files = OpenFiles(lease, batch_bytes, STREAMS_MAX if fits_large_extents else 0)
+    return Volume(root, cluster, lease, open_files, Room(cluster, top.inode))
 
 
 async def _find_root(files: AsyncFiles, name: str) -> Attributes:

@@ -18,7 +18,7 @@ from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.listings import Listings
 from quorate.files.fuse.moves import Moves
 from quorate.files.fuse.pages import CachedPages
-from quorate.files.fuse.reading import Cache, Extents
+from quorate.files.fuse.reading import STREAMS_MAX, Cache, Extents
 from quorate.files.fuse.second_tries import SecondTries
 from quorate.files.fuse.special_files import SpecialFiles
 from quorate.files.fuse.write_calls import WriteCalls
@@ -88,13 +88,13 @@ class Handle:
 class OpenFiles:
     """The table of handles. A call carries up to *batch_bytes* of gathered writes."""
 
-    def __init__(self, lease: Lease, batch_bytes: int) -> None:
+    def __init__(self, lease: Lease, batch_bytes: int, streams_max: int = STREAMS_MAX) -> None:
         self._lease = lease
         self._batch_bytes = batch_bytes
         self._numbers: Iterator[int] = count(1)
         self._handles: dict[int, Handle] = {}
         self._files: dict[int, OpenFile] = {}
-        self._extents = Extents()
+        self._extents = Extents(streams_max)
         self.unwritten: Final[dict[int, int]] = {}
         """By inode: the bytes that programs have written and the cluster has not answered."""
         self.unwritten_pieces = 0

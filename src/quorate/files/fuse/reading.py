@@ -13,7 +13,7 @@ from time import monotonic
 from typing import Any, Final, NamedTuple
 
 from quorate.files.fuse.wire import CACHE_SECONDS, TRANSFER_BYTES
-from quorate.files.protocol.limits import FILE_BYTES_MAX
+from quorate.files.protocol.limits import FILE_BYTES_MAX, TRANSFER_BYTES_MAX
 from quorate.files.protocol.results import Data
 
 Ask = Callable[[int, int], Coroutine[Any, Any, Data]]
@@ -25,6 +25,10 @@ _UNIT: Final = 16 << 10
 _UNITS_MAX: Final = TRANSFER_BYTES // _UNIT
 """Extents end at multiples of this, and so with a block of the store."""
 _AHEAD_BYTES_MAX: Final = 1 << 20
+STREAMS_MAX: Final = 4
+"""Maximum number of files that are read in large extents. With more, what is read ahead would be evicted unread."""
+_STREAM_AFTER_BYTES: Final = 2 << 20
+_STREAM_AHEAD_BYTES: Final = 6 << 20
 _AWAITED_MAX: Final = 24
 """With so many extents on their way, nothing is read ahead. That leaves room for the calls that programs wait for."""
 
@@ -50,7 +54,10 @@ class _Extent:
 class Extents:
     """Those of all files. Beyond the limit, the oldest go."""
 
-    def __init__(self) -> None:
+    def __init__(self, streams_max: int = STREAMS_MAX) -> None:
+        self.streams_max: Final = streams_max
+        self.streams: Final[set[Cache]] = set()
+        """The files of which much has been read in sequence, without a change in between."""
         self.awaited = 0
         self._kept: dict[_Extent, None] = {}
         self._bytes = 0
@@ -80,13 +87,17 @@ class Cache:
         self._latest = _Sighting(0.0, 0, 0)
         self._run = range(0)
         """The bytes that were last read one after the other."""
+        self._streamed = 0
+        """How many of them were read since the last doubt."""
 
     def doubt(self) -> None:
         """The file may have changed. Later reads rely on nothing that was asked before now."""
         self._doubted_at = monotonic()
+        self._end_stream()
 
     def clear(self) -> None:
         """When no program reads any more."""
+        self._end_stream()
         for extent in set(self._by_unit.values()):
             self.drop(extent)
             extent.answer.cancel()
@@ -101,9 +112,7 @@ class Cache:
     async def read(self, offset: int, count: int, ask: Ask) -> bytes:
         """Fewer bytes than *count* mean that the file ended there."""
         since, end = max(self._doubted_at, monotonic() - CACHE_SECONDS), min(offset + count, FILE_BYTES_MAX)
-        ahead = min(2 * len(self._run), _AHEAD_BYTES_MAX) if offset == self._run.stop else 0
-        self._run = range(self._run.start if ahead else offset, end)
-        parts = []
+        ahead, parts = self._plan_ahead(offset, end), []
         while offset < end:
             extent = self._by_unit.get(offset // _UNIT)
             if extent is None or self._is_stale(extent, since):
@@ -118,6 +127,23 @@ class Cache:
             parts.append(data[offset - start : stop - start])
             offset = stop if start + len(data) >= stop else end
         return b"".join(parts)
+
+    def _plan_ahead(self, offset: int, end: int) -> int:
+        """Note a read. Returns how many bytes to read ahead of it."""
+        ahead = min(2 * len(self._run), _AHEAD_BYTES_MAX) if offset == self._run.stop else 0
+        self._run = range(self._run.start if ahead else offset, end)
+        if not ahead:
+            self._end_stream()
+        self._streamed += end - offset
+        if self._streamed > _STREAM_AFTER_BYTES and len(self._extents.streams) < self._extents.streams_max:
+            self._extents.streams.add(self)
+        if self in self._extents.streams:  # up to the end of a large extent
+            return _STREAM_AHEAD_BYTES + -end % TRANSFER_BYTES_MAX
+        return ahead
+
+    def _end_stream(self) -> None:
+        self._streamed = 0
+        self._extents.streams.discard(self)
 
     def _is_stale(self, extent: _Extent, since: float) -> bool:
         """Whether a read cannot use it that must show the file as it was at *since*, or later."""
@@ -140,7 +166,8 @@ class Cache:
     def _fetch(self, offset: int, end: int, since: float, ask: Ask) -> _Extent:
         """Ask for the unit at *offset*, and for those after it that are missing."""
         first = offset // _UNIT
-        stop, limit = first + 1, min(-(-end // _UNIT), first - first % _UNITS_MAX + _UNITS_MAX)
+        width = TRANSFER_BYTES_MAX // _UNIT if self in self._extents.streams else _UNITS_MAX
+        stop, limit = first + 1, min(-(-end // _UNIT), first - first % width + width)
         while stop < limit and (stop not in self._by_unit or self._is_stale(self._by_unit[stop], since)):
             stop += 1
         units = range(first, stop)
