@@ -188,6 +188,8 @@ def mount_at(path: Path) -> Mount | None:
     """The topmost mount on a full path. Unlike `os.path.ismount`, this finds bind mounts, and does not touch them."""
     with suppress(OSError):
         for line in reversed(os.fsdecode(Path("/proc/self/mounts").read_bytes()).split("\n")[:-1]):
+            if "\\" not in line and str(path) not in line:  # every status report gets here, and unescaping is slow
+                continue
             fields = (re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), field) for field in line.split(" "))
             source, place, kind, options, *_ = fields
             if place == str(path):

@@ -8,9 +8,11 @@ from types import SimpleNamespace
 import pytest
 
 from quorate.admin import supervisor
+from quorate.admin.standing import Standing
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.monitor.answers import NoAnswer
+from support.answers import answers_of, parsed
 
 
 def test_a_failure_to_watch_is_told_once_and_ends_nothing(tmp_path, monkeypatch, capsys):
@@ -63,3 +65,16 @@ def test_a_lab_suggests_an_attack_only_if_its_service_has_a_workload(tmp_path, s
         return list(supervisor.Supervisor(cluster, {}, print, None, "warning", is_laboratory=True)._examples())
 
     assert any(" attack " in example for example in asyncio.run(examples())) == can_be_attacked
+
+
+@pytest.mark.parametrize(
+    "change", [{}, {"last_executed": 131}, {"view": 1}, {"is_waiting": True}, {"status": "recovering"}, None]
+)
+def test_a_cluster_is_idle_only_if_every_replica_is(cluster_folder, change):
+    before, after = answers_of(4), answers_of(4)
+    after[2] |= change or {}
+    answers = parsed(after)
+    if change is None:
+        answers[2] = NoAnswer("unreachable")
+    earlier, later = (Standing(cluster_folder.configuration, one) for one in (parsed(before), answers))
+    assert later.is_idle_since(earlier) == (change == {})

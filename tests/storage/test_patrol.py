@@ -10,6 +10,7 @@ import pytest
 from quorate.messages.records import DecidedRecord
 from quorate.storage.log_file import VOTES, Owner
 from quorate.storage.patrol import Patrol
+from quorate.storage.sectors import SECTOR, decode_sector, encode_group, group_numbers
 from quorate.storage.state import Leaves, StateLog
 from quorate.storage.votes import FileJournal
 
@@ -151,3 +152,11 @@ def test_a_sector_that_is_being_overwritten_is_not_rotten(tmp_path: Path, owner:
 
     assert str(Patrol(VOTES, settle=lambda: None).look(files, PIECE)).endswith("sector 2 is rotten")
     assert Patrol(VOTES, settle=lambda: spoil(journal.path, 1100)).look(files, PIECE) is None
+
+
+def test_group_numbers_agree_with_decoded_sectors() -> None:
+    good = encode_group(7, 2**40, 1, b"vote")
+    flipped = [good[:at] + bytes([good[at] ^ 1]) + good[at + 1 :] for at in range(SECTOR)]
+    sectors = [good, bytes(SECTOR), encode_group(8, 3, 1, b"other file"), *flipped, good, good[:100]]
+    decoded = [decode_sector(7, raw, SECTOR) for raw in sectors]
+    assert group_numbers(7, b"".join(sectors), SECTOR) == [one and one.group for one in decoded]

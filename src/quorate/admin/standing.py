@@ -17,6 +17,7 @@ from quorate.config import ClusterConfiguration, Member, Settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, MalformedMessage, RequestFailed, RequestTimeout
 from quorate.messages.members import Membership, decode_members
+from quorate.messages.report import NORMAL
 from quorate.monitor.answers import Answer, NoAnswer
 from quorate.monitor.disks import is_full
 from quorate.monitor.health import assess, may_vote
@@ -120,6 +121,12 @@ class Standing:
         """The version of the classes that was approved last, where that takes several administrators."""
         told = Counter(answer.approved_version for answer in self._answers)
         return next((version for version, count in told.items() if version and count > self.report.f), None)
+
+    def is_idle_since(self, earlier: Standing) -> bool:
+        """Whether all replicas work, have nothing to do, and have done nothing since an earlier survey."""
+        positions = [[(one.view, one.last_executed) for one in survey._answers] for survey in (self, earlier)]
+        idle = [one for one in self._answers if one.status == NORMAL and not (one.is_waiting or one.change)]
+        return len(idle) == len(self.answers) and positions[0] == positions[1]
 
     def has_given_up(self, since: int) -> bool:
         """Whether f + 1 replicas are past the acceptance of a change, and have it no more."""

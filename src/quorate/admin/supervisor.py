@@ -51,6 +51,7 @@ REPLICA_COMMAND: Final = "replica"
 LAB_COMMAND: Final = "lab-replica"
 _POLL_SECONDS: Final = 0.1
 _WATCH_SECONDS: Final = 0.5
+_IDLE_WATCH_SECONDS: Final = 3.0
 _ANSWER_SECONDS: Final = 1.0
 _SWITCH_SECONDS: Final = 10.0
 OK: Final = 0
@@ -100,6 +101,7 @@ class Supervisor:
         self._is_starting = True
         self._primary = 0
         self._output = MergedOutput(0)
+        self._replica_exited = asyncio.Event()
         self._relays: set[asyncio.Task[None]] = set()
 
     @property
@@ -410,10 +412,15 @@ class Supervisor:
         """Report when the replicas have elected a new primary, have a new configuration, or have diverged."""
         number, view = self._cluster.configuration.number, self._cluster.configuration.first_view
         trouble, divergence = "", DivergenceWatch()
+        previous, is_idle = None, False
         while True:
-            await asyncio.sleep(_WATCH_SECONDS)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_IDLE_WATCH_SECONDS if is_idle else _WATCH_SECONDS):
+                    await self._replica_exited.wait()
+            self._replica_exited.clear()
             try:
                 standing = await self._look(client)
+                previous, is_idle = standing, previous is not None and standing.is_idle_since(previous)
                 for one in await divergence.news(client, standing.answers):
                     text = f"PROBLEM: {printable(one.with_remedy(self._cluster.path))}"
                     self._emit("diverged", text, call=one.call, sequence_number=one.sequence_number)
@@ -433,6 +440,7 @@ class Supervisor:
     # --------------------------------------------------------------------------------------------- endings
 
     def _replica_ended(self, child: Child) -> None:
+        self._replica_exited.set()
         plan = self._plan()
         if child.process.returncode == LEFT:
             self._emit("replica-left", f"{child.name} has left", pid=child.pid)

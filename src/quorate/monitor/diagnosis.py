@@ -128,6 +128,8 @@ def differing_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator
 def differing_settings(replicas: Sequence[Replica]) -> Iterator[tuple[str, str]]:
     """The names of the settings that differ, and how they do."""
     told = {replica.id: replica.settings for replica in replicas}
+    if all(each == replicas[0].settings for each in told.values()):
+        return
     for name in sorted({name for each in told.values() for name in each}):
         groups = group_by_value({replica: each[name] for replica, each in told.items() if name in each})
         if len(groups) > 1:

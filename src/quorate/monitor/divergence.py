@@ -11,6 +11,7 @@ import shlex
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -66,6 +67,9 @@ def _deviating(groups: Sequence[list[int]]) -> int:
 
 def differing_batches(checksums: Mapping[int, Mapping[str, str]], faults: int, after: int = 0) -> list[Divergence]:
     """The first batches above *after* whose checksums differ. Those that a liar could cause hide no others."""
+    pairs = set(chain.from_iterable(own.items() for own in checksums.values()))
+    if len(pairs) == len(dict(pairs)):  # the usual case: one checksum for each batch
+        return []
     told: dict[int, dict[int, str]] = {}
     for replica, own in checksums.items():
         for number, checksum in own.items():

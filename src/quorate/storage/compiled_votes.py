@@ -71,6 +71,11 @@ class CompiledJournal:
         """Have everything written into a new file."""
         self.writer.rewrite()
 
+    @property
+    def passes(self) -> int:
+        """Number of complete passes that `look` has made."""
+        return self._patrol.rounds
+
     def look(self, size: int) -> Damage | None:
         """Check the next piece of the file. A damaged file is written anew, as everything is in memory too."""
         before = self.writer.extent()

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from quorate import system
 from quorate.storage.log_file import Kind, check_header
-from quorate.storage.sectors import SECTOR, decode_sector
+from quorate.storage.sectors import SECTOR, group_numbers
 from quorate.storage.segments import Stretch
 
 
@@ -43,6 +43,7 @@ class Patrol:
         say where a stale sector means that a write was lost."""
         names = list(files)
         if not names:
+            self.rounds += 1
             return None
         if self._present not in files:
             self._begin(names[0])
@@ -77,27 +78,29 @@ class Patrol:
         number, what = check_header(header[:SECTOR], header[SECTOR:])
         if what is None and len(data) < size:
             what = "its end was cut off"
-        end = self._offset + len(data)
-        return what or self._check(
-            number, data, [one for one in stretches if one.begin < end and self._offset < one.end]
-        )
+        return what or self._check(number, data, stretches)
 
     def _check(self, number: int, data: bytes, stretches: Sequence[Stretch]) -> str | None:
         """Go on to the end of *data*, or to the sector that is wrong."""
         size = self._kind.sector
-        blank = bytes(size)
-        for start in range(0, len(data), size):
-            raw = data[start : start + size]
-            place = self._offset // size
-            if raw == blank:
+        blank, first = bytes(size), self._offset // size
+        groups = group_numbers(number, data, size)
+        stale = {
+            place
+            for begin, end, oldest in stretches
+            for place in range(max(first, begin // size), min(first + len(groups), end // size))
+            if (found := groups[place - first]) is not None and found < oldest
+        }
+        for place, group in enumerate(groups, first):
+            if group is None:
+                if not data.startswith(blank, (place - first) * size):
+                    return self._rot()
                 self._blank_at = place if self._blank_at is None else self._blank_at
-            elif (sector := decode_sector(number, raw, size)) is None:
-                return self._rot()
             elif self._blank_at is not None:
                 return f"sector {self._blank_at} is blank"
-            elif any(one.begin <= self._offset < one.end and sector.group < one.group for one in stretches):
+            elif place in stale:
                 return f"sector {place} is stale"
-            self._offset += len(raw)
+            self._offset += size
         return None
 
     def _rot(self) -> str:

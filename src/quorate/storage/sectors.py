@@ -19,7 +19,7 @@ less to read and write. They may be half written, and then count as rotten.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from struct import Struct
+from struct import Struct, iter_unpack
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from quorate import native
@@ -109,6 +109,17 @@ def decode_sector(file: int, raw: bytes, size: int) -> Sector | None:
         return None
     _, own, group, known, place, left = _HEADER.unpack_from(raw)
     return Sector(group, known, place, left, raw[_HEADER.size :]) if own == file else None
+
+
+def group_numbers(file: int, data: bytes, size: int) -> list[int | None]:
+    """The group of each sector in *data*, or None where `decode_sector` gives None. It builds no `Sector`."""
+    count, partial = divmod(len(data), size)
+    whole = data[: count * size]
+    bodies, headers = iter_unpack(f">I{size - _CHECKSUM_BYTES}s", whole), iter_unpack(f">4xIQ{size - 16}x", whole)
+    return [
+        group if own == file and crc32(covered) == checksum else None
+        for (checksum, covered), (own, group) in zip(bodies, headers, strict=True)
+    ] + [None] * bool(partial)
 
 
 def body_of(group: Iterable[Sector]) -> bytes:

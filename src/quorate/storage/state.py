@@ -161,6 +161,11 @@ class StateLog:
             del self._used[number], self._freed[number]
             self._damaged.discard(number)
 
+    @property
+    def passes(self) -> int:
+        """Number of complete passes that `look` has made."""
+        return self._patrol.rounds
+
     def look(self, size: int) -> Damage | None:
         """Check the next piece of the segments. If one is damaged, `write` asks for its leaves until all of them
         stand somewhere else. Then the segment is removed with the older ones."""

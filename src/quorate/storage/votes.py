@@ -111,6 +111,11 @@ class FileJournal:
         self._file, self._segments = file, segments
         self._is_in_doubt = False
 
+    @property
+    def passes(self) -> int:
+        """Number of complete passes that `look` has made."""
+        return self._patrol.rounds
+
     def look(self, size: int) -> Damage | None:
         """Check the next piece of the file. A damaged file is written anew, as everything is in memory too."""
         if self._segments is None:

@@ -351,3 +351,16 @@ def test_a_keeper_may_be_closed_just_before_work_is_queued(tmp_path, links, monk
 
     play(bench, script())
     assert finished == kept_in(tmp_path) == []
+
+
+def test_the_patrol_pauses_after_each_pass(tmp_path, links):
+    bench, passes = Bench(tmp_path, links.replica(1)), []
+
+    async def script():
+        for _ in range(keepers.PAUSE_INTERVALS + 2):
+            bench.keeper.look(3600)
+            await eventually(lambda: bench.keeper._looks == 0)
+            passes.append((bench.journal.passes, bench.states.passes))
+
+    play(bench, script())
+    assert passes == [(1, 1)] * (keepers.PAUSE_INTERVALS + 1) + [(2, 2)]

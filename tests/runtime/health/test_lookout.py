@@ -182,3 +182,19 @@ def test_a_disk_that_hangs_is_named(bench: Bench) -> None:
     assert bench.look() == bench.lookout.conditions == ["disk-hangs"]
     bench.disk = Disk()
     assert bench.look() == ["disk-hangs-ended"]
+
+
+def test_an_idle_replica_is_checked_once_a_second_but_disk_trouble_at_once(bench: Bench) -> None:
+    def poll() -> list[str]:
+        bench.time += SECOND // 4
+        bench.lookout.poll()
+        assert bench.lookout.stalled == 0
+        return bench.lookout.conditions
+
+    assert poll() == []
+    bench.report.disk_alarm = True
+    assert [poll() for _ in range(4)] == [[], [], [], ["disk-alarm"]]
+    bench.report.disk_alarm = False
+    assert poll() == []
+    bench.trouble = "full"
+    assert poll() == ["storage-trouble"]

@@ -32,6 +32,8 @@ ASYNC_SECONDS: Final = 0.005
 VOTES_A_LOOK: Final = 128 << 10
 STATE_A_LOOK: Final = 1 << 20
 """So many bytes of the files are read at a time. Votes that have to be written wait for that."""
+PAUSE_INTERVALS: Final = 40
+"""Number of intervals skipped after a pass. Small files would otherwise be read several times a second."""
 VOTES: Final = "votes"
 STATE: Final = "state"
 _Result = TypeVar("_Result")
@@ -45,6 +47,10 @@ class CheckedFile(Protocol):
     """What a keeper needs of a journal to check its file."""
 
     path: Path
+
+    @property
+    def passes(self) -> int:
+        """Number of complete passes that `look` has made."""
 
     def look(self, size: int) -> Damage | None:
         """Check the next piece of the file."""
@@ -69,6 +75,10 @@ class States(Protocol):
     def stabilise(self, sequence_number: int) -> None:
         """Nobody will go back behind this checkpoint."""
 
+    @property
+    def passes(self) -> int:
+        """Number of complete passes that `look` has made."""
+
     def look(self, size: int) -> Damage | None:
         """Check the next piece of the files."""
 
@@ -90,6 +100,8 @@ class Keeper:
         self._next_look: asyncio.TimerHandle | None = None
         self._looks = 0
         """The threads that are checking their files."""
+        self._passes = dict.fromkeys(self._writers, 0)
+        self._pauses = dict.fromkeys(self._writers, 0)
         self.damages: Counter[str] = Counter()
         """What was found damaged while the replica ran."""
         self.when_damaged: Callable[[str], None] = lambda what: None
@@ -127,12 +139,17 @@ class Keeper:
         loop = asyncio.get_running_loop()
         self._next_look = loop.call_later(every, self.look, every)
         if self._looks == 0 and not self._troubles:
-            self._looks = 2
-            for name, look, size in (
-                (VOTES, self._file.look, VOTES_A_LOOK),
-                (STATE, self._states.look, STATE_A_LOOK),
-            ):
-                self._submit(self._writers[name], self._look, name, partial(look, size), loop)
+            self._start_look(VOTES, self._file, VOTES_A_LOOK)
+            self._start_look(STATE, self._states, STATE_A_LOOK)
+
+    def _start_look(self, name: str, files: CheckedFile | States, size: int) -> None:
+        if files.passes != self._passes[name]:
+            self._passes[name], self._pauses[name] = files.passes, PAUSE_INTERVALS
+        if self._pauses[name]:
+            self._pauses[name] -= 1
+        else:
+            self._looks += 1
+            self._submit(self._writers[name], self._look, name, partial(files.look, size), asyncio.get_running_loop())
 
     def close(self) -> None:
         """Stop. What is being written is finished. What the disk refuses is given up."""

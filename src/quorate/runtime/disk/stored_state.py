@@ -25,6 +25,7 @@ class StoredStates:
 
     def __init__(self, tree: Tree, place: Path, records: Sequence[Record], is_synced: bool) -> None:
         self._tree = tree
+        self.passes = 0
         self._place = place
         self._is_synced = is_synced
         stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
@@ -68,6 +69,7 @@ class StoredStates:
 
     def look(self, size: int) -> None:
         """The rules have the store scrubbed, as only they can repair it."""
+        self.passes += 1
 
     def close(self) -> None:
         """Use the file no more."""

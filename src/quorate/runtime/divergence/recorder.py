@@ -75,6 +75,8 @@ class Recorder:
         self._service = unwrapped(service)
         self._disputed: set[int] = set()
         """The batches that clients have asked for. Replicas do not compare them with each other."""
+        self._checksums: dict[str, str] = {}
+        self._checksum_inputs: object = None
 
     def numbers(self) -> range:
         """The batches that can be compared, including one whose replay has stopped the replica."""
@@ -82,8 +84,13 @@ class Recorder:
         return range(core.log.low_watermark + 1, max(core.last_executed, core.replay.differs_at) + 1)
 
     def checksums(self) -> dict[str, str]:
-        """For the status report."""
-        return checksums_of(self._replica.core.replay, self.numbers())
+        """For the status report. They are recomputed only after a change."""
+        replay, numbers = self._replica.core.replay, self.numbers()
+        writes = None if replay.calls is None else list(map(replay.calls.checksum, numbers))
+        inputs = numbers, bytes(replay.ring or b""), writes
+        if inputs != self._checksum_inputs:
+            self._checksums, self._checksum_inputs = checksums_of(replay, numbers), inputs
+        return self._checksums
 
     def report(self, number: int, shows_data: bool) -> BatchReport | None:
         """What a batch did here; None: that is not known."""

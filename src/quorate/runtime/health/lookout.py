@@ -23,6 +23,8 @@ from quorate.runtime.telemetry import Fields, Telemetry
 LOOK_SECONDS: Final = 0.25
 """So often it checks. A disk that refuses is asked again after half a second, so no trouble is missed."""
 SECOND: Final = 1_000_000
+IDLE_INTERVAL: Final = SECOND
+"""Interval of the full check while nothing waits and nothing is wrong."""
 REMIND: Final = 600 * SECOND
 MINUTE: Final = 60 * SECOND
 STALLED: Final = 10 * SECOND
@@ -102,6 +104,7 @@ class Lookout:
         self._service = service
         self._executed = -1
         self._moved_at = clock.now()
+        self._idle_until = 0
         self._changes = 0
         self._changed_at: deque[int] = deque(maxlen=1000)
         self._checked_at = clock.now()
@@ -144,8 +147,16 @@ class Lookout:
     async def watch(self) -> None:
         """Check now and then, for ever."""
         while True:
-            self.look()
+            self.poll()
             await asyncio.sleep(LOOK_SECONDS)
+
+    def poll(self) -> None:
+        """Check if that is due. Time that was not observed does not count as stalled."""
+        now = self._clock.now()
+        if now < self._idle_until and self._sources.trouble() is None:
+            self._moved_at = now
+        else:
+            self.look()
 
     def look(self) -> None:
         """Check once, and log what is new."""
@@ -157,6 +168,7 @@ class Lookout:
             self._changed_at.append(now)
         self._changes = report.view_changes
         present = {condition.event: condition for condition in self._conditions(report)}
+        self._idle_until = 0 if present or report.is_waiting else now + IDLE_INTERVAL
         for event, condition in present.items():
             began, logged = self._standing.get(event, (now, None))
             if logged is None or now - logged >= REMIND:
