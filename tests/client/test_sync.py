@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import pytest
 
+from quorate.client import client_thread
 from quorate.client.aio import ClusterUnreachable
 from quorate.client.sync import Client, connect_sync
 from quorate.errors import ConfigurationError, OperationFailed, RequestFailed, RequestTimeout
@@ -55,6 +56,24 @@ def test_many_threads_share_a_client(client: Client) -> None:
         results = list(pool.map(client.invoke, operations))
 
     assert results == [b"done " + operation for operation in operations]
+
+
+def test_callers_that_wake_nobody_block_nobody(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    """As after Ctrl-C, or in a signal handler that makes a call of its own."""
+    monkeypatch.setattr(client_thread._Submitted, "result", client_thread.Job.result)
+    test_many_threads_share_a_client(client)
+
+
+def test_closing_wakes_callers_whose_results_have_arrived(client: Client, monkeypatch) -> None:
+    arrived = Event()
+    monkeypatch.setattr(client_thread._CallQueue, "wake_next", lambda _: arrived.set())
+    monkeypatch.setattr(client_thread, "_WAKE_ALL_SECONDS", 3600)
+    client._begin(lambda _: asyncio.Event().wait())  # a lone caller would be woken directly
+    with ThreadPoolExecutor(1) as pool:
+        call = pool.submit(client.invoke, b"a")
+        assert arrived.wait(60)
+        client.close()
+        assert call.result() == b"done a"
 
 
 def test_what_is_not_bytes_is_the_mistake_of_its_caller_alone(client: Client) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import AbstractAsyncContextManager, suppress
 from functools import partial
@@ -19,6 +20,7 @@ Work = Callable[[AsyncClient], Coroutine[Any, Any, _Result]]
 
 _WAS_CLOSED: Final = "the client was closed: the outcome is unknown"
 _PAUSE_SECONDS: Final = 2.0
+_WAKE_ALL_SECONDS: Final = 0.01
 _of_the_parent: Final[list[object]] = []
 """Objects that the parent's threads go on using. They must not be freed here: both processes share the connections,
 and that would end the parent's."""
@@ -56,14 +58,84 @@ class Job(Outcome[_Result]):
 class _Submitted(Job[bytes]):
     """The outcome of an operation. Satisfies `Receiver`."""
 
+    def __init__(self, queue: _CallQueue) -> None:
+        super().__init__(queue.loop, queue.jobs)
+        self._queue = queue
+
+    def result(self) -> bytes:
+        result = super().result()
+        self._queue.wake_next()
+        return result
+
     def done(self) -> bool:
         return self.is_done
 
     def set_result(self, result: bytes, /) -> None:
-        self.succeed(result)
+        self._result, self.is_done = result, True
+        self._queue.note_answer(self)
 
     def set_exception(self, exception: RequestFailed, /) -> None:
         self.fail(exception)
+
+
+class _CallQueue:
+    """Carries operations from calling threads to the event loop, and wakes the callers one after another.
+
+    Threads that wake together compete for the GIL, and their next calls arrive in many small requests. So each caller
+    wakes the next, and new calls wait for the last. A timer finishes that round if a caller is interrupted."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, jobs: set[Job[Any]], client: Outcome[AsyncClient]) -> None:
+        self.loop: Final = loop
+        self.jobs: Final = jobs
+        self._client = client
+        self._calls: deque[tuple[tuple[bytes, bool, _Submitted], float | None]] = deque()
+        self._answered: list[Job[bytes]] = []
+        self._sleepers: deque[Job[bytes]] = deque()
+
+    def put(self, operation: bytes, only_reads: bool, timeout: float | None) -> Job[bytes]:
+        """Called by any thread."""
+        job = _Submitted(self)
+        self._calls.append(((operation, only_reads, job), timeout))
+        if not self._sleepers:
+            self.loop.call_soon_threadsafe(self._send)
+        return job
+
+    def wake_next(self) -> None:
+        """Called by any thread."""
+        try:
+            while self._sleepers and not self._sleepers.popleft().notify():
+                pass
+            if self._calls and not self._sleepers:
+                self.loop.call_soon_threadsafe(self._send)
+        except (IndexError, RuntimeError):
+            pass  # another thread has taken the last sleeper, or the event loop is closed
+
+    def note_answer(self, job: Job[bytes]) -> None:
+        """Called in the event loop. The job stays in `jobs` until its caller is certain to be woken."""
+        if len(self.jobs) == 1:
+            self.jobs.discard(job)
+            job.notify()
+            return
+        if not self._answered:
+            self.loop.call_later(_WAKE_ALL_SECONDS, self._wake_all)
+        if not self._sleepers:
+            self.loop.call_soon(self.wake_next)
+        self._answered.append(job)
+        self._sleepers.append(job)
+
+    def _wake_all(self) -> None:
+        self._sleepers.clear()
+        for job in self._answered:
+            job.notify()
+        self.jobs.difference_update(self._answered)
+        self._answered.clear()
+        self._send()
+
+    def _send(self) -> None:
+        submit_all = self._client.result().submit_all
+        for _ in range(len(self._calls)):
+            call, timeout = self._calls.popleft()
+            submit_all((call,), timeout)
 
 
 class ClientThread:
@@ -75,6 +147,7 @@ class ClientThread:
         self._loop = uvloop.new_event_loop()
         self._stop = asyncio.Event()
         self._jobs: set[Job[Any]] = set()
+        self._queue = _CallQueue(self._loop, self._jobs, self.connected)
         start_real_thread(partial(self._run, connecting))
 
     def begin(self, work: Work[_Result]) -> Job[_Result]:
@@ -86,9 +159,7 @@ class ClientThread:
 
     def submit(self, operation: bytes, only_reads: bool, timeout: float | None) -> Job[bytes]:
         """Start an operation, as `AsyncClient.submit` does. This saves the task that `begin` makes."""
-        job = _Submitted(self._loop, self._jobs)
-        self._loop.call_soon_threadsafe(self.connected.result().submit_all, ((operation, only_reads, job),), timeout)
-        return job
+        return self._queue.put(operation, only_reads, timeout)
 
     def is_current(self) -> bool:
         """Whether the caller runs in this thread, as a finalizer may."""

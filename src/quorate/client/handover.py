@@ -83,9 +83,15 @@ class Outcome(Generic[_Result]):
     def _finish(self, error: BaseException | None) -> None:
         if not self.is_done:
             self.error, self.is_done = error, True
-            for listener in self._listeners.copy():
-                with suppress(RuntimeError):  # the listener's event loop is closed
-                    listener()
+        self.notify()
+
+    def notify(self) -> bool:
+        """Wake those who wait, once it is done. It may be repeated. Returns whether anybody was waiting."""
+        listeners = self._listeners.copy()
+        for listener in listeners:
+            with suppress(RuntimeError):  # it is awake already, or its event loop is closed
+                listener()
+        return bool(listeners)
 
     def result(self) -> _Result:
         """Wait for the result, or raise the error."""

@@ -69,6 +69,8 @@ def seconds_left(seconds: float | None) -> float | None:
 
 def seconds_to_send(seconds: float | None) -> float | None:
     """The same for a call that is about to be sent. Raises RequestTimeout if the time of a block is up already."""
+    if seconds is INVOKE_SECONDS and not _blocks.get():
+        return float(INVOKE_SECONDS)
     if _blocks.get() and seconds_left(None) == 0:
         raise RequestTimeout("the time of `quorate.timeout` was up before the call, so it was not sent")
     return seconds_left(seconds)

@@ -10,8 +10,8 @@ import inspect
 import sys
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
-from functools import cache, partial, wraps
-from types import FunctionType
+from functools import cache, wraps
+from types import FunctionType, MethodType
 from typing import Any, Final, Generic, NamedTuple, NoReturn, ParamSpec, Protocol, TypeVar, cast, get_args, get_origin
 from weakref import WeakKeyDictionary
 
@@ -35,6 +35,7 @@ from quorate.objects.exceptions import read_exception
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.lock_queues import TICKET, WAIT
 from quorate.objects.methods import Method
+from quorate.objects.stubs import NO_SCALAR, Stub
 from quorate.objects.tracebacks import LocalAnswer, format_frames
 from quorate.objects.values import codec
 from quorate.objects.values.hints import classes_of, type_of
@@ -46,6 +47,7 @@ _Result = TypeVar("_Result")
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
 _OPENED: Final = "__quorate_opened__"
+_ASK_LATER: Final = "__quorate_ask_later__"
 _WATCHED_AS: Final = "__quorate_watched_as__"
 IN_CLIENT: Final = "__quorate_in_client__"
 """The attribute of a method that a client does not simply send: its `InClient`."""
@@ -298,15 +300,21 @@ def results_of(calls: tuple[Pending[Any], ...], answer: bytes) -> list[Any]:
     return [call._result(value, has_types) for call, value in zip(calls, told.values, strict=True)]
 
 
-def perform(calls: tuple[Pending[Any], ...], ask: Callable[[bytes, bool], bytes]) -> list[Any]:
-    """Send calls as one operation, and return their results."""
-    answer = ask(*written(calls))
+def perform(
+    calls: tuple[Pending[Any], ...], ask: Callable[[bytes, bool], bytes], answer: bytes | None = None
+) -> list[Any]:
+    """Send calls as one operation, unless its *answer* is given, and return their results."""
+    if answer is None:
+        answer = ask(*written(calls))
     return results_of(calls, ask(*written(calls, has_types=False)) if refuses_types(calls, answer) else answer)
 
 
-async def perform_later(calls: tuple[Pending[Any], ...], ask: Callable[[bytes, bool], Awaitable[bytes]]) -> list[Any]:
+async def perform_later(
+    calls: tuple[Pending[Any], ...], ask: Callable[[bytes, bool], Awaitable[bytes]], answer: bytes | None = None
+) -> list[Any]:
     """The same for asyncio."""
-    answer = await ask(*written(calls))
+    if answer is None:
+        answer = await ask(*written(calls))
     return results_of(calls, await ask(*written(calls, has_types=False)) if refuses_types(calls, answer) else answer)
 
 
@@ -329,14 +337,14 @@ def aio(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, Awaitab
 
     Example: `balance = await quorate.aio(alice.deposit)(5)`"""
     in_client, opened = getattr(method, IN_CLIENT, None), getattr(method, "__self__", None)
-    if in_client is not None and cluster_of(opened) is not None:
-        return partial(in_client.later, opened)
+    later = getattr(method, _ASK_LATER, None) if in_client is None else in_client.later
+    if later is not None and cluster_of(opened) is not None:
+        return MethodType(later, opened)
 
-    async def later(*arguments: _Parameters.args, **named: _Parameters.kwargs) -> _Result:
-        pending = call(method, *arguments, **named)
-        return (await perform_later((pending,), pending.cluster.ask_later))[0]  # type: ignore[no-any-return]
+    async def refuse(*arguments: _Parameters.args, **named: _Parameters.kwargs) -> Any:
+        call(method, *arguments, **named)  # raises the TypeError that says why
 
-    return later
+    return refuse
 
 
 @cache
@@ -345,7 +353,9 @@ def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], Kind, 
     that the class was given, as `str` in `quorate.Queue[str]`: arguments and results are of these."""
     kind = kind_of(cls)
     given = dict(zip(getattr(cls, "__parameters__", ()), map(type_of, types), strict=False))
-    remote = {name: _remote(method) for name, method in (kind.methods_with(given) if given else kind.methods).items()}
+    scope = OpenScope([*with_their_fields(classes_of(given.values())), *kind.classes]) if given else kind.scope
+    methods = kind.methods_with(given) if given else kind.methods
+    remote = {name: _remote(Stub(kind.full_name, one, scope, is_generic=bool(given))) for name, one in methods.items()}
     names: dict[str, Any] = {
         name: property(function) if isinstance(getattr(cls, name), property) else function
         for name, function in remote.items()
@@ -357,7 +367,6 @@ def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], Kind, 
         names["__iter__"] = wraps(remote["__iter__"])(lambda self: iter(remote["__iter__"](self)))
     names |= {"__repr__": _describe, "__str__": _describe, "__eq__": _is_the_same, "__hash__": _hash}
     names["__setattr__"] = _setter_of(cls, remote)
-    scope = OpenScope([*with_their_fields(classes_of(given.values())), *kind.classes]) if given else kind.scope
     return type(cls.__name__, (_Unannounced, cls), names), kind, scope
 
 
@@ -370,19 +379,30 @@ class _Unannounced:
         pass
 
 
-def _remote(method: Method) -> Callable[..., Any]:
+def _remote(stub: Stub) -> Callable[..., Any]:
+    method = stub.method
+
     async def ask_later(self: Any, /, *arguments: Any, **named: Any) -> Any:
-        pending = self.__dict__[_OPENED].call(method, arguments, named)
-        return (await perform_later((pending,), pending.cluster.ask_later))[0]
+        opened, encoded, answer = self.__dict__[_OPENED], stub.write_arguments(arguments, named), None
+        if not _without_types:
+            answer = await opened.cluster.ask_later(stub.operation(opened.name, encoded), method.only_reads)
+            if (result := stub.read_scalar(answer)) is not NO_SCALAR:
+                return result
+        return (await perform_later((Pending(opened, method, encoded),), opened.cluster.ask_later, answer))[0]
 
     def ask(self: Any, /, *arguments: Any, **named: Any) -> Any:
-        pending = self.__dict__[_OPENED].call(method, arguments, named)
-        return perform((pending,), pending.cluster.ask)[0]
+        opened, encoded, answer = self.__dict__[_OPENED], stub.write_arguments(arguments, named), None
+        if not _without_types:
+            answer = opened.cluster.ask(stub.operation(opened.name, encoded), method.only_reads)
+            if (result := stub.read_scalar(answer)) is not NO_SCALAR:
+                return result
+        return perform((Pending(opened, method, encoded),), opened.cluster.ask, answer)[0]
 
     remote: Any = ask_later if method.is_async else ask
     if (in_client := getattr(method.function, IN_CLIENT, None)) is not None:
         remote = lambda self, /, *arguments, **named: in_client.blocking(self, *arguments, **named)  # noqa: E731
         setattr(remote, IN_CLIENT, in_client)
+    setattr(remote, _ASK_LATER, ask_later)
     remote.__name__, remote.__doc__ = method.name, method.function.__doc__
     remote.__quorate_method__ = method
     return cast(Callable[..., Any], remote)

@@ -1,0 +1,52 @@
+"""What a client prepares once for each method, so that a call with scalar values skips the general codec."""
+
+from __future__ import annotations
+
+from operator import contains
+from typing import Any, Final, Literal
+
+import msgspec
+
+from quorate.objects.calls import WITH_TYPES, encode_plain
+from quorate.objects.methods import Method
+from quorate.objects.values.hints import ANY
+from quorate.objects.values.scopes import Scope
+
+NO_SCALAR: Final = object()
+_SCALARS: Final = frozenset({type(None), bool, int, str, bytes})
+"""No `float`: the codec normalises NaN."""
+_decode_scalar: Final = msgspec.msgpack.Decoder(tuple[Literal[2], tuple[bool | int | float | str | None]]).decode
+"""Decodes a `ReturnedWithTypes`. msgspec allows no `bytes` beside `str`."""
+
+
+class Stub:
+    """Encodes the calls of one method. The results of a class that *is_generic* may need a conversion."""
+
+    def __init__(self, class_name: str, method: Method, scope: Scope, *, is_generic: bool) -> None:
+        self.method: Final = method
+        self._class_name = class_name
+        self._scope = scope
+        self._is_generic = is_generic
+        self._scalars = [_SCALARS if one is ANY else _SCALARS & one.exact for one in method.types.values()]
+        self._count = None if method.is_decorated else len(method.types)
+
+    def write_arguments(self, arguments: tuple[Any, ...], named: dict[str, Any]) -> bytes:
+        """The same bytes or error as from `Method.write_arguments`."""
+        method = self.method
+        if not named and len(arguments) == self._count and all(map(contains, self._scalars, map(type, arguments))):
+            try:
+                return encode_plain(dict(zip(method.types, arguments, strict=True)) if arguments else {})
+            except (OverflowError, UnicodeEncodeError):
+                pass  # the codec has forms for large numbers and lone surrogates
+        return method.write_arguments(method.bind(arguments, named), self._scope)
+
+    def operation(self, name: str, arguments: bytes) -> bytes:
+        """The operation that calls the method on the object *name*."""
+        return encode_plain((WITH_TYPES, (self._class_name, name, self.method.name, msgspec.Raw(arguments))))
+
+    def read_scalar(self, answer: bytes) -> Any:
+        """The result in an answer, or `NO_SCALAR` if it needs the general codec."""
+        try:
+            return NO_SCALAR if self._is_generic else _decode_scalar(answer)[1][0]
+        except (msgspec.DecodeError, UnicodeDecodeError):
+            return NO_SCALAR
