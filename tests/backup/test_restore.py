@@ -209,11 +209,13 @@ def test_a_damaged_backup_changes_nothing(own: ClusterFolder, own_file: Path, tm
     assert not (tmp_path / "new").exists()
 
 
-@pytest.mark.parametrize("step", ["write_storage", "read_back", "_list_clients", "sync_all"])
+@pytest.mark.parametrize(
+    ("step", "at"), [("write_storage", 3), ("read_back", 3), ("_list_clients", 1), ("sync_all", 1)]
+)
 def test_a_failure_leaves_no_new_folder(
-    file: Path, made: Made, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: str
+    file: Path, made: Made, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: str, at: int
 ) -> None:
-    monkeypatch.setattr(restoring, step, failing(getattr(restoring, step), 1 if step[1] in "ls" else 3))
+    monkeypatch.setattr(restoring, step, failing(getattr(restoring, step), at))
     with pytest.raises(ConfigurationError, match="No space left"):
         restore_new(file, tmp_path / "new", made.cluster.path)
     assert {path.name for path in tmp_path.iterdir()} == {"shop.backup"}
