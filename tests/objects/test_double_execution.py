@@ -8,12 +8,13 @@ import sys
 import time
 from datetime import datetime
 from email.utils import make_msgid
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 from uuid import uuid4
 
 import pytest
 
 import quorate
+from quorate.services import double_execution
 from quorate.testing import LocalCluster
 
 SOURCES = {
@@ -78,6 +79,22 @@ def test_a_replay_prints_nothing_and_makes_no_connection_that_the_test_has_mocke
         with pytest.raises(BlockingIOError):
             server.accept()
     assert (connect.call_count, capsys.readouterr().out) == (1, "notifying\n")
+
+
+def test_a_mock_that_outlives_the_test_sees_no_replay(monkeypatch):
+    monkeypatch.setitem(SOURCES, "mock", mock := Mock(return_value=1))
+    cluster = LocalCluster()
+    cluster.open(Event, "gig").draw("mock")
+    assert (cluster.find_nondeterminism(), mock.call_count) == ([], 1)
+
+
+def test_a_replay_that_blocks_without_the_patches_of_the_test_is_ended(monkeypatch):
+    monkeypatch.setattr(double_execution, "_STEP_SECONDS_MAX", 0.1)
+    monkeypatch.setitem(SOURCES, "wait", lambda: time.sleep(3600))
+    cluster = LocalCluster()
+    with patch("time.sleep"):
+        cluster.open(Event, "gig").draw("wait")
+    assert cluster.find_nondeterminism() == ["a call crashed or did not return when it was executed again"]
 
 
 USERS_TEST = """

@@ -1,28 +1,31 @@
 """Finds non-determinism in replicated classes by executing each call twice, on equal states.
 
-A test's calls are replayed after it has ended. Repeating them at once would disturb its mocks, counters and output.
+A test's calls are replayed after it has ended, in a forked process, so that its mocks and counters see each call once.
 The two executions are compared with each other and not with the original, since the test's patches may be gone.
 """
 
 from __future__ import annotations
 
+import gc
 import logging
+import os
+import signal
 import socket
 import subprocess
 import sys
 import time
 import warnings
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import AbstractContextManager, contextmanager, redirect_stderr, redirect_stdout, suppress
+from collections.abc import Callable, Iterable
+from contextlib import AbstractContextManager, suppress
 from functools import partial
 from io import StringIO
-from threading import get_ident
+from multiprocessing import Pipe
 from typing import Any, Final, NamedTuple, NoReturn, TypeVar
 from unittest.mock import patch
 
 from quorate.core.ports import Context
 from quorate.objects.classes import Kind
-from quorate.objects.code.environment import environment
+from quorate.objects.code.environment import set_portable
 from quorate.objects.naming import Fields, Target, targets_of
 from quorate.objects.rows import ChangedRows
 from quorate.objects.served import Served
@@ -30,6 +33,7 @@ from quorate.objects.timers import Timer
 from quorate.services.objects import ObjectsService
 
 _Result = TypeVar("_Result")
+_STEP_SECONDS_MAX: Final = 60
 _SKEW_SECONDS: Final = 400 * 86_400 + 3661
 """One execution sees a later clock, or a library that stores only the second or the date would go unnoticed."""
 
@@ -43,14 +47,35 @@ class Step(NamedTuple):
 
 def find_differences(kinds: dict[str, Kind], steps: Iterable[Step]) -> list[str]:
     """Replay *steps* from an empty state. Returns the first difference of each method."""
+    reader, writer = Pipe(duplex=False)
+    with reader, writer, warnings.catch_warnings(action="ignore"):  # Python warns of a fork if there are threads
+        if not (child := os.fork()):
+            try:
+                writer.send(_replay(kinds, steps))
+            finally:
+                os._exit(0)
+        try:
+            writer.close()
+            return list(reader.recv())
+        except EOFError:
+            return ["a call crashed or did not return when it was executed again"]
+        finally:
+            os.kill(child, signal.SIGKILL)
+            os.waitpid(child, 0)
+
+
+def _replay(kinds: dict[str, Kind], steps: Iterable[Step]) -> list[str]:
+    _isolate()
+    set_portable(True)
+    signal.signal(signal.SIGALRM, signal.SIG_DFL)
     service = _Twice(kinds)
-    with environment(is_portable=True), _isolated():
-        for operation, context in steps:
-            with suppress(Exception, SystemExit):  # as at a replica (GUARD-1)
-                if operation is None:
-                    service.tick(context)
-                else:
-                    service.go_on(operation, context)
+    for operation, context in steps:
+        signal.setitimer(signal.ITIMER_REAL, _STEP_SECONDS_MAX)
+        with suppress(Exception, SystemExit):  # as at a replica (GUARD-1)
+            if operation is None:
+                service.tick(context)
+            else:
+                service.go_on(operation, context)
     return list(service.differences.values())
 
 
@@ -107,43 +132,22 @@ class _Twice(ObjectsService):
         return f"stored different values in {', '.join(names)}" if names else "gave different results"
 
 
-def _patch_for_thread(owner: Any, name: str, replacement: Callable[..., Any]) -> AbstractContextManager[Any]:
-    original, thread = getattr(owner, name), get_ident()
-
-    def dispatch(*arguments: Any, **named: Any) -> Any:
-        return (replacement if get_ident() == thread else original)(*arguments, **named)
-
-    return patch.object(owner, name, dispatch)
-
-
-@contextmanager
-def _later_clock() -> Iterator[None]:
+def _later_clock() -> AbstractContextManager[Any]:
     seconds, nanoseconds = time.time, time.time_ns
-    with (
-        _patch_for_thread(time, "time", lambda: seconds() + _SKEW_SECONDS),
-        _patch_for_thread(time, "time_ns", lambda: nanoseconds() + _SKEW_SECONDS * 10**9),
-    ):
-        yield
+    return patch.multiple(
+        time, time=lambda: seconds() + _SKEW_SECONDS, time_ns=lambda: nanoseconds() + _SKEW_SECONDS * 10**9
+    )
 
 
 def _refuse(*_: object, **__: object) -> NoReturn:
     raise PermissionError("a replayed method may not connect or start a process")
 
 
-@contextmanager
-def _isolated() -> Iterator[None]:
-    """No output and no debugger. Nor does a mail go out that the test had mocked."""
-    disabled = logging.root.manager.disable
+def _isolate() -> None:
+    """No output and no debugger in this process. Nor does a mail go out that the test had mocked."""
+    gc.freeze()  # the finalizers of the parent's objects must not run here
     logging.disable()
-    try:
-        with (
-            redirect_stdout(StringIO()),
-            redirect_stderr(StringIO()),
-            warnings.catch_warnings(action="ignore"),
-            _patch_for_thread(sys, "breakpointhook", lambda *_, **__: None),
-            _patch_for_thread(socket.socket, "connect", _refuse),
-            _patch_for_thread(subprocess.Popen, "__init__", _refuse),
-        ):
-            yield
-    finally:
-        logging.disable(disabled)
+    sys.stdout = sys.stderr = StringIO()
+    sys.breakpointhook = lambda *_, **__: None
+    patch.object(socket.socket, "connect", _refuse).start()
+    patch.object(subprocess.Popen, "__init__", _refuse).start()
