@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import shutil
 from collections import Counter
 from collections.abc import Iterator
@@ -29,6 +30,7 @@ from quorate.runtime.disk.results_file import RESULTS_FILE
 from quorate.runtime.disk.skipped import read_skipped
 from quorate.runtime.divergence.recorder import Saved, read_saved
 from quorate.runtime.divergence.reports import checksums_of, report_operations
+from quorate.runtime.lifetime import has_started
 from quorate.services.registry import has_classes
 
 BACKUP_FILE: Final = "repair.backup"
@@ -70,6 +72,7 @@ def repair_cluster(cluster: ClusterFolder, replica_id: int, passphrase_of: Passp
         raise ConfigurationError(f"there is no replica {replica_id}: choose one from 0 to {replicas - 1}")
     if cluster.configuration.settings.durability == "memory":
         raise ConfigurationError('with durability = "memory" no state is left to repair: `quorate up` starts empty')
+    _refuse_repetition(cluster)
     _refuse_endless_batch(cluster)
     with _keeping_folders(cluster) as old:
         with put_in_place(old / BACKUP_FILE, False) as file:
@@ -78,6 +81,16 @@ def repair_cluster(cluster: ClusterFolder, replica_id: int, passphrase_of: Passp
             anchor, choices = anchor_of(reader, cluster.path, None), Choices(adopts=True, checks_upgrade=True)
             restorer = Restorer(reader, anchor, lambda _: None, passphrase_of, choices)
             return Repaired(restorer.into_cluster(cluster.path, may_replace=True), old, made.remarks)
+
+
+def _refuse_repetition(cluster: ClusterFolder) -> None:
+    configuration, path = cluster.configuration, shlex.quote(str(cluster.path))
+    if configuration.restored and not any(has_started(one, configuration.incarnation) for one in cluster.replicas()):
+        raise ConfigurationError(
+            f"{path} has not run since it was repaired or restored. If its replicas ran elsewhere, bring their "
+            f"folders. Otherwise start it; or, to choose another replica, undo the last repair with "
+            f"`cp -a {path}/before-repair-N/* {path}`"
+        )
 
 
 def _refuse_endless_batch(cluster: ClusterFolder) -> None:
@@ -89,9 +102,8 @@ def _refuse_endless_batch(cluster: ClusterFolder) -> None:
         is_skipped = any(batch in read_skipped(folder, incarnation) for folder in folders)
         number = batch.sequence_number
         if replicas > quorums_of(len(folders)).faults and not is_skipped and all(one.done < number for one in notes):
-            raise ConfigurationError(
-                f"no replica has finished batch {number}: run `quorate skip {cluster.path} {number}` first"
-            )
+            skip = f"quorate skip {shlex.quote(str(cluster.path))} {number}"
+            raise ConfigurationError(f"no replica has finished batch {number}: run `{skip}` first")
 
 
 @contextmanager

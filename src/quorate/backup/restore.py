@@ -9,6 +9,7 @@ recoveries of the old one, which say from where on a replica's signatures and ke
 from __future__ import annotations
 
 import secrets
+import shlex
 import shutil
 import time
 from collections.abc import Callable, Sequence
@@ -186,7 +187,8 @@ class Restorer:
                 if isinstance(error, OSError):
                     raise ConfigurationError(f"{directory} is as it was: {error.strerror or error}") from error
                 raise
-            _change_over(cluster, restored.cluster.configuration)
+            command = ["quorate", "restore", self._reader.name, str(directory), "--replace"]
+            _change_over(cluster, restored.cluster.configuration, command + ["--adopt"] * self._choices.adopts)
         return restored._replace(has_new_authority=has_new_authority)
 
     def _authorities(self) -> str:
@@ -441,6 +443,12 @@ def _write_clients(cluster: ClusterFolder) -> None:
             replace_file(folder / CLUSTER_FILE, render_configuration(listed), 0o644)
 
 
+def refuse_unfinished(directory: FilePath) -> None:
+    """Raise ConfigurationError if a restore into this cluster was interrupted."""
+    if (marker := directory / UNFINISHED_FILE).exists():
+        raise ConfigurationError(f"{directory}: {marker.read_text('utf-8', 'replace').strip()}")
+
+
 def _mend_unfinished(directory: FilePath) -> None:
     """A restore that was cut off may have left members that list different clients."""
     if (directory / UNFINISHED_FILE).exists():
@@ -450,12 +458,13 @@ def _mend_unfinished(directory: FilePath) -> None:
             raise ConfigurationError(f"{directory} cannot be written: {error.strerror or error}") from error
 
 
-def _change_over(cluster: ClusterFolder, configuration: ClusterConfiguration) -> None:
-    """The restored state becomes the cluster's. Until that is done a marker says so: who finds it restores again."""
+def _change_over(cluster: ClusterFolder, configuration: ClusterConfiguration, command: list[str]) -> None:
+    """The restored state becomes the cluster's. Until that is done a marker has the *command* that finishes it."""
     incarnation = configuration.incarnation
     marker = cluster.path / UNFINISHED_FILE
     try:
-        replace_file(marker, "A restore was not ended. Do it again: quorate restore FILE DIR --replace\n", 0o644)
+        remedy = f"Run `{shlex.join(command)}`, with any other options that you gave to `restore`"
+        replace_file(marker, f"A restore or repair was interrupted. {remedy}\n", 0o644)
         sync_folder(cluster.path)
         _write_clients(begun := cluster._replace(configuration=configuration))
         renew_incarnation(begun, incarnation)

@@ -14,7 +14,7 @@ import click
 from quorate.admin.newcomers import retiring_former
 from quorate.backup.classes import present_version
 from quorate.backup.repair import Repaired, left_by_replicas, repair_cluster
-from quorate.backup.restore import other_results
+from quorate.backup.restore import other_results, refuse_unfinished
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, say
@@ -62,6 +62,7 @@ def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -
     or an option is wrong, the new code is refused, or the cluster runs.
     """
     load_client(directory, ask_passphrase)
+    refuse_unfinished(directory)
     live = asyncio.run(_compare_running(directory, timeout))
     found = _compare_stopped(directory) if live is None else live
     if not as_json:

@@ -24,7 +24,7 @@ from quorate.admin.start_plan import plan_start
 from quorate.admin.supervisor import Emit, Supervisor
 from quorate.auth.files import is_empty
 from quorate.backup.classes import has_versions
-from quorate.backup.restore import UNFINISHED_FILE
+from quorate.backup.restore import refuse_unfinished
 from quorate.cli.check import warnings_of
 from quorate.cli.common.directory import (
     ClusterCommand,
@@ -223,10 +223,7 @@ def _find_cluster(directory: Path, wanted: Wanted) -> ClusterFolder | None:
         raise ConfigurationError(f"{directory} cannot be read: {error.strerror}; choose another --dir") from error
     if not any((directory / name).exists() for name in (CLIENT_FOLDER, "replica-0")):
         raise ConfigurationError(f"{directory} is not empty, and holds no cluster; choose another --dir")
-    if (directory / UNFINISHED_FILE).exists():
-        raise ConfigurationError(
-            f"{directory}: a restore was interrupted: do it again, quorate restore FILE {directory}"
-        )
+    refuse_unfinished(directory)
     cluster = load_cluster(directory, ask_passphrase, needs_all=False)
     _compare(directory, cluster.configuration, wanted)
     with hold_folder(directory):  # where it runs already, that says more than a taken port
