@@ -9,6 +9,7 @@ from itertools import combinations
 from pathlib import Path
 from random import Random
 
+import msgspec
 import pytest
 
 from quorate.auth.keyfile import render_key
@@ -23,16 +24,18 @@ from quorate.core.access import AccessTable
 from quorate.core.ports import Context
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, ring_bytes
-from quorate.core.tables import ReplicatedTables
+from quorate.core.tables import ReplicatedTables, encode_snapshot
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.folders.folder import load_replica, render_configuration
+from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import SEPARATE_BYTES, Commit, Outcome, Prepare, PrePrepare, Request
-from quorate.messages.records import DecidedRecord, RecoveryRecord, StableRecord
+from quorate.messages.records import CheckpointRecord, DecidedRecord, RecoveryRecord, StableRecord
 from quorate.messages.tree import NodeKind
 from quorate.runtime.disk.attempts import Executing
 from quorate.runtime.disk.durability import make_place, owner_of, storage_of
 from quorate.runtime.disk.results_file import RESULTS_FILE, ResultsFile, highest_noted
 from quorate.runtime.disk.skipped import Batch, write_skipped
+from quorate.runtime.divergence.recorder import DIVERGENCE_FILE, Saved
 from quorate.runtime.lifetime import mark_started
 from quorate.services.counter import CounterService
 from quorate.storage.state import StateLog
@@ -43,6 +46,14 @@ SETTINGS = Settings(durability="sync", checkpoint_interval=4, view_change_timeou
 SEEDS = range(25)
 ADDITIONS_MAX = 60
 """Each addition has a bit of its own, so a total says which of them were executed."""
+
+
+def write_state(replica, counter, number):
+    nodes = nodes_of(counter, number, digest := digest_of(counter, number))
+    states = StateLog(storage_of(replica), owner_of(replica), room=4096)
+    states.write(number, {node.path: node.data for node in nodes if node.kind is NodeKind.LEAF})
+    states.close()
+    return digest
 
 
 def write_folders(group: Group, place: Path) -> list[Path]:
@@ -65,10 +76,7 @@ def write_folders(group: Group, place: Path) -> list[Path]:
             counter = CounterService()
             if total := group.kept[number][stable]:
                 counter.execute(b"add %d" % total, Context(b"", 0, b"", 0))
-            nodes = nodes_of(counter, stable, digest_of(counter, stable))
-            states = StateLog(storage_of(replica), owner_of(replica), room=4096)
-            states.write(stable, {node.path: node.data for node in nodes if node.kind is NodeKind.LEAF})
-            states.close()
+            write_state(replica, counter, stable)
         folders.append(folder)
     return folders
 
@@ -298,6 +306,26 @@ def test_a_repair_refuses_a_replica_that_is_too_far_behind(tmp_path: Path) -> No
         assert back_up_folders(folders, out, lambda step: None, str, chosen=folders[2]).folder == folders[2]
         with pytest.raises(BackupRefused, match="too few folders have all batches after its state at 0"):
             back_up_folders(folders, out, lambda step: None, str, chosen=folders[3])
+
+
+@pytest.mark.parametrize(("contradicting", "base"), [(1, 2), (2, 0)])
+def test_a_repair_ignores_a_saved_state_whose_last_batch_was_replaced(tmp_path, contradicting, base):
+    """Replica 0 stopped after a tentative `add 5`, in whose place `add 1` committed. One liar cannot claim that."""
+    tentative, group, ring = Group(4, SETTINGS), Group(4, SETTINGS), bytearray(ring_bytes(SETTINGS.window))
+    group.core(1).replay = Replay(memoryview(ring))
+    add(tentative, tentative.open_session(), 1, 5)
+    add(group, group.open_session(), 1, 1)
+    folders = write_folders(group, tmp_path)
+    for folder in folders[-contradicting:]:
+        (storage_of(load_replica(folder)) / RESULTS_FILE).write_bytes(ring)
+
+    replica, counter, tables = load_replica(folders[0]), CounterService(), tentative.core(0).tables.snapshot()
+    counter.execute(b"add 5", Context(b"", 0, b"", 0))
+    digest = write_state(replica, counter, 2)
+    record = CheckpointRecord(2, checkpoint_digest(digest, tables.digest()), digest, encode_snapshot(tables))
+    (storage_of(replica) / DIVERGENCE_FILE).write_bytes(msgspec.json.encode(Saved({}, {}, record)))
+    with (tmp_path / "backup").open("w+b") as out:
+        assert back_up_folders(folders, out, lambda step: None, str, chosen=folders[0]).target.sequence_number == base
 
 
 def test_other_results_than_were_told_are_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -14,6 +15,7 @@ from quorate import native
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import Settings
 from quorate.folders.folder import ClusterFolder, create_cluster, load_client, load_replica
+from quorate.messages.batch_report import BatchReport, nonce_for_batch
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reasons import Code
 from quorate.messages.report import Refused, read_report
@@ -84,3 +86,26 @@ def test_a_monitor_learns_of_a_crash_but_not_its_text(counter_folder, monkeypatc
     report = read_report(json.loads(sent))
     assert b"secret" not in sent
     assert report.code_of(report.compiled_parts) is Code.NATIVE_CRASHED
+
+
+def test_only_administrators_may_ask_for_batches_without_limit(counter_folder, monkeypatch):
+    assembly, now = Assembly(load_replica(counter_folder.replica(0))), 10**9
+    inspector, administrator = assembly.inspector, load_client(counter_folder.path)[0].public_key
+
+    def report_in_10_ms(number, shows_data):
+        nonlocal now
+        now += 10_000
+        return BatchReport([])
+
+    def answered(keys):
+        return sum(inspector._batch_report(Inspect(key, nonce_for_batch(0, 1))) is not None for key in keys)
+
+    monkeypatch.setattr(inspector, "_parts", inspector._parts._replace(clock=SimpleNamespace(now=lambda: now)))
+    monkeypatch.setattr(assembly.recorder, "numbers", lambda: range(1, 2))
+    monkeypatch.setattr(assembly.recorder, "report", report_in_10_ms)
+    others = [bytes([number]) * 32 for number in range(100)]
+    assert answered(others) == 11, "all keys share one burst"
+    assert answered([administrator] * 100) == 100
+    assert answered(others) == 2, "a fiftieth of the second that has passed"
+    now += 3600 * 10**6
+    assert answered(others) == 11
