@@ -9,7 +9,8 @@ import pytest
 from quorate import StoreService, TableService, call_log
 from quorate.core.ports import Context
 from quorate.messages.batch_report import BatchReport, CallReport, Output
-from quorate.monitor.divergence import BATCHES_MAX, Divergence, differing_batches, name_call
+from quorate.monitor.answers import Answer
+from quorate.monitor.divergence import BATCHES_MAX, Divergence, compare_answers, differing_batches, name_call
 from quorate.objects.calls import WITH_TYPES, Call, encode_plain
 from quorate.runtime.divergence.recorder import CallLog, attach_call_log
 from quorate.runtime.divergence.reports import Reporter, title_of
@@ -28,6 +29,8 @@ def execute(rows, operation):
             rows.put(b"secret", now)
         case b"long":
             rows.put(b"secret", bytes(20_000) + now)
+        case b"append":
+            rows.put(b"secret", b"earlier " * 100 + now)
         case b"key":
             rows.put(now, b"1")
         case b"scratch":
@@ -75,6 +78,20 @@ def test_the_call_is_found_among_others(kind, operation, effect):
 
 def test_a_value_that_the_call_removes_again_is_no_divergence():
     assert name_call(SPLIT, reports_of(b"scratch"), 1) is None
+
+
+def test_the_end_of_a_long_value_is_shown():
+    assert len({value for [value] in name_call(SPLIT, reports_of(b"append"), 1).values.values()}) == 4
+
+
+def test_a_replay_that_differs_is_named_unless_a_liar_could_claim_it():
+    stopped, running = Answer(replay_differs_at=7), Answer()
+    assert compare_answers([stopped, running, running, running]) == []
+    assert compare_answers([stopped] * 4, after=7) == []
+    [found] = compare_answers([stopped, running, stopped, running])
+    assert name_call(found, reports_of(b"zip"), 1).describe() == (
+        "the operation b'zip' (3 bytes) (sequence number 7) had other results after a restart: replicas 0 and 2"
+    )
 
 
 def test_a_full_log_blames_no_call_for_certain():

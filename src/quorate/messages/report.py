@@ -164,6 +164,8 @@ class Report(Struct, frozen=True, kw_only=True):
     not_ready: str | None = None
     batch_checksums: dict[_Digits, str] = {}
     """By sequence number, for the batches above the stable checkpoint."""
+    replay_differs_at: Natural = 0
+    """The batch whose replay has stopped the replica (DISK-7), or 0."""
     batch: BatchReport | None = None
     """Only in the answer to a question for one batch, which has no other field."""
     codes: dict[str, str] = {}

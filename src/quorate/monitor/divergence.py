@@ -29,7 +29,7 @@ _NAMED_MAX: Final = 3
 
 
 class Divergence(NamedTuple):
-    """A batch in which replicas differ."""
+    """A batch in which replicas differ from each other, or from their own execution before a restart."""
 
     sequence_number: int
     groups: list[list[int]]
@@ -41,6 +41,11 @@ class Divergence(NamedTuple):
     values: Mapping[int, list[str]] = {}
     """By replica what it says that it has stored and returned."""
 
+    @property
+    def is_in_replay(self) -> bool:
+        """Whether the replicas agreed with each other, as they do if a library stores the time in whole seconds."""
+        return len(self.groups) == 1
+
     def describe(self) -> str:
         """What has happened."""
         groups = " | ".join(map(name_replicas, self.groups))
@@ -49,6 +54,11 @@ class Divergence(NamedTuple):
     def with_remedy(self, directory: Path) -> str:
         """The same, and what to do."""
         repair = f"`quorate repair {shlex.quote(str(directory))}`"
+        if self.is_in_replay:
+            return (
+                f"{self.describe()}. If code or libraries have changed, undo that. Otherwise it is not deterministic: "
+                f"correct it, and run {repair}"
+            )
         if self.is_split:
             return f"{self.describe()}. It is not deterministic, and can stop the cluster: correct it, and run {repair}"
         return (
@@ -83,7 +93,7 @@ def differing_batches(checksums: Mapping[int, Mapping[str, str]], faults: int, a
 def name_call(found: Divergence, reports: Mapping[int, BatchReport], faults: int) -> Divergence | None:
     """Add the first call of the batch that differs, as far as the *reports* show it. None: all calls have ended alike
     everywhere. The checksums also cover a value that a call has overwritten itself."""
-    if len(reports) >= sum(map(len, found.groups)) and _are_alike(list(reports.values())):
+    if not found.is_in_replay and len(reports) >= sum(map(len, found.groups)) and _are_alike(list(reports.values())):
         return None
     tolerated = faults if found.is_split else 0
     titles = []
@@ -95,7 +105,9 @@ def name_call(found: Divergence, reports: Mapping[int, BatchReport], faults: int
         known = {replica: call for replica, call in calls.items() if call.outputs is not None}
         if _deviating(_groups(_digests(known))) > tolerated:
             return found._replace(call=title, effect=_effect(known, faults, tolerated), values=_values(known))
-        if len(calls) - len(known) > faults:
+        # The outputs from before a restart are gone, so any call that has some may be the one.
+        suspects = sum(call.outputs is None or (found.is_in_replay and bool(call.outputs)) for call in calls.values())
+        if suspects > faults:
             titles.append(title)
     return found._replace(call=_some(titles, " or ") or found.call)
 
@@ -150,9 +162,15 @@ def distinct(found: Iterable[Divergence | None]) -> list[Divergence]:
 
 
 def compare_answers(answers: Sequence[Answer | NoAnswer], after: int = 0) -> list[Divergence]:
-    """`differing_batches` for the answers of all replicas."""
-    checksums = {replica: one.batch_checksums for replica, one in enumerate(answers) if isinstance(one, Answer)}
-    return differing_batches(checksums, quorums_of(len(answers)).faults, after)
+    """`differing_batches` for the answers of all replicas, and the batch whose replay has stopped more than f."""
+    faults = quorums_of(len(answers)).faults
+    answered = {replica: one for replica, one in enumerate(answers) if isinstance(one, Answer)}
+    found = differing_batches({replica: one.batch_checksums for replica, one in answered.items()}, faults, after)
+    batches = {one.sequence_number: one for one in found}
+    for number, group in group_by_value({replica: one.replay_differs_at for replica, one in answered.items()}):
+        if number > after and len(group) > faults and not (number in batches and batches[number].is_split):
+            batches[number] = Divergence(number, [group], True, effect="had other results after a restart")
+    return [batches[number] for number in sorted(batches)]
 
 
 async def name_calls(client: AsyncClient, batches: Sequence[Divergence], timeout: float) -> list[Divergence]:

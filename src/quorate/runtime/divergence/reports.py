@@ -119,4 +119,6 @@ class Reporter:
 
 
 def _clip(text: str) -> str:
-    return text if len(text) <= TEXT_MAX else f"{text[: TEXT_MAX - 3]}..."
+    """Keep both ends, since a list that was appended to differs at its end."""
+    half = (TEXT_MAX - 3) // 2
+    return text if len(text) <= TEXT_MAX else f"{text[:half]}...{text[-half:]}"

@@ -148,8 +148,10 @@ class Inspector:
         others = [other for other in range(folder.configuration.replica_count) if other != folder.replica_id]
         told = self._with_clients(self._among_the_others(self.brief_report()))
         wall, (turns, native_turns) = clock.wall(), driver.turn_counts or (None, None)
+        differs_at = replica.core.replay.differs_at
         return replace(
             told,
+            replay_differs_at=differs_at if differs_at > told.last_executed else 0,
             replica_count=folder.configuration.replica_count,
             address=str(folder.member.address),
             durability=folder.configuration.settings.durability,
