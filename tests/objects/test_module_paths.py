@@ -74,6 +74,7 @@ def test_every_exception_of_the_package_has_a_pinned_path():
         "quorate.objects.hints.Misfit",
         "quorate.objects.model_input._LostClass",
         "quorate.objects.validation._WouldDiffer",
+        "quorate.objects.values.typed._Unsupported",  # it never leaves its module
     }
 
 

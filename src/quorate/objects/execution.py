@@ -43,6 +43,7 @@ from quorate.objects.stored import Fields, Loaded, StoredClass, shapes_in
 from quorate.objects.timers import Timer, arguments_of, method_named
 from quorate.objects.values import codec
 from quorate.objects.values.hints import ANY
+from quorate.objects.values.typed import NO_CODEC, UNHANDLED
 
 _LIVES: Final = b"\0lives"
 _TOKEN: Final = b"\0token\0"
@@ -58,6 +59,7 @@ _NOT_MADE: Final = (
 _DUE_MAX: Final = 1 << 62
 _ROW_WORK: Final = 10_000
 _BYTE_WORK: Final = 50
+_NO_CODECS: Final = NO_CODEC, NO_CODEC
 
 _Step = Callable[[StoredClass, Rows, bytes, bytes], bytes]
 
@@ -124,6 +126,7 @@ class Execution:
         """How many changes the rows would have if the method had made none."""
         self._is_migrating = False
         self._timer_arguments: list[dict[str, Any]] = []
+        self._only_reads = False
         self._hidden: ExitStack | None = None
         """While a method runs that only reads: the fields that it may not look at."""
         self._tickets: dict[bytes, int] = {}
@@ -154,6 +157,18 @@ class Execution:
         prefixes = self._context.prefixes
         if prefixes and not stored.key_of(call.name).startswith(prefixes):
             raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
+        self._tickets = {}
+        arguments, result = stored.typed_methods.get(method, _NO_CODECS) if has_types else _NO_CODECS
+        if (bound := arguments.read(call.arguments)) is UNHANDLED:
+            bound = self._read_arguments(stored, method, call, has_types)
+        write: Callable[[Any], bytes] = result.write_any if has_types else calls.encode
+        if call.method in EVERY or method is SHOW:
+            return write(self._call_of_every_class(stored, call, bound, has_types))
+        if stored.is_neutral and has_types:
+            write = self._served.write_for_any_client
+        return as_one_call(self._run, stored, call.name, method, bound, write)
+
+    def _read_arguments(self, stored: StoredClass, method: Method, call: Call, has_types: bool) -> Any:
         problem = ""
         if has_types:
             bound, problem = codec.read_arguments(call.arguments, stored.scope, is_strict=stored.is_strict)
@@ -162,7 +177,6 @@ class Execution:
                 bound, problem = codec.read_arguments(written, stored.scope, is_strict=stored.is_strict)
         else:
             bound = method.read_arguments_format_2(call.arguments, stored.history.signatures.get(call.method, ()))
-        self._tickets = {}
         if self._has_queue(stored) and type(bound) is dict and is_ticket(bound.get(TICKET)):
             self._tickets[stored.key_of(call.name)] = bound.pop(TICKET)
         method.check(bound)
@@ -170,12 +184,7 @@ class Execution:
             raise TypeError(f"{method.title}: {problem}: does the client use another version of that class?")
         if stored.is_lenient:
             bound = {name: method.types.get(name, ANY).adapt(value) for name, value in bound.items()}
-        write = codec.write if has_types else calls.encode
-        if call.method in EVERY or method is SHOW:
-            return write(self._call_of_every_class(stored, call, bound, has_types))
-        if stored.is_neutral and has_types:
-            write = self._served.write_for_any_client
-        return as_one_call(self._run, stored, call.name, method, bound, write)
+        return bound
 
     def _call_of_every_class(self, stored: StoredClass, call: Call, bound: dict[str, Any], has_types: bool) -> Any:
         if call.method == NAMES:
@@ -219,7 +228,7 @@ class Execution:
 
     def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
         self._used, self.hashes, self._changes, self._timer_arguments = {}, {}, self._rows.changes, []
-        self._hidden = ExitStack() if method.only_reads else None
+        self._only_reads = method.only_reads
         try:
             target = self._use(stored, name, is_stored=not method.only_reads)
             result = method.write_result(method.run(target, bound), write)
@@ -274,15 +283,17 @@ class Execution:
             for field in stored.kind.tokens if row is None else ():
                 loaded.instance.__dict__[field] = rows.get(_TOKEN + stored.name.encode()) or 0
             self.hashes[id(loaded.instance)] = 1 + crc32(key)
-            self._used[key] = _Used(name, loaded, row is None, None if is_stored else loaded.row(is_stored=False))
+            as_it_was = None if is_stored else loaded.source or loaded.row(is_stored=False)
+            self._used[key] = _Used(name, loaded, row is None, as_it_was)
         return self._used[key].loaded.instance
 
     def _new(self, stored: StoredClass, name: str) -> Loaded:
         """A read creates no object, as its client may have no right to. So it must not see a default that varies."""
         key, varying = stored.key_of(name), stored.kind.varying
-        if self._hidden is None or not varying:
+        if not self._only_reads or not varying:
             return stored.load(self._rows, key, None)
         loaded = stored.assemble(self._rows, key, Fields(dict.fromkeys(varying), {}, {}))
+        self._hidden = self._hidden or ExitStack()
         for field in varying:
             del loaded.instance.__dict__[field]
             reason = _NOT_MADE.format(kind=stored.kind.cls.__name__, name=name, field=field)
@@ -315,18 +326,25 @@ class Execution:
         for used in self._used.values():
             for container in used.loaded.attached.values():
                 container.flush(only_changes=True)
-            if used.loaded.row(is_stored=False) != used.as_it_was:
+            if (row := used.loaded.row(is_stored=False)) != used.as_it_was and row != self._rewritten(used):
                 return True
         return self._rows.changes != self._changes
+
+    def _rewritten(self, used: _Used) -> bytes | None:
+        """The unchanged object as this version writes it, which may differ from the row that it was read from."""
+        loaded = used.loaded
+        if loaded.source is None or used.as_it_was is None:
+            return used.as_it_was
+        return loaded.stored.load(self._rows, loaded.key, loaded.source).row(is_stored=False)
 
     def _store(self, owners: codec.Owners | None) -> None:
         """Write the objects of a call. Another one than that of the call stays unmade while it is only read."""
         rows, all_used = self._rows, list(self._used.values())
-        replacements = [used.loaded.take_replacements() for used in all_used]
-        for used, entries in zip(all_used, replacements, strict=True):
+        replacements = [(used.loaded, used.loaded.take_replacements()) for used in all_used if used.loaded.attached]
+        for loaded, entries in replacements:
             if owners is not None:
-                used.loaded.claim_containers(owners)
-            used.loaded.fill(entries)
+                loaded.claim_containers(owners)
+            loaded.fill(entries)
         for used in all_used:
             row, containers = used.loaded.row(owners), used.loaded.attached.values()
             for container in containers:
@@ -342,7 +360,7 @@ class Execution:
             codec.write(self._timer_arguments, None, owners, "the arguments of a timer")
 
     def _fields(self, stored: StoredClass, name: str, has_types: bool) -> Any:
-        self._used, self.hashes, self._hidden = {}, {}, None
+        self._used, self.hashes, self._only_reads = {}, {}, False
         varying = [field for field in stored.kind.varying if field not in stored.kind.containers]
         if varying and self._rows.get(stored.key_of(name)) is None:
             raise TypeError(_NOT_MADE.format(kind=stored.kind.cls.__name__, name=name, field=varying[0]))

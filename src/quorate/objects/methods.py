@@ -44,6 +44,7 @@ class Method:
         hints = get_type_hints(function, include_extras=True)
         self.types: Final[dict[str, Type]] = {one.name: type_of(hints.get(one.name, Any), given) for one in parameters}
         """Those of its parameters, in their order."""
+        self._names: Final = tuple(self.types)
         self.returns: Final = type_of(hints.get("return", Any), given)
         self.defaults: Final = {one.name: one.default for one in parameters if one.default is not one.empty}
         self.keywords: Final = tuple(one.name for one in parameters if one.kind is one.KEYWORD_ONLY)
@@ -126,6 +127,8 @@ class Method:
             }
         if self.is_decorated and BY_POSITION in bound:
             values, named = self._as_given(dict(bound))
+        elif not self.keywords and tuple(bound) == self._names:
+            values, named = bound, {}
         else:
             values = {name: bound[name] if name in bound else self.defaults[name] for name in self.types}
             named = {name: values.pop(name) for name in self.keywords}

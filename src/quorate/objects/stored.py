@@ -29,10 +29,11 @@ from quorate.objects.evolution.migrations import Declared, History, Migration
 from quorate.objects.evolution.outdated import as_one_call
 from quorate.objects.evolution.sketches import like_default
 from quorate.objects.format_2.classes import SHAPE
+from quorate.objects.methods import Method
 from quorate.objects.model_input import classes_kept, models_among
 from quorate.objects.rows import ChangedRows, Entry, Rows, encode
 from quorate.objects.surroundings import has_feature, surround
-from quorate.objects.values import codec
+from quorate.objects.values import codec, typed
 from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, type_of
 from quorate.objects.values.instances import ITEMS, MEMBER, UnknownRecord
 from quorate.objects.values.scopes import Scope
@@ -100,14 +101,23 @@ class Loaded:
     instance: Any
     attached: dict[str, Container]
     lost: dict[str, tuple[int, Any]] = field(default_factory=dict)
+    source: bytes | None = None
+    """The row that it was read from, if the typed codec has read it."""
 
     def row(self, owners: codec.Owners | None = None, *, is_stored: bool = True) -> bytes:
         """Its row. Unless that *is_stored*, it has the entries of a container that has replaced the field's own."""
         stored, own = self.stored, self.instance.__dict__
+        if not self.lost:
+            values = own | self._placeholders(is_stored) if self.attached else own
+            if written := stored.typed_fields.write(values, owners, stored.title_of_fields):
+                return stored.header + written
         values = {name: own[name] for name in stored.kind.fields if name in own}
         others = self._other_attributes(is_checked=owners is not None) if len(own) > len(values) else self.lost
-        values |= {name: None for name, one in self.attached.items() if is_stored or own.get(name) is one}
-        return stored.write(values, others, owners)
+        return stored.write(values | self._placeholders(is_stored), others, owners)
+
+    def _placeholders(self, is_stored: bool) -> dict[str, None]:
+        own = self.instance.__dict__
+        return {name: None for name, one in self.attached.items() if is_stored or own.get(name) is one}
 
     def _other_attributes(self, *, is_checked: bool) -> dict[str, tuple[int, Any]]:
         kind, own = self.stored.kind, self.instance.__dict__
@@ -203,6 +213,32 @@ class StoredClass:
         return _ROW + encode(self.level) + encode(list(self._stamps.values()))
 
     @cached_property
+    def title_of_fields(self) -> str:
+        """What errors call an object's row."""
+        return f"the fields of {self.kind.cls.__name__}"
+
+    @property
+    def _may_convert(self) -> bool:
+        """Whether values may be converted to their annotations, which no typed codec does."""
+        return self.is_lenient or self.is_migrating
+
+    @cached_property
+    def typed_fields(self) -> typed.TypedCodec:
+        """The codec of what follows the `header` in a row."""
+        kind = self.kind
+        types = {name: type_of(None) if name in kind.containers else kind.types[name] for name in kind.fields}
+        return typed.NO_CODEC if self._may_convert else typed.compile_fields(types, self.scope)
+
+    @cached_property
+    def typed_methods(self) -> dict[Method, tuple[typed.TypedCodec, typed.TypedCodec]]:
+        """The codecs of each method's arguments and result."""
+        scope, methods = self.scope, () if self._may_convert else self.kind.methods.values()
+        return {
+            one: (typed.compile_arguments(one.types, one.defaults, scope), typed.compile_value(one.returns, scope))
+            for one in methods
+        }
+
+    @cached_property
     def _contents(self) -> dict[str, Contents]:
         return {name: self._contents_of(name) for name in self.kind.containers}
 
@@ -214,7 +250,8 @@ class StoredClass:
         converts = self.is_lenient or (is_migrating and bool(self.history.containers_of_format_2))
         contents = Contents(title, key, value, self.scope, self.level, migrate, self.is_lenient, converts, is_migrating)
         stamp, convert = self.conversions.stamp_of(ENTRIES + name, value), partial(self._converted_entry, name, value)
-        return replace(contents, is_strict=self.is_strict, own_stamp=stamp, convert=convert)
+        compiled = typed.NO_CODEC if self._may_convert else typed.compile_value(value, self.scope)
+        return replace(contents, is_strict=self.is_strict, own_stamp=stamp, convert=convert, typed=compiled)
 
     def container(
         self, rows: Rows, key: bytes, name: str, contents: Contents | None = None
@@ -226,6 +263,10 @@ class StoredClass:
 
     def load(self, rows: Rows, key: bytes, row: bytes | None) -> Loaded:
         """The object of a row that is migrated; None: a new one. Raises TypeError if a field is of another type."""
+        if row is not None and row.startswith(self.header):
+            values = self.typed_fields.read(row[len(self.header) :])
+            if values is not typed.UNHANDLED:
+                return self.assemble(rows, key, Fields(values, {}, {}), row)
         fields = Fields({}, {}, {}) if row is None else self.read(row)
         for name, misfit in fields.misfits.items():
             raise TypeError(
@@ -235,7 +276,7 @@ class StoredClass:
             )
         return self.assemble(rows, key, fields)
 
-    def assemble(self, rows: Rows, key: bytes, fields: Fields) -> Loaded:
+    def assemble(self, rows: Rows, key: bytes, fields: Fields, source: bytes | None = None) -> Loaded:
         """The object with these fields. Those that are missing have their defaults."""
         kind, values, attached = self.kind, fields.values, {}
         if kind.problem and not self.is_lenient:
@@ -251,7 +292,7 @@ class StoredClass:
         if lost := fields.lost:
             values = values | {name: value for name, (_, value) in fields.unannotated(kind).items()}
             lost = {name: one for name, one in lost.items() if name not in values}
-        return Loaded(self, key, kind.make(values), dict(attached), lost)
+        return Loaded(self, key, kind.make(values), dict(attached), lost, source)
 
     def refuse_other_behaviour(self, name: str, value: Any) -> None:
         """Raise TypeError if a container would behave otherwise than *value*, whose entries it is to take."""
@@ -339,11 +380,11 @@ class StoredClass:
         """The row of an object. Raises TypeError if a field cannot be stored, or is not what the class declares."""
         title, types, header = self.kind.cls.__name__, self.kind.types, self.header
         try:
-            if self.is_lenient or self.is_migrating:
+            if self._may_convert:
                 values = codec.read(codec.write(values, self.scope), self.scope)
                 values = {name: self._converted(name, value) for name, value in values.items()}
             everything = values | {name: value for name, (_, value) in lost.items()} if lost else values
-            written = codec.write(everything, self.scope, owners, f"the fields of {title}")
+            written = codec.write(everything, self.scope, owners, self.title_of_fields)
         except TypeError as error:
             raise TypeError(f"a field of {title} cannot be stored: {error}") from None
         for name, value in values.items():

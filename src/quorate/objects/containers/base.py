@@ -18,6 +18,7 @@ from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
 from quorate.objects.values import codec
 from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, classes_of, type_of
 from quorate.objects.values.scopes import OpenScope, Scope
+from quorate.objects.values.typed import NO_CODEC, UNHANDLED, TypedCodec
 
 UNWRITTEN: Final = msgspec.Raw(b"\xc0")
 NEW: Final = (-1, 0)
@@ -54,6 +55,7 @@ class Contents:
     """That of its annotation (`objects.evolution.conversions`). None: it is the shape."""
     convert: Callable[[bytes, int], tuple[Any, str]] | None = None
     """`codec.read_and_judge` for a value that has another stamp. Raises Misfit."""
+    typed: TypedCodec = NO_CODEC
 
     @cached_property
     def stamp(self) -> tuple[int, int]:
@@ -78,6 +80,8 @@ class Contents:
                 entry = migrated[stored] = new
         if self.is_plain:
             return self.read_plain(entry)
+        if entry.stamp == self.stamp and (value := self.typed.read(entry.value)) is not UNHANDLED:
+            return value
         try:
             value, problem = self._read_with_classes(entry)
             self.value.check(value)
@@ -113,6 +117,8 @@ class Contents:
 
     def write(self, value: Any, owners: codec.Owners | None = None) -> bytes:
         """The bytes of a value. Raises TypeError if it cannot be stored, or is not what the class declares."""
+        if written := self.typed.write(value, owners, self.title):
+            return written
         try:
             if self.converts or self.is_migrating:
                 value = codec.read(codec.write(value, self.scope), self.scope)

@@ -48,10 +48,10 @@ _TOO_DEEP: Final = f"a value contains itself or is nested more than {DEPTH_MAX /
 
 ATOMS: Final = frozenset({type(None), bool, int, float, str, bytes})
 _ALWAYS_FIT: Final = frozenset({type(None), bool, bytes})
-_KEYS: Final = frozenset({str, int, bytes})
-_TAGS: Final = [Ext(tag, b"") for tag in range(AGAIN + 1)]
+KEYS: Final = frozenset({str, int, bytes})
+TAGS: Final = [Ext(tag, b"") for tag in range(AGAIN + 1)]
 _SETS: Final = (FORMS[set].tag, FORMS[frozenset].tag)
-_NEGATIVE_NAN: Final = b"\xcb\xff\xf8"
+NEGATIVE_NAN: Final = b"\xcb\xff\xf8"
 
 _decode: Final = msgspec.msgpack.Decoder().decode
 
@@ -59,9 +59,11 @@ _decode: Final = msgspec.msgpack.Decoder().decode
 def write(value: Any, scope: Scope | None = None, owners: Owners | None = None, title: str = "") -> bytes:
     """The bytes of a value. Raises TypeError if it cannot be written, or if *scope* would not find a class again. With
     *owners* it is stored, and is also refused if it would then behave otherwise."""
+    if type(value) in _ALWAYS_FIT or (type(value) is str and value.isascii()):
+        return encode(value)
     written, writer = _write(value, scope, DEPTH_MAX)
     if owners is not None and writer.mutables:
-        owners.claim([*_attributes_of(writer.mutables), *writer.mutables], title)
+        owners.claim_with_attributes(writer.mutables, title)
     if owners is not None and (writer.in_sets or writer.with_caches):  # rare, and sorting nothing takes time too
         for mutable in sorted(writer.in_sets, key=lambda one: type(one).__name__):  # each element is written by itself
             owners.claim([mutable], f"a set in {title}")
@@ -99,8 +101,8 @@ def _write(value: Any, scope: Scope | None, room: int) -> tuple[bytes, _Writer]:
     try:
         written = encode(writer.lower(value, room))
     except (OverflowError, UnicodeEncodeError):
-        written = _NEGATIVE_NAN
-    if _NEGATIVE_NAN in written:  # these cases are rare, so numbers and text are looked at only now
+        written = NEGATIVE_NAN
+    if NEGATIVE_NAN in written:  # these cases are rare, so numbers and text are looked at only now
         writer = _Writer(scope, _ALWAYS_FIT)
         written = encode(writer.lower(value, room))
     if writer.may_have_changed_keys:
@@ -198,6 +200,10 @@ class Owners:
             )
         self._owners |= mine
 
+    def claim_with_attributes(self, mutables: list[Any], title: str) -> None:
+        """The same for these values and the `__dict__` of each."""
+        self.claim([*_attributes_of(mutables), *mutables], title)
+
 
 class _Writer:
     """Turns a value into what msgpack can write."""
@@ -230,7 +236,7 @@ class _Writer:
         if room <= 0:
             raise TypeError(_TOO_DEEP)
         if (number := self._numbers.get(id(value))) is not None:
-            return [_TAGS[AGAIN], number]
+            return [TAGS[AGAIN], number]
         lowered, is_mutable = self._compound(value, kind, room - 1)
         if is_mutable:
             self._numbers[id(value)] = len(self.mutables)
@@ -243,12 +249,12 @@ class _Writer:
         if kind is dict:
             return self._dictionary(value, room), True
         if kind is set or kind is frozenset:
-            return [_TAGS[FORMS[kind].tag], *self._sorted(value, room - 1)], kind is set
+            return [TAGS[FORMS[kind].tag], *self._sorted(value, room - 1)], kind is set
         if (form := FORMS.get(kind)) is not None:
             if isinstance(value, dict) and getattr(value, "__dict__", {}).keys() - {"__orig_class__"}:
                 raise TypeError(f"a {kind.__name__} cannot travel with attributes; make a subclass, or a dataclass")
             self._keyed += [value] if isinstance(value, dict) else []
-            return [_TAGS[form.tag], *self._all(list(form.parts(value)), room)], form.is_mutable
+            return [TAGS[form.tag], *self._all(list(form.parts(value)), room)], form.is_mutable
         parts = parts_of(value)
         if parts is None:
             raise TypeError(_cannot_travel(value))
@@ -262,7 +268,7 @@ class _Writer:
         room, before = room - 1, len(self.mutables)
         attributes = parts.attributes and self._dictionary(parts.attributes, room)
         is_mutable = value.is_mutable if isinstance(value, StandIn) else layout is not None and layout.is_mutable
-        lowered = [_TAGS[INSTANCE], parts.name, parts.module, is_mutable, attributes, *self._all(parts.base, room)]
+        lowered = [TAGS[INSTANCE], parts.name, parts.module, is_mutable, attributes, *self._all(parts.base, room)]
         if layout is not None and (is_mutable or len(self.mutables) > before):
             hashed_by: Any = kind.__hash__
             self.may_have_changed_keys |= hashed_by not in (None, object.__hash__)
@@ -277,12 +283,12 @@ class _Writer:
         return lowered
 
     def _dictionary(self, value: dict[Any, Any], room: int) -> Any:
-        if _KEYS.issuperset(map(type, value)) and (self._as_they_are is ATOMS or all(map(_fits, value))):
+        if KEYS.issuperset(map(type, value)) and (self._as_they_are is ATOMS or all(map(_fits, value))):
             values = value.values()
             lowered = self._all(values, room)
             return value if lowered is values else dict(zip(value, lowered, strict=True))
         self._keyed.append(value)
-        return [_TAGS[FORMS[dict].tag], *self._all(list(pairs_in_a_row(value)), room)]
+        return [TAGS[FORMS[dict].tag], *self._all(list(pairs_in_a_row(value)), room)]
 
     def _sorted(self, elements: Collection[Any], room: int) -> list[msgspec.Raw]:
         """The elements of a set. Not even an error may depend on their order."""
@@ -328,7 +334,7 @@ def _atom(value: Any) -> Any:
     if type(value) is float:
         return value if value == value else nan  # processors differ in the sign that they give it
     form = None if _fits(value) else FORMS[type(value)]
-    return value if form is None else [_TAGS[form.tag], *form.parts(value)]
+    return value if form is None else [TAGS[form.tag], *form.parts(value)]
 
 
 def _cannot_travel(value: Any) -> str:

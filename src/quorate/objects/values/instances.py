@@ -114,6 +114,9 @@ class Layout:
         is_constructed = issubclass(cls, msgspec.Struct) and hasattr(cls, "__post_init__")
         self.may_not_read_back: Final = bool(self.descriptors) or is_constructed
         """Whether the user's code runs when an instance is put together."""
+        has_hooks = self.may_not_read_back or "__getattribute__" in own
+        self.is_plain_record: Final = base is None and not (self._slots or has_hooks)
+        """Whether it is a record whose fields are simply the items of its `__dict__`."""
 
     def take_apart(self, value: Any) -> Parts:
         """The parts of an instance. Equal ones have their attributes in equal order."""

@@ -1,0 +1,354 @@
+"""Codecs that are compiled from annotations, and check and convert a value in one pass.
+
+They handle only values of exactly the declared types, for which they give the same bytes and values as
+`objects.values.codec`. The caller falls back to that for everything else, so it alone words the errors.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import is_dataclass
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from enum import Enum, Flag
+from types import GenericAlias, NoneType
+from typing import Any, Final, NoReturn, TypedDict, cast
+from uuid import UUID
+
+import msgspec
+
+from quorate.objects.rows import encode
+from quorate.objects.values.codec import ATOMS, KEYS, NEGATIVE_NAN, TAGS, Owners, write
+from quorate.objects.values.forms import FORMS, INSTANCE
+from quorate.objects.values.hints import Collection, Dictionary, Either, Record, Scalar, Type
+from quorate.objects.values.instances import MEMBER, Layout, layout_of
+from quorate.objects.values.scopes import Scope
+
+UNHANDLED: Final[Any] = object()
+"""The result of `TypedCodec.read` for bytes that need the general codec."""
+_DEPTH_MAX: Final = 12
+"""Far below the general codec's limit. It also ends the compilation of a recursive record."""
+_FLAT_FORMS: Final = (Decimal, UUID, date, time, datetime, timedelta)
+_FAILURES: Final = (msgspec.DecodeError, ValueError, TypeError, LookupError, ArithmeticError, RecursionError)
+
+_decode: Final = msgspec.msgpack.Decoder().decode
+
+_Mutables = dict[int, Any]
+"""The mutable parts of a value by their ids, in the order in which the general codec finds them."""
+
+
+class _Unsupported(ValueError):
+    """An annotation or a value needs the general codec."""
+
+
+def _unsupported(*_: Any) -> NoReturn:
+    raise _Unsupported
+
+
+class _Converter(msgspec.Struct, frozen=True):
+    """Converts between the values of one annotation and what msgpack can represent."""
+
+    atoms: frozenset[type] = frozenset()
+    """Values of these types need no conversion. The functions get all others."""
+    lower: Callable[[Any, _Mutables], Any] = _unsupported
+    lift: Callable[[Any], Any] = _unsupported
+    schema: Any = Any
+    """Unless it is `Any`, msgspec checks and decodes the value by itself with this type."""
+
+
+class TypedCodec:
+    """Reads and writes the values of one annotation. Without a converter it handles none."""
+
+    def __init__(self, converter: _Converter | None = None, decode: Callable[[Any], Any] = _decode) -> None:
+        self._converter: Final = converter
+        self._decode: Final = decode
+
+    def read(self, written: bytes | msgspec.Raw) -> Any:
+        """The value, which fits the annotation, or UNHANDLED."""
+        if (converter := self._converter) is None:
+            return UNHANDLED
+        try:
+            node = self._decode(written)
+            return node if type(node) in converter.atoms else converter.lift(node)
+        except _FAILURES:
+            return UNHANDLED
+
+    def write(self, value: Any, owners: Owners | None = None, title: str = "") -> bytes | None:
+        """`codec.write` for a value that fits the annotation. None: it is not handled, and *owners* is unchanged."""
+        if (converter := self._converter) is None:
+            return None
+        mutables: _Mutables = {}
+        try:
+            written = encode(value if type(value) in converter.atoms else converter.lower(value, mutables))
+            if NEGATIVE_NAN in written:
+                return None
+            if mutables and owners is not None:
+                owners.claim_with_attributes(list(mutables.values()), title)
+        except _FAILURES:
+            return None
+        return written
+
+    def write_any(self, value: Any) -> bytes:
+        """`codec.write` for a value that need not fit the annotation, such as a result."""
+        return self.write(value) or write(value)
+
+
+NO_CODEC: Final = TypedCodec()
+
+
+def compile_value(declared: Type, scope: Scope) -> TypedCodec:
+    """The codec of a result, or of a container's entries."""
+    try:
+        return TypedCodec(_Compiler(scope).compile(declared))
+    except _Unsupported:
+        return NO_CODEC
+
+
+def compile_fields(types: Mapping[str, Type], scope: Scope) -> TypedCodec:
+    """The codec of an object's fields. Msgspec skips unknown fields, so a reader has to check their number first."""
+    try:
+        fields = _Compiler(scope).compile_all(types)
+    except _Unsupported:
+        return NO_CODEC
+    schema = cast(Any, TypedDict)("Fields", {name: one.schema for name, one in fields.items()})
+    return TypedCodec(_fields(fields, has_schema=True), msgspec.msgpack.Decoder(schema).decode)
+
+
+def compile_arguments(types: Mapping[str, Type], defaults: Mapping[str, Any], scope: Scope) -> TypedCodec:
+    """The codec that reads a method's arguments by name."""
+    try:
+        parameters = _Compiler(scope, is_for_arguments=True).compile_all(types)
+    except _Unsupported:
+        return NO_CODEC
+    required = types.keys() - defaults.keys()
+
+    def lift(node: Any) -> Any:
+        if type(node) is not dict or not node.keys() >= required:
+            raise _Unsupported
+        for name, part in node.items():
+            if type(part) not in parameters[name].atoms:
+                node[name] = parameters[name].lift(part)
+        return node
+
+    return TypedCodec(_Converter(lift=lift))
+
+
+class _Compiler:
+    """Makes the converters of annotations, or raises _Unsupported."""
+
+    def __init__(self, scope: Scope, *, is_for_arguments: bool = False) -> None:
+        self._scope: Final = scope
+        self._is_for_arguments: Final = is_for_arguments
+
+    def compile_all(self, types: Mapping[str, Type], depth: int = 0) -> dict[str, _Converter]:
+        return {name: self.compile(declared, depth) for name, declared in types.items()}
+
+    def compile(self, declared: Type, depth: int = 0) -> _Converter:
+        if depth > _DEPTH_MAX:
+            raise _Unsupported
+        parts = [self.compile(part, depth + 1) for part in declared.parts]
+        if type(declared) is Scalar:
+            return self._scalar(declared.hint, declared.exact & ATOMS)
+        if type(declared) is Either:
+            return _union(parts)
+        if type(declared) is Collection and declared.cls in (list, tuple):
+            return _sequence(declared.cls, *parts)
+        if type(declared) is Collection and declared.cls in (set, frozenset):
+            return _set(declared.cls, *parts)
+        if type(declared) is Dictionary and declared.cls is dict:
+            return _dictionary(*parts)
+        if type(declared) is Record and is_dataclass(declared.cls):
+            return _record(self._layout(declared.cls), self.compile_all(declared.fields, depth + 1))
+        raise _Unsupported
+
+    def _scalar(self, cls: type, atoms: frozenset[type]) -> _Converter:
+        if cls in ATOMS:  # msgspec would convert an int where a float is declared
+            return _Converter(atoms, schema=cls if cls in (int, str, bool, NoneType) else Any)
+        if cls in _FLAT_FORMS:
+            return _flat_form(cls, atoms)
+        if issubclass(cls, Enum) and not issubclass(cls, Flag):
+            return _enum(self._layout(cls))
+        raise _Unsupported
+
+    def _layout(self, cls: Any) -> Layout:
+        layout = layout_of(cls)
+        if layout is None or layout.caches or self._scope.find(layout.name, layout.module) is not layout:
+            raise _Unsupported
+        if self._is_for_arguments and layout.validate is not None:
+            raise _Unsupported
+        return layout
+
+
+def _note_mutable(value: Any, mutables: _Mutables) -> None:
+    if id(value) in mutables:  # the general codec writes a reference
+        raise _Unsupported
+    mutables[id(value)] = value
+
+
+def _key_types(key: _Converter) -> frozenset[type]:
+    if key.lower is not _unsupported or not key.atoms <= KEYS:
+        raise _Unsupported
+    return key.atoms
+
+
+def _flat_form(cls: type, atoms: frozenset[type]) -> _Converter:
+    form = FORMS[cls]
+    tag = TAGS[form.tag]
+
+    def lower(value: Any, _: _Mutables) -> Any:
+        if type(value) is not cls or not ATOMS.issuperset(map(type, parts := form.parts(value))):
+            raise _Unsupported
+        return [tag, *parts]
+
+    def lift(node: Any) -> Any:
+        if type(node) is not list or node[0] != tag or not ATOMS.issuperset(map(type, parts := node[1:])):
+            raise _Unsupported
+        try:
+            return form.make(*parts)
+        except AssertionError:  # how `UUID` refuses text
+            raise _Unsupported from None
+
+    return _Converter(atoms, lower, lift)
+
+
+def _enum(layout: Layout) -> _Converter:
+    members, nodes = dict(layout.cls.__members__), {}
+    for member in members.values():
+        parts = layout.take_apart(member)
+        if type(member) is not layout.cls or type(parts.base[0]) not in ATOMS:
+            raise _Unsupported
+        nodes[id(member)] = [TAGS[INSTANCE], parts.name, parts.module, False, parts.attributes, *parts.base]
+
+    def lift(node: Any) -> Any:
+        member = members[node[4][MEMBER]]
+        if node != nodes[id(member)]:
+            raise _Unsupported
+        return member
+
+    return _Converter(lower=lambda value, _: nodes[id(value)], lift=lift)
+
+
+def _union(parts: list[_Converter]) -> _Converter:
+    compound, *others = [one for one in parts if one.lower is not _unsupported] or [_Converter()]
+    if others:
+        raise _Unsupported
+    return _Converter(frozenset().union(*(one.atoms for one in parts)), compound.lower, compound.lift)
+
+
+def _sequence(cls: type, item: _Converter) -> _Converter:
+    atoms, head = item.atoms, [] if cls is list else [TAGS[FORMS[cls].tag]]
+
+    def lower(value: Any, mutables: _Mutables) -> Any:
+        items = value
+        if type(value) is not cls:
+            raise _Unsupported
+        if not atoms.issuperset(map(type, items)):
+            items = [one if type(one) in atoms else item.lower(one, mutables) for one in items]
+        if cls is tuple:
+            return [*head, *items]
+        _note_mutable(value, mutables)
+        return items
+
+    def lift(node: Any) -> Any:
+        if type(node) is not list or node[: len(head)] != head:
+            raise _Unsupported
+        del node[: len(head)]
+        if not atoms.issuperset(map(type, node)):
+            node = [one if type(one) in atoms else item.lift(one) for one in node]
+        return tuple(node) if cls is tuple else node
+
+    schema = Any if cls is tuple or item.schema is Any else GenericAlias(list, item.schema)
+    return _Converter(lower=lower, lift=lift, schema=schema)
+
+
+def _set(cls: Any, element: _Converter) -> _Converter:
+    atoms, tag = _key_types(element), TAGS[FORMS[cls].tag]
+
+    def lower(value: Any, mutables: _Mutables) -> Any:
+        if type(value) is not cls or not atoms.issuperset(map(type, value)):
+            raise _Unsupported
+        if cls is set:
+            _note_mutable(value, mutables)
+        return [tag, *sorted(value, key=encode)]
+
+    def lift(node: Any) -> Any:
+        if type(node) is not list or node[0] != tag or not atoms.issuperset(map(type, elements := node[1:])):
+            raise _Unsupported
+        if len(value := cls(elements)) < len(elements):
+            raise _Unsupported
+        return value
+
+    return _Converter(lower=lower, lift=lift)
+
+
+def _dictionary(key: _Converter, item: _Converter) -> _Converter:
+    keys, atoms = _key_types(key), item.atoms
+
+    def lower(value: Any, mutables: _Mutables) -> Any:
+        if type(value) is not dict or not keys.issuperset(map(type, value)):
+            raise _Unsupported
+        node = value
+        if not atoms.issuperset(map(type, value.values())):
+            node = {name: one if type(one) in atoms else item.lower(one, mutables) for name, one in value.items()}
+        _note_mutable(value, mutables)
+        return node
+
+    def lift(node: Any) -> Any:
+        if type(node) is not dict or not keys.issuperset(map(type, node)):
+            raise _Unsupported
+        if atoms.issuperset(map(type, node.values())):
+            return node
+        return {name: one if type(one) in atoms else item.lift(one) for name, one in node.items()}
+
+    schemas = key.schema, item.schema
+    return _Converter(lower=lower, lift=lift, schema=Any if Any in schemas else GenericAlias(dict, schemas))
+
+
+def _fields(fields: dict[str, _Converter], *, has_schema: bool = False) -> _Converter:
+    """For a dictionary with exactly these keys, in this order."""
+    names = tuple(fields)
+    to_lower = [(name, one.atoms, one.lower) for name, one in fields.items()]
+    to_lift = [(name, one.atoms, one.lift) for name, one in fields.items() if not has_schema or one.schema is Any]
+
+    def lower(values: Any, mutables: _Mutables) -> Any:
+        if type(values) is not dict or tuple(values) != names:
+            raise _Unsupported
+        node = {}
+        for name, atoms, convert in to_lower:
+            value = values[name]
+            node[name] = value if type(value) in atoms else convert(value, mutables)
+        return node
+
+    def lift(node: Any) -> Any:
+        if type(node) is not dict or tuple(node) != names:
+            raise _Unsupported
+        for name, atoms, convert in to_lift:
+            if type(node[name]) not in atoms:
+                node[name] = convert(node[name])
+        return node
+
+    return _Converter(lower=lower, lift=lift)
+
+
+def _record(layout: Layout, fields: dict[str, _Converter]) -> _Converter:
+    if not layout.is_plain_record:
+        raise _Unsupported
+    cls, attributes = layout.cls, _fields(fields)
+    head = [TAGS[INSTANCE], layout.name, layout.module, layout.is_mutable]
+
+    def lower(value: Any, mutables: _Mutables) -> Any:
+        if type(value) is not cls:
+            raise _Unsupported
+        node = [*head, attributes.lower(vars(value), mutables)]
+        if layout.is_mutable:
+            _note_mutable(value, mutables)
+        return node
+
+    def lift(node: Any) -> Any:
+        if type(node) is not list or node[:-1] != head:
+            raise _Unsupported
+        values, made = attributes.lift(node[-1]), object.__new__(cls)
+        vars(made).update(values)
+        return made
+
+    return _Converter(lower=lower, lift=lift)

@@ -1,0 +1,193 @@
+"""The typed codecs against the general one, on random annotations, values and damaged bytes."""
+
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import UTC, date, datetime, timedelta, timezone
+from decimal import Decimal
+from enum import Enum, IntEnum
+from math import nan
+from random import Random
+from unittest.mock import patch
+from uuid import UUID
+
+import pytest
+
+import quorate
+from quorate.objects.values import codec, typed
+from quorate.objects.values.hints import type_of
+from quorate.objects.values.scopes import Scope
+from support.objects.replica import Replica
+
+
+class Colour(Enum):
+    RED = "r"
+    BLUE = "b"
+
+
+class Level(IntEnum):
+    LOW = 1
+
+
+@dataclass
+class Item:
+    price: Decimal = Decimal(1)
+    tags: list[str] = field(default_factory=list)
+
+
+@dataclass
+class Gift(Item):
+    pass
+
+
+@dataclass(frozen=True)
+class Point:
+    x: float
+    colour: Colour | None
+
+
+@dataclass
+class Checked:
+    number: int
+
+    def __post_init__(self):
+        if self.number < 0:
+            raise ValueError("negative")
+
+
+@dataclass
+class Tree:
+    children: "list[Tree]"
+
+
+SCOPE = Scope([Colour, Level, Item, Gift, Point, Checked, Tree])
+WITH_EXTRA = Item()
+WITH_EXTRA.note = "extra"
+SAMPLES = {
+    int: [0, 1, -40, 300, 2**64 - 1, 2**64, True, Level.LOW],
+    str: ["", "1", "b", "straße", "\ud800"],
+    bytes: [b"", b"a", b"\xcb\xff\xf8", bytearray(b"a")],
+    bool: [True, False],
+    float: [1.0, -0.0, 1, nan, -nan],
+    Decimal: [Decimal("1.50"), Decimal("1e30"), Decimal("NaN"), 0, 0.5],
+    UUID: [UUID(int=7)],
+    date: [date(2030, 1, 2)],
+    datetime: [datetime(2030, 1, 2, tzinfo=zone) for zone in (None, UTC, timezone(timedelta(hours=1)))],
+    Colour: list(Colour),
+    Level: list(Level),
+    Item: [Item(), Item(Decimal(2), ["a"]), Item("free"), Gift(), WITH_EXTRA, Item(tags=WITH_EXTRA.tags)],
+    Point: [Point(1, None), Point(0.5, Colour.RED)],
+    Checked: [Checked(1)],
+    Tree: [Tree([Tree([])])],
+}
+ANYTHING = [None, [], {}, (), *(one for each in SAMPLES.values() for one in each)]
+
+
+def annotation(random, depth=2):
+    """A random annotation, and a function that makes values of which most fit it."""
+    if not depth or random.random() < 0.3:
+        hint = random.choice([int, str, *SAMPLES])
+        return hint, lambda: random.choice(SAMPLES[hint] if random.random() < 0.9 else ANYTHING)
+    (hint, make), key = annotation(random, depth - 1), random.choice([int, str])
+
+    def keys():
+        return random.sample(SAMPLES[key if random.random() < 0.9 else str], random.randrange(4))
+
+    return random.choice(
+        [
+            (list[hint], lambda: [make() for _ in keys()]),
+            (tuple[hint, ...], lambda: tuple(make() for _ in keys())),
+            (dict[key, hint], lambda: {one: make() for one in keys()}),
+            (set[key], lambda: set(keys())),
+            (frozenset[key], lambda: frozenset(keys())),
+            (hint | None, lambda: random.choice([None, make()])),
+        ]
+    )
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_typed_codec_agrees_with_the_general_one(seed):
+    random, writes, reads = Random(seed), 0, 0
+    for _ in range(200):
+        hint, make = annotation(random)
+        declared = type_of(hint)
+        types = {"a": declared, "b": declared}
+        fields, arguments = typed.compile_fields(types, SCOPE), typed.compile_arguments(types, {}, SCOPE)
+        for _ in range(5):
+            values, owners, expected_owners = {"a": make(), "b": make()}, codec.Owners(), codec.Owners()
+            expected = codec.write(values, SCOPE, expected_owners)
+            if written := fields.write(values, owners):
+                writes += 1
+                assert written == expected
+                assert all(map(declared.fits, values.values()))
+            assert list(owners) == [one for one in expected_owners if written and one != id(values)]
+            damaged = bytearray(expected)
+            damaged[random.randrange(1, len(damaged))] = random.randrange(256)
+            for data in (expected, bytes(damaged)):
+                for compiled, read in ((fields, codec.read_and_judge), (arguments, codec.read_arguments)):
+                    if (found := compiled.read(data)) is not typed.UNHANDLED:
+                        reads += 1
+                        general, problem = read(data, SCOPE)
+                        assert (codec.write(found), repr(found), "") == (codec.write(general), repr(general), problem)
+                        assert all(map(declared.fits, found.values()))
+    assert writes > 300
+    assert reads > 600
+
+
+@quorate.replicated
+class Shop:
+    is_open: bool = False
+    colour: Colour = Colour.RED
+    best: Item | None = None
+    items: quorate.Map[str, Item] = quorate.Map()
+
+    def add(self, name: str, item: Item) -> Decimal:
+        self.items[name], self.best = item, Item(item.price)
+        return item.price
+
+    def share(self, name: str, item: Item) -> None:
+        self.items[name] = self.best = item
+
+    def spoil(self, name: str, item: Item) -> None:
+        self.colour = name
+
+    @quorate.reads
+    def look(self, name: str, item: Item) -> Item | None:
+        return self.items.get(name)
+
+    @quorate.reads
+    def lie(self, name: str, item: Item) -> None:
+        self.best = item
+
+
+@pytest.mark.parametrize("state_format", [3, 4])
+def test_answers_states_and_charges_are_those_of_the_general_codec(state_format):
+    def history():
+        random, replica, seen = Random(0), Replica(Shop), []
+        replica.state_format, service, ask = state_format, replica.service, replica.ask
+        replica.ask = lambda *request: seen.append(ask(*request)) or seen[-1]
+        for _ in range(150):
+            method = getattr(replica.open(Shop, "a"), random.choice(["add", "share", "spoil", "look", "lie"]))
+            with suppress(TypeError):
+                method(random.choice("xy"), random.choice(SAMPLES[Item]))
+        assert len(seen) > 100
+        return seen, service.stored_checksums[0], service.request_budget[0], service.checkpoint(1)
+
+    with patch.object(typed, "_DEPTH_MAX", -1):
+        expected = history()
+    assert history() == expected
+
+
+def test_an_ordinary_class_needs_no_general_codec_for_its_row():
+    shop = Replica(Shop).open(Shop, "a")
+    shop.add("x", Item())
+    with patch.multiple("quorate.objects.stored.StoredClass", read=None, write=None):
+        assert shop.add("x", Item(Decimal(3))) == 3
+        assert shop.look("x", Item()) == Item(Decimal(3))
+
+
+def test_a_read_accepts_a_row_that_would_be_written_otherwise():
+    replica = Replica(Shop)
+    shop, table = replica.open(Shop, "a"), replica.service.table
+    shop.add("x", Item(Decimal("1E+30")))
+    table.put(b"Shop/a", table.get(b"Shop/a").replace(b"1E+30", b"1e+30"))
+    assert shop.look("y", Item()) is None
