@@ -157,15 +157,20 @@ def test_a_plain_service_is_repaired_beyond_a_checkpoint(start_cluster, source, 
     assert (found["values"]["1"], set(others)) == ([f"b'stamp' = {stamp}"], {b"kept"})
 
 
-def test_a_call_that_differs_only_after_a_restart_is_named(start_cluster):
+def test_a_call_that_differs_only_after_a_restart_is_named_and_keeps_its_value(start_cluster):
     """With more replicas that takes a coarse clock, such as the seconds in a gzip header."""
     cluster = start_cluster("--service", "receipts", "--replicas", "1").wait_until_up()
     call(shop := cluster.directory, "issue_receipt")
     call(shop, "sell")
+    stored = ask(shop, "objects", "show", "Event", "concert")
     cluster.end()
     cluster = start_cluster(directory=shop).wait_until_up()
     line = cluster.line(r"`Event.issue_receipt` on `concert` \(sequence number \d+\) had other results")[0]
     assert line in ask(shop, "repair", code=1)
+    cluster.end()
+    repair(shop, "--from", "0")
+    start_cluster(directory=shop).wait_until_up()
+    assert ask(shop, "objects", "show", "Event", "concert") == stored
 
 
 def test_a_liar_stops_nothing_and_frames_nobody(start_cluster, source):

@@ -107,10 +107,14 @@ class Recorder:
         return None if batch is None else report_operations(batch.requests, classes, shows_data)
 
     async def save(self, telemetry: Telemetry) -> None:
-        """The replica has taken its last turn. If batches are disputed, a replay may never reach its state again."""
+        """The replica has taken its last turn. A replay may never reach its state again, even if all replicas agree:
+        the user's code may have read a coarse clock."""
+        replay = self._replica.core.replay
         disputed = sorted(self._disputed.intersection(self.numbers()))[:_SAVED_MAX]
         path = storage_of(self._folder) / DIVERGENCE_FILE
-        if not disputed or self._replica.core.replay.differs_at:  # the process before this one knew better
+        if replay.calls is None and not disputed:  # a built-in service
+            return
+        if replay.differs_at:  # keep what the previous process has saved
             return
         try:
             batches = {number: report for number in disputed if (report := self.report(number, shows_data=True))}
