@@ -66,6 +66,12 @@ if any(word.endswith("replica-0") for word in sys.argv):
     Recorder.checksums = lambda self: {str(number): "lie" for number in range(300)}
     Recorder.report = lambda *_, **named: BatchReport([CallReport("framed", [Output("1", "framed")])] * 3)
 """
+STOP_WHILE_LOADING = """
+import os, signal
+
+if "STOP_WHILE_LOADING" in os.environ:
+    signal.raise_signal(signal.SIGTERM)
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -157,8 +163,9 @@ def test_a_plain_service_is_repaired_beyond_a_checkpoint(start_cluster, source, 
     assert (found["values"]["1"], set(others)) == ([f"b'stamp' = {stamp}"], {b"kept"})
 
 
-def test_a_call_that_differs_only_after_a_restart_is_named_and_keeps_its_value(start_cluster):
+def test_a_call_that_differs_only_after_a_restart_is_named_and_keeps_its_value(start_cluster, source, monkeypatch):
     """With more replicas that takes a coarse clock, such as the seconds in a gzip header."""
+    source.write_text(CLASSES + STOP_WHILE_LOADING)
     cluster = start_cluster("--service", "receipts", "--replicas", "1").wait_until_up()
     call(shop := cluster.directory, "issue_receipt")
     call(shop, "sell")
@@ -168,6 +175,9 @@ def test_a_call_that_differs_only_after_a_restart_is_named_and_keeps_its_value(s
     line = cluster.line(r"`Event.issue_receipt` on `concert` \(sequence number \d+\) had other results")[0]
     assert line in ask(shop, "repair", code=1)
     cluster.end()
+    with monkeypatch.context() as patch:  # a stop before the replay must keep the saved state too
+        patch.setenv("STOP_WHILE_LOADING", "1")
+        assert run_quorate("replica", str(shop / "replica-0")).returncode == 0
     repair(shop, "--from", "0")
     start_cluster(directory=shop).wait_until_up()
     assert ask(shop, "objects", "show", "Event", "concert") == stored

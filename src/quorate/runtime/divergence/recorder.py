@@ -114,7 +114,7 @@ class Recorder:
         path = storage_of(self._folder) / DIVERGENCE_FILE
         if replay.calls is None and not disputed:  # a built-in service
             return
-        if replay.differs_at:  # keep what the previous process has saved
+        if self._replica.last_executed < replay.until:  # the replay is unfinished: keep the previously saved state
             return
         try:
             batches = {number: report for number in disputed if (report := self.report(number, shows_data=True))}
