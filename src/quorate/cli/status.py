@@ -108,7 +108,8 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
 
 
 def _stuck_calls(directory: Path, standing: Standing) -> list[str]:
-    if not (silent := [replica.id for replica in standing.report.replicas if not replica.reachable]):
+    listening = (one for one in standing.report.replicas if one.reason_code is not Code.CONNECTION_REFUSED)
+    if not (silent := [replica.id for replica in listening if not replica.reachable]):
         return []
     from quorate.monitor.folders import stuck_calls  # it imports the services, which is slow
 
