@@ -67,3 +67,4 @@ UNANNOTATED_FIELDS: Final = 4
 RETURNED_VIEWS: Final = 4  # a method may return the view of a dictionary
 MEASURED_LUA_PRICES: Final = 4
 TYPED_REFUSALS: Final = 4  # an error that a Redis script returns is never taken for the service's own refusal
+RANK_RANGES_IGNORE_OFFSET: Final = 4  # as Redis does in ZRANGE key 0 9 LIMIT 1 -1

@@ -41,6 +41,8 @@ def _canonical(name: str, reply: bytes) -> Any:
         return reply[:1], sorted(parsed.items() if isinstance(parsed, dict) else _pairs(parsed))
     if name in _UNORDERED_SCAN:
         cursor, elements = parsed
+        if name == "ZSCAN":  # Redis spells a large score as it is stored, which depends on the set's encoding
+            elements[1::2] = [float(score) if abs(float(score)) >= 1e17 else score for score in elements[1::2]]
         return cursor, sorted(elements if name in ("SCAN", "SSCAN") else _pairs(elements))
     if name == "XINFO" or (name == "XPENDING" and parsed and isinstance(parsed[0], list)):
         return reply[:1], _without_passing_facts(parsed)
@@ -101,6 +103,18 @@ def test_replies_are_those_of_redis(family: str, protocol: int, oracle: Any, new
                 database = int(words[1])
 
     check()
+
+
+def test_zscan_gives_the_value_of_a_large_score(oracle, subject):
+    oracle.start_over(2)
+    for words in (("ZADD", "a", "1e17", "x"), ("ZSCAN", "a", 0), ("ZADD", "a", "1e17", "y" * 99), ("ZSCAN", "a", 0)):
+        _check(words[0], oracle.ask(*words), subject.ask(*words))
+
+
+def test_a_range_of_ranks_ignores_the_offset_of_an_unbounded_limit(oracle, subject):
+    oracle.start_over(2)
+    for line in ("ZADD a 0 x", "ZRANGE a 0 0 LIMIT 1 -1", "ZRANGESTORE b a 0 0 REV LIMIT -1 -1"):
+        assert subject.ask(*line.split()) == oracle.ask(*line.split()), line
 
 
 def test_bitcount_of_an_empty_range_from_the_end_ignores_its_unit(oracle: Any, subject: Any) -> None:

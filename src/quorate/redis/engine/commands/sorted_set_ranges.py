@@ -7,6 +7,7 @@ from enum import Enum
 from math import inf, nextafter
 from typing import Final, NamedTuple
 
+from quorate import features
 from quorate.redis.engine.arguments import integer_argument, slice_of
 from quorate.redis.engine.command import TWO_KEYS, Call, Command, Handler, Kind
 from quorate.redis.engine.commands.sorted_sets import read
@@ -128,7 +129,9 @@ _LIMIT_NEEDS_BY = "ERR syntax error, LIMIT is only supported in combination with
 _NO_SCORES_BY_MEMBER = "ERR syntax error, WITHSCORES not supported in combination with BYLEX"
 
 
-def _parse(ends: list[bytes], options: list[bytes], by: By | None, reverse: bool | None, store: bool) -> _Range:
+def _parse(
+    call: Call, ends: list[bytes], options: list[bytes], by: By | None, reverse: bool | None, store: bool
+) -> _Range:
     """A range from its two ends and the options; *by* and *reverse* may be fixed by the command's name."""
     chosen_by, chosen_reverse = by, reverse
     offset, limit, with_scores = 0, -1, False
@@ -151,6 +154,8 @@ def _parse(ends: list[bytes], options: list[bytes], by: By | None, reverse: bool
                 raise CommandError(SYNTAX)
     if limit != -1 and chosen_by in (None, By.RANK):
         raise CommandError(_LIMIT_NEEDS_BY)
+    if chosen_by in (None, By.RANK) and call.keyspace.clock.state_format >= features.RANK_RANGES_IGNORE_OFFSET:
+        offset = 0
     if with_scores and chosen_by is By.MEMBER:
         raise CommandError(_NO_SCORES_BY_MEMBER)
     return _Range(_finder(ends, chosen_by, bool(chosen_reverse)), bool(chosen_reverse), offset, limit, with_scores)
@@ -166,7 +171,7 @@ def _finder(ends: list[bytes], by: By | None, reverse: bool) -> Find:
 def _range(by: By | None = None, reverse: bool | None = None) -> Handler:
     def range_(call: Call, arguments: list[bytes]) -> bytes:
         """Give the members of a range."""
-        asked = _parse(arguments[2:4], arguments[4:], by, reverse, store=False)
+        asked = _parse(call, arguments[2:4], arguments[4:], by, reverse, store=False)
         selected = asked.select(read(call, arguments[1]))
         if asked.with_scores:
             return call.dialect.scored(selected)
@@ -177,7 +182,7 @@ def _range(by: By | None = None, reverse: bool | None = None) -> Handler:
 
 def zrangestore(call: Call, arguments: list[bytes]) -> bytes:
     """ZRANGESTORE destination source min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]"""
-    asked = _parse(arguments[3:5], arguments[5:], None, None, store=True)
+    asked = _parse(call, arguments[3:5], arguments[5:], None, None, store=True)
     selected = asked.select(read(call, arguments[2]))
     call.work.spend(_A_STORED_MEMBER * len(selected))
     call.work.spend(A_NEW_BYTE * sum(len(member) for _, member in selected))
