@@ -131,7 +131,7 @@ def test_a_liar_does_not_get_a_byte_into_it(start_cluster: Any, helpers: Any, qu
 
 
 @pytest.mark.long
-def test_who_may_not_and_what_is_wrong(shared_cluster: Any, quorate: Any, tmp_path: Path) -> None:
+def test_who_may_not_and_what_is_wrong(shared_cluster: Any, quorate: Any, tmp_path: Path, monkeypatch: Any) -> None:
     cluster, file = shared_cluster.directory, tmp_path / "file"
     reader = tmp_path / "reader"
     quorate("client", "add", cluster, "reader", "--out", reader, "--read-only")
@@ -142,9 +142,12 @@ def test_who_may_not_and_what_is_wrong(shared_cluster: Any, quorate: Any, tmp_pa
     fingerprint = printed.split("fingerprint")[1].split()[0]
     quorate("verify", file, "--fingerprint", fingerprint)
     assert fingerprint in quorate("verify", file, code=2)
+    monkeypatch.setenv("QUORATE_DIR", str(cluster))
+    assert f"the public keys in {cluster}" in quorate("verify", file)
     assert "the fingerprint of its cluster is" in quorate("verify", file, "--fingerprint", "ab", code=1)
     other = make(tmp_path / "other")
     assert "it is of the cluster" in quorate("verify", file, "--keys", other, code=1)
+    assert "it is of the cluster" in quorate("verify", file, "--dir", other, code=1)
     assert "it is of the cluster" in quorate("restore", file, other, code=1)
     file.write_bytes(file.read_bytes()[:-40])
     assert "cut off" in quorate("verify", file, "--keys", cluster, code=1)

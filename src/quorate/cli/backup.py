@@ -31,9 +31,12 @@ from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in, is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
 from quorate.cli.common.directory import (
+    DEFAULT_HELP,
     ClusterCommand,
     DirectoryArgument,
+    default_directory,
     directory_argument,
+    holds_cluster,
 )
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import iso_time, print_json, say
@@ -56,11 +59,7 @@ _ONLY_STABLE: Final = (
 )
 
 _json = click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
-_keys = click.option(
-    "--keys",
-    type=click.Path(path_type=Path),
-    help="The public keys to trust: the cluster's folder, a member's folder, or a cluster.toml.",
-)
+_KEYS_HELP: Final = "The public keys to trust: the cluster's folder, a member's folder, or a cluster.toml."
 _fingerprint = click.option(
     "--fingerprint", "wanted", metavar="HEX", help="Instead of --keys: the fingerprint that `quorate backup` printed."
 )
@@ -193,7 +192,7 @@ async def _back_up(directory: Path, out: Any, tell: Tell, timeout: float, stable
 
 @click.command("verify")
 @click.argument("file", type=click.Path(path_type=Path))
-@_keys
+@click.option("--keys", "--dir", type=click.Path(path_type=Path), help=f"{_KEYS_HELP}  {DEFAULT_HELP}")
 @_fingerprint
 @click.option("--certified", is_flag=True, help="Refuse a backup unless a quorum has signed all of its data.")
 @_json
@@ -212,6 +211,8 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     Exit codes: 0 it is valid; 1 it is damaged, or not vouched for by these keys; 2 FILE is not a backup, or an option
     is wrong.
     """
+    if keys is None and wanted is None and holds_cluster(default_directory()):
+        keys = Path(default_directory())
     with open_backup(file) as reader, reading_bar("verifying", reader.size, not as_json) as tell:
         anchor = anchor_of(reader, keys, wanted)
         summary = verify(reader, anchor, _nothing, tell)
@@ -228,7 +229,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
 @click.command("restore", cls=ClusterCommand)
 @click.argument("file", type=click.Path(path_type=Path))
 @directory_argument
-@_keys
+@click.option("--keys", type=click.Path(path_type=Path), help=_KEYS_HELP)
 @_fingerprint
 @click.option(
     "--replace", "may_replace", is_flag=True, help="DIRECTORY holds a cluster that has run: replace its state."

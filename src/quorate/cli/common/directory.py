@@ -15,7 +15,8 @@ from quorate.wording import printable
 
 VARIABLE: Final = "QUORATE_DIR"
 DEFAULT: Final = "quorate-data"
-DIR_HELP: Final = f"The cluster, in place of the argument.  [default: ${VARIABLE}, or {DEFAULT}]"
+DEFAULT_HELP: Final = f"[default: ${VARIABLE}, or {DEFAULT}]"
+DIR_HELP: Final = f"The cluster, in place of the argument.  {DEFAULT_HELP}"
 _IS_OMITTED: Final = "quorate.directory_is_omitted"
 
 
@@ -39,7 +40,7 @@ def default_directory() -> str:
     return os.environ.get(VARIABLE) or DEFAULT
 
 
-def _holds_cluster(word: str) -> bool:
+def holds_cluster(word: str) -> bool:
     """Whether this is the folder of a cluster, or of one of its members."""
     return bool(word) and any(glob(pattern, root_dir=word) for pattern in (CLUSTER_FILE, f"*/{CLUSTER_FILE}"))
 
@@ -72,7 +73,7 @@ class ClusterCommand(click.Command):
         ctx.meta[_IS_OMITTED] = "dir" in given or not self.names_directory(words, args)
         if "dir" in given or not words or not self._comes_first or ctx.resilient_parsing:
             return super().parse_args(ctx, args)
-        if _holds_cluster(words[0]):
+        if holds_cluster(words[0]):
             ctx.meta[_IS_OMITTED] = False
             try:
                 return super().parse_args(ctx, args)
@@ -82,7 +83,7 @@ class ClusterCommand(click.Command):
         rest = super().parse_args(ctx, args)
         if ctx.meta[_IS_OMITTED]:  # the user may have mistyped a folder, and forgotten another argument
             click.echo(printable(f"using the cluster in {directory}"), err=True)
-        elif self._has_optional_words() and _holds_cluster(directory):
+        elif self._has_optional_words() and holds_cluster(directory):
             remedy = f"The first argument is DIRECTORY; for the default cluster, add --dir {directory}"
             ctx.fail(printable(f"{words[0]} has no readable {CLUSTER_FILE}. {remedy}"))
         return rest
