@@ -56,6 +56,7 @@ PROOFS_TO_FORMER_MEMBERS: Final = 4  # a replica that can read this format prove
 LASTING_SESSIONS: Final = 4  # sessions of one key open independently, and need no new opening after a rest
 FAIR_LOCKS: Final = 4  # waiters are served in order, and a free lock is not stored
 DELEGATIONS: Final = 4  # a mount may cache a volume, and other clients' changes recall that right
+STREAMED_WRITES: Final = 4  # a file's writes can be in flight together, and are hashed once less
 DISK_ALARM: Final = 4  # nearly full disks refuse growth, and the first volume fits the disks
 REQUEST_BUDGET: Final = 4  # a request ends at a budget of work (EXEC-3)
 TRACEBACKS: Final = 4  # the exception of a method carries the frames of the user's code

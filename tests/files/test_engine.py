@@ -1,6 +1,7 @@
 """What a local file system cannot judge: volumes, quotas, cookies, leases, remembered answers and bad input."""
 
 import stat
+from hashlib import sha256
 from random import Random
 
 import msgspec
@@ -204,6 +205,27 @@ def test_a_repeated_call_gets_its_first_answer(machine):
     assert machine.refusal(make, token=b"2") == machine.refusal(make, token=b"1", client=b"b") == "EEXIST"
     assert machine.run(op.MakeDirectory(ROOT, b"b"), token=b"1").directory.after.size == 2
     assert machine.refusal(op.Read(FOUND), after=[op.Create(ROOT, b"c")], token=b"3") == "EINVAL"
+
+
+@pytest.mark.parametrize("state_format", [3, 4])
+def test_a_write_is_repeated_only_with_another_token_or_other_bytes(machine, state_format):
+    file = machine.create()
+    for data, token, stored in ((b"a", b"1", b"a"), (b"b", b"1", b"b"), (b"a", b"1", b"b"), (b"a", b"2", b"a")):
+        machine.run(op.Write(file, 0, data), token=token, state_format=state_format)
+        assert machine.run(op.Read(file)).data == stored
+
+
+def test_a_write_is_not_hashed_for_its_token_from_format_4_on(machine, monkeypatch):
+    hashed, write = [], op.Write(machine.create(), 0, bytes(BLOCK))
+    monkeypatch.setattr(answers, "sha256", lambda data: hashed.append(len(data)) or sha256(data))
+    for state_format in (3, 4):
+        machine.run(write, token=b"1", state_format=state_format)
+    assert [size > BLOCK for size in hashed] == [True, False]
+
+
+def test_an_append_runs_once_across_the_switch_of_the_format(machine):
+    append = op.Write(machine.create(), None, b"x")
+    assert [machine.run(append, token=b"1", state_format=one).offset for one in (3, 4)] == [0, 0]
 
 
 def test_the_oldest_answers_are_forgotten(machine, monkeypatch):

@@ -32,7 +32,7 @@ def test_writes_that_continue_each_other_become_one():
     for offset, data in ((0, b"ab"), (2, b"cd"), (1, b"X"), (2, b"Y")):
         gathered.add(AUTHOR, offset, data)
     assert not gathered.is_full
-    assert [batch.pieces for batch in gathered.take()] == [[(0, b"abcd"), (1, b"XY")]]
+    assert [batch.pieces for [batch] in gathered.take()] == [[(0, b"abcd"), (1, b"XY")]]
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_a_batch_is_what_one_call_can_carry(writes, last):
         gathered.add(AUTHOR, 0, b"x")
     gathered.add(*last)
     assert gathered.is_full
-    assert [len(batch.pieces) for batch in gathered.take()] == [writes, 1]
+    assert [len(batch.pieces) for [batch] in gathered.take()] == [writes, 1]
 
 
 def test_a_change_whose_answer_is_lost_runs_once(run):

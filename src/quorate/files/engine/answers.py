@@ -9,8 +9,13 @@ from __future__ import annotations
 
 from hashlib import sha256
 from typing import Final
+from zlib import crc32
 
+from quorate import features
+from quorate.core.ports import Context
 from quorate.files.engine.transaction import Table, Transaction
+from quorate.files.protocol.calls import Call
+from quorate.files.protocol.operations import CheckSize, Write
 
 BUCKETS: Final = 1024
 ANSWERS_A_BUCKET: Final = 8
@@ -19,11 +24,14 @@ _ANSWERS: Final = Table("answers", list[tuple[bytes, bytes]], [])
 
 
 class Memo:
-    """The place of one call's answer."""
+    """The place of one call's answer. *encoded* is the call as it was sent."""
 
-    def __init__(self, client: bytes, call: bytes) -> None:
-        self._digest = sha256(call).digest()[:16]
-        self._key = (client, int.from_bytes(self._digest[:4], "big") % BUCKETS)
+    def __init__(self, context: Context, call: Call, encoded: bytes) -> None:
+        if context.state_format >= features.STREAMED_WRITES and _is_idempotent_write(call):
+            # Hashing is half the cost of a large write. A checksum is enough to notice that a client reuses a token.
+            encoded = b"%d %d %b" % (len(encoded), crc32(encoded), call.token)
+        self._digest = sha256(encoded).digest()[:16]
+        self._key = (context.client, int.from_bytes(self._digest[:4], "big") % BUCKETS)
 
     def recall(self, tx: Transaction) -> bytes | None:
         """The answer that the call got before; None: it is new, or forgotten."""
@@ -33,3 +41,9 @@ class Memo:
         """Keep the answer, in place of the bucket's oldest."""
         answers = [*_ANSWERS.get(tx, *self._key), (self._digest, answer)]
         _ANSWERS.put(tx, answers[-ANSWERS_A_BUCKET:], *self._key)
+
+
+def _is_idempotent_write(call: Call) -> bool:
+    """No other call may change its digest with the state format: a retry across the switch would be executed again."""
+    steps = (*call.after, call.operation)
+    return all(isinstance(step, CheckSize) or (isinstance(step, Write) and step.offset is not None) for step in steps)

@@ -16,7 +16,7 @@ from quorate.files.engine.transaction import Transaction
 from quorate.files.protocol import limits, operations
 from quorate.files.protocol.errors import Errno, need
 from quorate.files.protocol.operations import Reach
-from quorate.files.protocol.results import Blocks, Change, Data, Digests, Written
+from quorate.files.protocol.results import Blocks, Change, Data, Digests, Done, Written
 from quorate.store import Store
 
 _BLOCK: Final = Store.BLOCK_BYTES
@@ -53,6 +53,11 @@ def _to_read(run: Execution, operation: operations.Read | operations.GetDigests)
     _need_file(run, inode, READ, operation.opened)
     end = min(operation.offset + min(operation.count, limits.TRANSFER_BYTES_MAX), inode.size)
     return inode, _pieces(operation.offset, end)
+
+
+def check_size(run: Execution, operation: operations.CheckSize) -> Done:
+    need(run.inode(operation.inode).size >= operation.at_least, Errno.ECANCELED)
+    return Done()
 
 
 def write(run: Execution, operation: operations.Write) -> Written:

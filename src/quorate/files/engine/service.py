@@ -70,6 +70,7 @@ HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
     operations.Read: contents.read,
     operations.GetDigests: contents.get_digests,
     operations.ReadBlocks: contents.read_blocks,
+    operations.CheckSize: contents.check_size,
     operations.Write: contents.write,
     operations.Allocate: contents.allocate,
     operations.PunchHole: contents.punch_hole,
@@ -85,6 +86,7 @@ HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
 }
 _FIRST_FORMATS: Final[dict[type, int]] = {
     operations.WaitForLock: features.FAIR_LOCKS,
+    operations.CheckSize: features.STREAMED_WRITES,
     operations.RemoveVolume: features.VOLUME_ADMINISTRATION,
     operations.ListLeases: features.VOLUME_ADMINISTRATION,
     operations.ListClaims: features.VOLUME_ADMINISTRATION,
@@ -121,7 +123,7 @@ class FileService(StoreService):
             return self._answer(call, context, can_wait=can_wait(operation))
         if isinstance(call.operation, operations.Query):  # its answer may be too large to remember
             return encode_answer(Errno.EINVAL)
-        tx, memo = Transaction(self.store), Memo(context.client, operation)
+        tx, memo = Transaction(self.store), Memo(context, call, operation)
         answer = memo.recall(tx)
         if answer is None:
             answer = self._answer(call, context, can_wait=can_wait(operation))

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.limits import STEPS_MAX
 from quorate.files.protocol.operations import Reach
+
+RUN_BATCHES: Final = 4
+"""So many batches of sequential writes are gathered, to be sent together."""
 
 
 class Author(NamedTuple):
@@ -37,6 +41,12 @@ class Batch:
         else:
             self.pieces.append((offset, bytearray(data)))
         self.size += len(data)
+
+    def continues(self, other: Batch) -> bool:
+        """Whether each is one plain write of the same author, and this begins where the other ends."""
+        is_alike = self.author == other.author and self.reach is other.reach is Reach.ALL
+        is_single = len(self.pieces) == len(other.pieces) == 1
+        return is_alike and is_single and self.pieces[0][0] == other.pieces[0][0] + other.size
 
 
 class Unsent(NamedTuple):
@@ -68,7 +78,8 @@ class Gathered:
     @property
     def is_full(self) -> bool:
         """Whether it is time to send."""
-        return len(self._batches) > 1 or any(batch.size >= self._batch_bytes for batch in self._batches)
+        is_one_run = all(later.continues(earlier) for earlier, later in pairwise(self._batches))
+        return not is_one_run or sum(batch.size for batch in self._batches) >= RUN_BATCHES * self._batch_bytes
 
     def add(self, author: Author, offset: int, data: bytes, time: int | None = None, reach: Reach = Reach.ALL) -> bool:
         """Add a write after all others. Returns whether it begins a new piece."""
@@ -96,10 +107,15 @@ class Gathered:
         """Whether there are writes, and they all fit into one call with another operation of this author."""
         return len(self._batches) == 1 and self._has_room(author, Reach.ALL, 0)
 
-    def take(self) -> list[Batch]:
-        """Remove all batches."""
-        batches, self._batches = self._batches, []
-        return batches
+    def take(self) -> list[list[Batch]]:
+        """Remove all batches. They come in runs, in which each continues the one before."""
+        runs: list[list[Batch]] = []
+        for batch in self._batches:
+            if not runs or not batch.continues(runs[-1][-1]):
+                runs.append([])
+            runs[-1].append(batch)
+        self._batches = []
+        return runs
 
     def _has_room(self, author: Author, reach: Reach, size: int) -> bool:
         if not self._batches:

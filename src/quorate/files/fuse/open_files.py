@@ -21,8 +21,9 @@ from quorate.files.fuse.pages import CachedPages
 from quorate.files.fuse.reading import STREAMS_MAX, Cache, Extents
 from quorate.files.fuse.second_tries import SecondTries
 from quorate.files.fuse.special_files import SpecialFiles
+from quorate.files.fuse.wire import SECOND
 from quorate.files.fuse.write_calls import WriteCalls
-from quorate.files.protocol.operations import Opened, Operation, Reach, Write
+from quorate.files.protocol.operations import CheckSize, Opened, Operation, Reach, Write
 from quorate.files.protocol.results import Attributes
 
 HANDLES_MAX: Final = 65_536
@@ -30,6 +31,8 @@ GATHERED_BYTES_MAX: Final = 32 << 20
 """Above this, in all files together, each write waits for the cluster."""
 _KEPT_SECONDS: Final = 5.0
 """So long a file is held after a lookup, for the `open` that may follow."""
+_SERIAL_TIME: Final = 60 * SECOND
+"""So long writes are sent one at a time after the cluster has refused `CheckSize`, which needs state format 4."""
 
 
 class Snapshot(NamedTuple):
@@ -95,6 +98,7 @@ class OpenFiles:
         self._handles: dict[int, Handle] = {}
         self._files: dict[int, OpenFile] = {}
         self._extents = Extents(streams_max)
+        self._serial_until = 0
         self.unwritten: Final[dict[int, int]] = {}
         """By inode: the bytes that programs have written and the cluster has not answered."""
         self.unwritten_pieces = 0
@@ -248,7 +252,7 @@ class OpenFiles:
                 file.cache.doubt()
 
     async def _send_with(self, file: OpenFile, operation: Operation[R]) -> R:
-        [batch] = file.gathered.take()
+        [[batch]] = file.gathered.take()
         try:
             result = await self._lease.change(operation, batch.author, _writes(file.inode, batch, batch.reach))
         except OSError as error:
@@ -262,8 +266,29 @@ class OpenFiles:
         return result
 
     async def _send_gathered(self, file: OpenFile) -> None:
-        for batch in file.gathered.take():
-            await self._send(file, batch)
+        for first, *rest in file.gathered.take():
+            if rest and self._lease.clock.uptime() >= self._serial_until:
+                left = await asyncio.gather(self._send(file, first), *(self._send_early(file, one) for one in rest))
+            else:
+                left = [first, *rest]
+            for batch in filter(None, left):
+                await self._send(file, batch)
+
+    async def _send_early(self, file: OpenFile, batch: Batch) -> Batch | None:
+        """Send a batch while the one before it is in flight. Returns it if it has to be sent again after that one.
+
+        If it ran first, other mounts would read zeros in between, and a crash would leave them there."""
+        [write] = _writes(file.inode, batch, batch.reach)
+        try:
+            await self._lease.change(write, batch.author, [CheckSize(file.inode, batch.pieces[0][0])])
+        except OSError as error:
+            if error.errno == errno.EINVAL:
+                self._serial_until = self._lease.clock.uptime() + _SERIAL_TIME
+            if error.errno != errno.EIO:  # nothing has changed
+                return batch
+            self._keep_failure(file, batch, error)
+        self._note_answered(file, batch)
+        return None
 
     async def _send(self, file: OpenFile, batch: Batch) -> None:
         try:

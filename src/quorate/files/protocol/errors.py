@@ -35,7 +35,7 @@ class Errno(IntEnum):
     """No inode has this number, or it is in a volume that the client may not use."""
     EDQUOT = 122
     ECANCELED = 125
-    """The file has changed since `if_ctime`."""
+    """The file has changed since `if_ctime`, or is too short for `CheckSize`."""
 
 
 class Refused(Exception):

@@ -299,6 +299,14 @@ class ReadBlocks(Query[results.Blocks], frozen=True):
     opened: Opened = Opened.NO
 
 
+class CheckSize(Query[results.Done], frozen=True):
+    """ECANCELED if the file is shorter. As a step before a `Write`, it keeps that from overtaking an earlier one and
+    leaving a hole. From state format 4 on."""
+
+    inode: Number
+    at_least: Number
+
+
 class Reach(IntEnum):
     """Which bytes of a write are stored. The others are left out without an error."""
 
