@@ -67,6 +67,12 @@ Exit codes: 0 all was measured; 1 something failed or is not installed; 2 an opt
 @click.option("--repetitions", type=click.IntRange(1), help="Measure everything so often.")
 @click.option("--seconds", type=click.FloatRange(0.1), help="What one measurement lasts.")
 @click.option(
+    "--baseline",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False, executable=True),
+    metavar="PYTHON",
+    help="The Python of another installation of Quorate, which the part `mount` measures in turn with this one.",
+)
+@click.option(
     "--directory",
     type=click.Path(path_type=Path, exists=True, file_okay=False),
     default=Path("/var/tmp"),
@@ -82,6 +88,7 @@ def main(
     output: Path,
     repetitions: int | None,
     seconds: float | None,
+    baseline: Path | None,
     directory: Path,
 ) -> None:
     """Measure Quorate beside its peers on this machine: the same work, in turn, in one run.
@@ -93,7 +100,9 @@ def main(
     if is_listing:
         _list()
         return
-    choice = Choice(Form.SHORT if is_short else Form.FULL, names, repetitions, seconds)
+    choice = Choice(
+        Form.SHORT if is_short else Form.FULL, names, repetitions, seconds, baseline and baseline.absolute()
+    )
     if not old_files:
         _check(choice)
     if json_file is not None and not json_file.absolute().parent.is_dir():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from operator import attrgetter
 from typing import NamedTuple
 
 from rich.console import Console
@@ -15,7 +16,7 @@ from benchmarks.measurement import FAILED
 from benchmarks.parts import ALL_ON, LARGE, SWITCHES_PART, without_of
 from benchmarks.plan import REDIS
 from benchmarks.results import Comparison, Results, rate_of, text_of
-from benchmarks.summary import NOISE_LIMIT, Summary, latency_ratio
+from benchmarks.summary import NOISE_LIMIT, Summary, latency_ratio, spread
 from benchmarks.switches import SWITCHES
 
 _NONE = "-"
@@ -40,6 +41,7 @@ def tables(results: Results) -> list[Table]:
         _looks(results),
         _andrew(results),
         _files(results),
+        _mount(results),
     ]
     return [table for table in found if table.rows]
 
@@ -239,7 +241,7 @@ def _looks(results: Results) -> Table:
 
 
 def _andrew(results: Results) -> Table:
-    columns = ["phase", "four replicas, s", "one replica, s", "local disk, s", "four in units of one"]
+    columns = ["phase", "four replicas, s", "one replica, s", "local disk, s", "four in units of one", "of the disk"]
     rows = []
     if (andrew := results.andrew) is not None:
         places = [
@@ -247,7 +249,9 @@ def _andrew(results: Results) -> Table:
         ]
         for phase in places[0]:
             four, one, local = (each[phase] for each in places)
-            rows.append([phase, f"{four:.2f}", f"{one:.2f}", f"{local:.2f}", f"{four / one:.2f}"])
+            rows.append(
+                [phase, f"{four:.2f}", f"{one:.2f}", f"{local:.2f}", f"{four / one:.2f}", f"{four / local:.2f}"]
+            )
     return Table("The Andrew benchmark, on FUSE", columns, rows)
 
 
@@ -270,6 +274,17 @@ def _files(results: Results) -> Table:
         for during, peak in peaks.items():
             rows.append([f"a replica's memory with {memory.files:,} files, while {during}", f"{peak / 1e6:.0f} MB", ""])
     return Table("The file service", ["what", "figure", "ratio"], rows)
+
+
+def _mount(results: Results) -> Table:
+    rows = []
+    if (found := results.mount_transfers) is not None:
+        for name, costs_in in (("write", attrgetter("write")), ("cold read", attrgetter("read"))):
+            ours, baseline = costs_in(found.ours), costs_in(found.baseline) if found.baseline else []
+            ratios = [one / other for one, other in zip(ours, baseline, strict=False)]
+            columns = ([1e9 * one for one in ours], [1e9 * one for one in baseline], ratios)
+            rows.append([name, *(text_of(spread(values)) if values else "-" for values in columns)])
+    return Table("Large files on FUSE", ["what", "processor seconds a GB", "of the baseline", "in units of that"], rows)
 
 
 def print_tables(results: Results, console: Console) -> None:

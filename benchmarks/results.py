@@ -147,6 +147,20 @@ class FileTransfers(msgspec.Struct, frozen=True, kw_only=True):
     """The seconds of making a file, and of an empty ordered operation."""
 
 
+class MountCosts(msgspec.Struct, frozen=True, kw_only=True):
+    """Processor seconds a byte of a large file on a mount, of all processes together. One value for each round."""
+
+    write: list[float]
+    read: list[float]
+
+
+class MountTransfers(msgspec.Struct, frozen=True, kw_only=True):
+    """This checkout, and the installation that it took turns with."""
+
+    ours: MountCosts
+    baseline: MountCosts | None
+
+
 class FileMemory(msgspec.Struct, frozen=True, kw_only=True):
     """The most bytes of a replica's own memory with so many files."""
 
@@ -202,6 +216,7 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     memory: KeyMemory | None = None
     andrew: Andrew | None = None
     file_transfers: FileTransfers | None = None
+    mount_transfers: MountTransfers | None = None
     file_memory: FileMemory | None = None
     skipped: list[Skipped] = []
     """What of the rest could not be measured."""

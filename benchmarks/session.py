@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from benchmarks import attacks, endurance, floors, machine, memory, outages
-from benchmarks.files import andrew, many_files, transfers
+from benchmarks.files import andrew, many_files, mounted, transfers
 from benchmarks.measurement import MeasurementFailed, Skipped
 from benchmarks.parts import DEFAULT, PARTS, Form, Part
 from benchmarks.plan import Effort, only
@@ -22,6 +22,7 @@ MEMORY: Final = "memory"
 ENDURANCE: Final = "ten-million"
 ANDREW: Final = "andrew"
 FILES: Final = "files"
+MOUNT: Final = "mount"
 MANY_FILES: Final = "million-files"
 OTHERS: Final = {
     OUTAGES: "the primary is killed under load",
@@ -30,6 +31,7 @@ OTHERS: Final = {
     ENDURANCE: "ten million operations on disk: memory and disk (not in the short form)",
     ANDREW: "the Andrew benchmark on a mount: four replicas, one replica, and the local disk",
     FILES: "the file service: large writes and reads against their floors, and new files",
+    MOUNT: "processor time of large writes and reads on a mount, with --baseline against another installation",
     MANY_FILES: "memory for 4 GB in a million files, also in a state transfer and a backup (not in the short form)",
 }
 """The parts that compare nothing."""
@@ -39,7 +41,7 @@ _ATTACK_SECONDS: Final = {Form.SHORT: 3.0, Form.FULL: 4.0}
 _ATTACKS: Final = {Form.SHORT: attacks.FEW, Form.FULL: attacks.ALL}
 _ENDURANCE_STEPS: Final = 100
 _ONLY_FULL: Final = (ENDURANCE, MANY_FILES)
-_ANDREW_RUNS: Final = {Form.SHORT: 3, Form.FULL: 9}
+_FILE_ROUNDS: Final = {Form.SHORT: 3, Form.FULL: 9}
 _LARGE_FILE_MIB: Final = {Form.SHORT: 384, Form.FULL: 2048}
 
 _Found = TypeVar("_Found")
@@ -63,6 +65,8 @@ class Choice:
     """Of parts, systems and workloads; without any, everything that the form has."""
     repetitions: int | None = None
     seconds: float | None = None
+    baseline: Path | None = None
+    """The Python of another installation of Quorate."""
 
     def plans(self) -> list[tuple[Part, Plan]]:
         """The comparisons. A name of a part keeps that part; without one, the first part is kept that has all of the
@@ -113,7 +117,7 @@ class Choice:
     def steps(self) -> int:
         """How many there are, for the progress bar."""
         others = {OUTAGES: self.outages, ATTACKS: attacks.steps(self.attacks), MEMORY: 1, ENDURANCE: _ENDURANCE_STEPS}
-        others |= dict.fromkeys((ANDREW, FILES, MANY_FILES), 1)
+        others |= dict.fromkeys((ANDREW, FILES, MOUNT, MANY_FILES), 1)
         return sum(plan.steps for _, plan in self.plans()) + sum(
             steps for name, steps in others.items() if self.has(name)
         )
@@ -152,6 +156,7 @@ class Session:
         plans = self._choice.plans()
         least = floors.measure(directory) if any(part is DEFAULT for part, _ in plans) else None
         comparisons = [self._compare(part, plan) for part, plan in plans]
+        rounds = self._choice.repetitions or _FILE_ROUNDS[form]
         return Results(
             machine=description,
             form=form.value,
@@ -160,10 +165,9 @@ class Session:
             outages=self._outages() if self._choice.has(OUTAGES) else [],
             attacks=self._attacks() if self._choice.has(ATTACKS) else None,
             memory=self._step(MEMORY, memory.measure),
-            andrew=self._step(
-                ANDREW, lambda: andrew.measure(directory, self._choice.repetitions or _ANDREW_RUNS[form])
-            ),
+            andrew=self._step(ANDREW, lambda: andrew.measure(directory, rounds)),
             file_transfers=self._step(FILES, lambda: transfers.measure(directory, _LARGE_FILE_MIB[form])),
+            mount_transfers=self._step(MOUNT, lambda: mounted.measure(directory, rounds, self._choice.baseline)),
             file_memory=self._step(MANY_FILES, lambda: many_files.measure(directory, many_files.FILES, self._written)),
             looks=self._looks() if self._choice.has(ENDURANCE) else [],
             skipped=self._skipped,

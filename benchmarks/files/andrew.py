@@ -38,7 +38,7 @@ def measure(directory: Path, repetitions: int) -> Andrew:
         running(directory, 4) as four,
         running(directory, 1) as one,
     ):
-        source = _make_tree(Path(local, "source"))
+        source = make_tree(Path(local, "source"))
         places = (four.mount(), one.mount(), Path(local))
         runs = [[_run(source, place / f"run-{number}") for place in places] for number in range(repetitions)]
     medians = [{phase: median(run[place][phase] for run in runs) for phase in PHASES} for place in range(len(places))]
@@ -57,7 +57,8 @@ def _run(source: Path, target: Path) -> dict[str, float]:
     return seconds
 
 
-def _make_tree(source: Path) -> Path:
+def make_tree(source: Path, functions: int = _FUNCTIONS) -> Path:
+    """Write the sources, each with so many functions. Returns *source*."""
     headers = [f"part{number % _FOLDERS}/header{number}.h" for number in range(_HEADERS)]
     for number, name in enumerate(headers):
         (source / name).parent.mkdir(parents=True, exist_ok=True)
@@ -67,7 +68,7 @@ def _make_tree(source: Path) -> Path:
         lines += [
             f"int step_{number}_{one}(const int *items, int count) {{\n  int sum = 0;\n"
             f"  while (count-- > 0) sum += items[count] % {one + 2};\n  return sum;\n}}"
-            for one in range(_FUNCTIONS)
+            for one in range(functions)
         ]
         lines += [] if number else ["int main(void) { return step_0_0(0, 0); }"]
         (source / f"source{number}.c").write_text("\n".join(lines) + "\n")

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -10,52 +12,55 @@ from pathlib import Path
 from typing import Final
 
 from benchmarks import machine
-from benchmarks.processes import LOOPBACK, Processes, free_ports, python_module
-from quorate.config import Settings
-from quorate.folders.folder import create_cluster
-from quorate.services.registry import FILES
+from benchmarks.measurement import MeasurementFailed
+from benchmarks.processes import Processes, free_ports
+from quorate.folders.folder import load_cluster
 
 WAIT_SECONDS: Final = 30.0
-_SETTINGS: Final = Settings(durability="sync")
+PYTHON: Final = Path(sys.executable)
 
 
 class Cluster:
-    """Replicas that run."""
+    """Replicas that run, of the Quorate that is installed for *python*."""
 
-    def __init__(self, processes: Processes, count: int) -> None:
+    def __init__(self, processes: Processes, count: int, python: Path) -> None:
         self.processes: Final = processes
-        first = free_ports(count)
-        addresses = [(LOOPBACK, first + one) for one in range(count)]
-        self.folders: Final = create_cluster(processes.folder / "cluster", addresses, FILES, _SETTINGS)
+        self._quorate: Final = [str(python), "-m", "quorate"]
+        folder = processes.folder / "cluster"
+        options = ["--service", "files", "--replicas", str(count), "--port-base", str(free_ports(count))]
+        made = subprocess.run([*self._quorate, "init", folder, *options], capture_output=True, text=True, check=False)
+        if made.returncode:
+            raise MeasurementFailed(f"`quorate init` failed: {made.stderr[-500:]}")
+        self.folders: Final = load_cluster(folder)
         self.client: Final = self.folders.client()
         self.pids: Final = [self.start(one) for one in range(count)]
 
     def start(self, replica: int) -> int:
         """Start a replica. Returns the id of its process."""
-        command = python_module("quorate", "replica", str(self.folders.replica(replica)))
+        command = [*self._quorate, "replica", str(self.folders.replica(replica))]
         return self.processes.start(f"replica-{replica}", command).pid
 
     def processor_seconds(self) -> float:
-        """Of all replicas, and of this process, which is their client."""
-        return sum(map(machine.processor_seconds, (*self.pids, os.getpid())))
+        """Of all replicas and their clients: the mount, and this process."""
+        return sum(map(machine.processor_seconds, (*(pid for _, pid in self.processes.running()), os.getpid())))
 
     def mount(self) -> Path:
         """Mount it with FUSE, until the processes are stopped."""
         folder = self.processes.folder / "mount"
-        command = python_module("quorate", "mount", str(self.client), str(folder), "--wait", str(WAIT_SECONDS))
+        command = [*self._quorate, "mount", str(self.client), str(folder), "--wait", str(WAIT_SECONDS)]
         self.processes.start("mount", command)
         self.processes.wait_until(folder.is_mount, WAIT_SECONDS, "mounting")
         return folder
 
 
 @contextmanager
-def running(directory: Path, replicas: int = 4) -> Iterator[Cluster]:
+def running(directory: Path, replicas: int = 4, python: Path = PYTHON) -> Iterator[Cluster]:
     """A new cluster in a temporary folder."""
     with (
         tempfile.TemporaryDirectory(prefix="quorate-benchmark-", dir=directory) as folder,
         Processes(Path(folder)) as processes,
     ):
-        yield Cluster(processes, replicas)
+        yield Cluster(processes, replicas, python)
 
 
 def counter_of(pid: int, file: str, name: str) -> int:
