@@ -23,5 +23,5 @@ apt_install() (  # without starting their services
     printf '#!/bin/sh\nexit 101\n' >$policy && chmod +x $policy
   fi
   export DEBIAN_FRONTEND=noninteractive
-  apt-get update -qq && apt-get install -y -qq --no-remove --no-install-recommends "$@" >/dev/null
+  apt-get update -qq && apt-get install -y -qq -o DPkg::Lock::Timeout=300 --no-remove --no-install-recommends "$@" >/dev/null
 )
