@@ -45,6 +45,9 @@ class Event:
     def issue_later(self, number: int, source: str) -> None:
         quorate.call_later(5, self.issue, number, source)
 
+    def issue_for(self, other: str) -> None:
+        quorate.open_object(Event, other).bookings[0] = str(uuid4())
+
     @quorate.reads
     def draw(self, source: str) -> str:
         return str(SOURCES[source]())
@@ -67,6 +70,13 @@ def test_each_method_that_differs_is_named_once(source, method):
         "`Event.issue` on `gig` stored different values in `bookings`, `last` when it was executed twice",
         "`Event.draw` on `gig` gave different results when it was executed twice",
     ]
+
+
+def test_a_container_of_another_object_is_named():
+    cluster = LocalCluster()
+    cluster.open(Event, "other").book()
+    cluster.open(Event, "gig").issue_for("other")
+    assert "stored different values in `bookings` when" in cluster.find_nondeterminism()[0]
 
 
 def test_a_replay_prints_nothing_and_makes_no_connection_that_the_test_has_mocked(capsys):

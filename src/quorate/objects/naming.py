@@ -59,13 +59,13 @@ def show_answer(answer: bytes) -> str:
 
 
 class Fields:
-    """The fields of the objects with the given *keys*. The key of a container's entry does not name its owner, so the
-    containers of these objects are looked up with *get*."""
+    """The fields of the objects that own the given *keys*. The key of a container's head names its owner, but that of
+    an entry does not, so the containers of these objects are looked up with *get*."""
 
     def __init__(self, keys: Iterable[bytes], get: Callable[[bytes], Any]) -> None:
         self._heads: dict[bytes, str] = {}
         self._prefixes: dict[bytes, str] = {}
-        for key in filter(_is_object, keys):
+        for key in filter(None, {key.partition(b"\0")[0] for key in keys}):
             for field in _fields_in(get(key)):
                 self._heads[head := _prefix_of(key, field)] = field
                 with suppress(*UNREADABLE):
