@@ -184,7 +184,8 @@ class _Replica:
         self._record(None, context)
         failures, self._failures[:] = self._failures[:], []
         for title, error in failures:
-            raise TimerFailed(f"the timer {title} raised {type(error).__name__}: {error}") from error
+            failure = TimerFailed(f"the timer {title} raised {type(error).__name__}: {error}")
+            raise failure.with_traceback(error.__traceback__) from error  # so that a debugger stops in the method
 
 
 def _endless() -> RuntimeError:

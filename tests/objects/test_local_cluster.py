@@ -93,8 +93,9 @@ def test_timers_run_at_their_own_times():
 def test_a_timer_that_raises_fails_the_test():
     cluster = LocalCluster()
     cluster.open(Bell, "b").ring_in(1, times=0)
-    with pytest.raises(TimerFailed, match=r"Bell\._ring of 'b' raised ValueError: no ring is left"):
+    with pytest.raises(TimerFailed, match=r"Bell\._ring of 'b' raised ValueError: no ring is left") as failure:
         cluster.advance(5)
+    assert failure.traceback[-1].name == "_ring"  # where `pytest --pdb` stops
 
 
 def test_clients_are_different_callers_and_the_seed_decides():
