@@ -74,6 +74,7 @@ def test_a_configuration_that_cannot_be_rewritten_is_named(
     [
         ("def x(:", r"cannot be made: SyntaxError: .*\(own_broken_service.py, line 1\); mend it"),
         ("raise RuntimeError('at import')", r"RuntimeError: at import \(.*own_broken_service.py, line 1\); mend it"),
+        ("import json\njson.loads('')", r"JSONDecodeError: .* \(.*own_broken_service.py, line 2\)"),
         (
             "class Mine:\n    def __init__(self):\n        raise ValueError('no disk')",
             r"ValueError: no disk \(.*own_broken_service.py, line 3\)",

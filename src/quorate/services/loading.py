@@ -65,8 +65,7 @@ def load_service(name: str, settings: Settings = _SETTINGS) -> Service:
             f"service {name!r}: {error}; name a class that is made without arguments, as module:Class"
         ) from error
     except (Exception, SystemExit) as error:  # whatever its module or its constructor raises, a SyntaxError too
-        last = traceback.extract_tb(error.__traceback__)[-1]
-        where = "" if isinstance(error, SyntaxError) else f" ({last.filename}, line {last.lineno})"
+        where = "" if isinstance(error, SyntaxError) else f" ({_place_of(error)})"
         raise ConfigurationError(
             f"service {name!r} cannot be made: {type(error).__name__}: {error}{where}; mend it"
         ) from error
@@ -74,6 +73,15 @@ def load_service(name: str, settings: Settings = _SETTINGS) -> Service:
     if missing:
         raise ConfigurationError(f"service {name!r} is no quorate.Service: it lacks {', '.join(missing)}")
     return with_settings(settings, cast(Service, service))
+
+
+def _place_of(error: BaseException) -> str:
+    """The innermost line of its traceback that is outside of the standard library."""
+    return [
+        f"{frame.f_code.co_filename}, line {line}"
+        for frame, line in traceback.walk_tb(error.__traceback__)
+        if str(frame.f_globals.get("__name__")).partition(".")[0] not in sys.stdlib_module_names
+    ][-1]
 
 
 def with_settings(settings: Settings, service: Service) -> Service:
