@@ -132,7 +132,7 @@ def _run(module: str) -> tuple[list[str], list[str]]:
     problems = list(dict.fromkeys(_describe(calls[min(one.index, _CALLS - 1)][1], one) for one in findings))
     problems += unsorted_sets(kinds)
     if exceeded is not None:
-        problems.append(_describe_excess(*calls[len(returned)], exceeded))
+        problems.append(f"{_describe_excess(*calls[len(returned)], exceeded)}; no further calls were made")
     methods = {method.title for kind in kinds.values() if not kind.is_built_in for method in kind.methods.values()}
     return problems, sorted(methods - {title for _, title in compress(calls, returned)})
 

@@ -34,5 +34,5 @@ def test_a_call_that_exceeds_a_limit_is_printed(tmp_path, monkeypatch, statement
     (tmp_path / f"needs_{limit}.py").write_text(SOURCE.format(statement))
     result = CliRunner().invoke(cli, ["check", f"needs_{limit}", "--json"])
     report = json.loads(result.stdout)
-    assert re.match(rf"Event.create\(capacity=\d{{9,}}\).* of {limit}", *report["behaviour"])
+    assert re.match(rf"Event.create\(capacity=\d{{9,}}\).* of {limit}.*no further calls", *report["behaviour"])
     assert (result.exit_code, report["untested"]) == (1, ["Event.cancel"])
