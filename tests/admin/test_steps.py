@@ -307,3 +307,14 @@ def test_a_replica_that_has_left_is_not_replaced_again(cluster, tmp_path):
     with pytest.raises(ConfigurationError, match="there is no replica replica-1"):
         replace_by("riga")
     assert cluster.configuration.number == 1
+
+
+def test_a_change_that_waits_for_diverged_replicas_says_so(cluster):
+    def diverge(answers):
+        for replica, answer in enumerate(answers):
+            answer["batch_checksums"] = {"4": str(replica)}
+
+    cluster.fault, cluster.on_submit = diverge, lambda step: None
+    cluster.access.change_members = lambda step: asyncio.sleep(0, 1 << 30)
+    with pytest.raises(RequestTimeout, match=r"have diverged at sequence number 4.*quorate repair"):
+        cluster.run(removing(1))

@@ -18,6 +18,7 @@ from quorate.errors import RequestFailed, RequestTimeout
 from quorate.folders.folder import client_folder_of
 from quorate.messages.members import Membership
 from quorate.messages.report import JOINING, NORMAL
+from quorate.monitor.divergence import compare_answers
 from quorate.net.handshake import Hello, Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
@@ -86,7 +87,7 @@ class Watcher:
                 raise RequestFailed("the change was cancelled")
             is_fixed = standing.change is not None and standing.change.border
             cancelling = "" if is_fixed else f", and `{own_name()} member cancel` cancels the change"
-            await self._wait(_progress(standing.change), cancelling)
+            await self._wait(_divergence(standing) or _progress(standing.change), cancelling)
         if not any(is_same_step(one, step) for one in client.configuration.memberships()):
             raise RequestFailed("the change was cancelled, and another one was made")
 
@@ -129,6 +130,13 @@ class Watcher:
         if line != self._said:
             self._said = line
             self._options.ui.tell(line)
+
+
+def _divergence(standing: Standing) -> str | None:
+    """A change needs a stable checkpoint, which replicas with different states do not reach."""
+    if found := [one.sequence_number for one in compare_answers(standing.answers) if one.is_split]:
+        return f"the replicas have diverged at sequence number {found[0]:,}: run `{own_name()} repair` first"
+    return None
 
 
 def _progress(change: UnderWay | None) -> str | None:

@@ -121,7 +121,8 @@ class LiveBackup:
         except TimeoutError:
             raise RequestTimeout(
                 f"nothing came for {self._patience:g} seconds: `quorate status` shows the replicas. With --stable the "
-                "cluster need not order anything; if it is stopped, name the folders of its replicas instead"
+                "cluster need not order anything; if it is stopped, name the folders of its replicas instead. If they "
+                "have diverged, run `quorate repair`"
             ) from None
 
     def _advance(self, what: str, written: int = 0) -> None:
