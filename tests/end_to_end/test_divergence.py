@@ -110,11 +110,14 @@ def test_a_call_and_a_timer_are_named_and_the_chosen_state_is_kept(start_cluster
     call(shop, "plan", "_remind")
     cluster.line(r"the timer `Event._remind` on `concert` .* stored different values in `reminder`.*quorate repair")
     call(shop, "sell")
+    cluster.line(r"`Event.sell` on `concert` .* may only have used")
+    assert cluster.output.count("It is not deterministic") == 1
     call(shop, "plan", "_spin", "86400")
     assert line in ask(shop, "status", code=1)
     assert line in ask(shop, "doctor", "--bundle", "bundle.json", code=1)
     for_app = ask(shop / "app", "repair", code=1) + source.with_name("bundle.json").read_text()
     assert [word in for_app for word in ("issue_receipt", "concert", "example.org")] == [True, False, False]
+    assert "repair DIR --from" in for_app
     assert "stop the cluster" in ask(shop, "repair", "--from", "2", code=2)
     cluster.end()
 

@@ -1,6 +1,7 @@
 """What real services record, and what a client makes of it."""
 
 from itertools import count
+from pathlib import Path
 from random import Random
 
 import msgspec
@@ -10,7 +11,7 @@ from quorate import StoreService, TableService, call_log
 from quorate.core.ports import Context
 from quorate.messages.batch_report import BatchReport, CallReport, Output
 from quorate.monitor.answers import Answer
-from quorate.monitor.divergence import BATCHES_MAX, Divergence, compare_answers, differing_batches, name_call
+from quorate.monitor.divergence import BATCHES_MAX, Divergence, compare_answers, differing_batches, distinct, name_call
 from quorate.objects.calls import WITH_TYPES, Call, encode_plain
 from quorate.runtime.divergence.recorder import CallLog, attach_call_log
 from quorate.runtime.divergence.reports import Reporter, title_of
@@ -92,6 +93,13 @@ def test_a_replay_that_differs_is_named_unless_a_liar_could_claim_it():
     assert name_call(found, reports_of(b"zip"), 1).describe() == (
         "the operation b'zip' (3 bytes) (sequence number 7) had other results after a restart: replicas 0 and 2"
     )
+
+
+def test_only_the_first_call_that_differs_is_blamed():
+    """Once the states differ, so does every call that reads the value or stores its object again."""
+    found = distinct([None, SPLIT._replace(call="stamp"), SPLIT._replace(call="read"), SPLIT._replace(call="write")])
+    assert ["not deterministic" in one.with_remedy(Path("shop")) for one in found] == [True, False, False]
+    assert all("`quorate repair shop`" in one.with_remedy(Path("shop")) for one in found)
 
 
 def test_a_full_log_blames_no_call_for_certain():

@@ -26,6 +26,8 @@ class DivergenceWatch:
         self._previous: set[int] = set()
         self._examined: list[Divergence] = []
         self._after = 0
+        self._blamed = 0
+        """The newest batch that was reported. A stable checkpoint above it ends its follow-ups."""
         self._reported: deque[tuple[str, bool]] = deque(maxlen=_REMEMBERED_MAX)
 
     async def news(self, client: AsyncClient, answers: Sequence[Answer | NoAnswer]) -> list[Divergence]:
@@ -36,12 +38,14 @@ class DivergenceWatch:
         if not batches or batches == self._examined:
             return []
         self._examined = batches
+        has_split = any(one.is_split and one.sequence_number <= self._blamed for one in compare_answers(answers))
         if batches[-1].is_split:
             self._after = batches[-1].sequence_number
         named = await name_calls(client, batches, _ANSWER_SECONDS)
         new = [one for one in named if (one.call, one.is_split) not in self._reported]
         self._reported += ((one.call, one.is_split) for one in new)
-        return new
+        self._blamed = max([self._blamed, *(one.sequence_number for one in new)])
+        return [one._replace(is_follow_up=True) for one in new] if has_split else new
 
 
 async def newly_stuck(cluster: Callable[[], ClusterFolder]) -> AsyncIterator[str]:

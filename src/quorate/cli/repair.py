@@ -23,7 +23,7 @@ from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.client.aio import connect
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import load_client, load_cluster
+from quorate.folders.folder import client_folder_of, load_client, load_cluster
 from quorate.monitor.answers import Answer
 from quorate.monitor.divergence import Divergence, compare_answers, differing_batches, distinct, name_call, name_calls
 from quorate.monitor.survey import ask_all
@@ -76,7 +76,10 @@ def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -
         condition = "To repair it" if found else "If `status` or the log says that states or results differ"
         steps = "correct the code" if live is None else f"correct the code, {_STOP}"
         say(f"{condition}: {steps}, and choose the replica whose state is kept:")
-        say(f"  {own_name()} repair {shlex.quote(str(directory))} --from {found[0].groups[0][0] if found else 0}")
+        is_client = client_folder_of(directory) == directory
+        folder = "DIR" if is_client else shlex.quote(str(directory))
+        remark = "    # DIR has the folders of all replicas" * is_client
+        say(f"  {own_name()} repair {folder} --from {found[0].groups[0][0] if found else 0}{remark}")
     sys.exit(DIVERGED if found and repaired is None else 0)
 
 
@@ -114,7 +117,7 @@ def _print_differences(found: list[Divergence]) -> None:
     if not found:
         say("no call since the stable checkpoint is known to differ between the replicas")
     for one in found:
-        say(printable(one.describe()))
+        say(printable(one.describe()) + "; it may only have used the values above" * one.is_follow_up)
         for replica, values in one.values.items():
             for value in values:
                 say(f"  replica {replica}: {printable(value)}")

@@ -40,6 +40,8 @@ class Divergence(NamedTuple):
     effect: str = "stored or returned different values"
     values: Mapping[int, list[str]] = {}
     """By replica what it says that it has stored and returned."""
+    is_follow_up: bool = False
+    """Whether an earlier call differs too. Deterministic code then differs if it uses that call's values."""
 
     @property
     def is_in_replay(self) -> bool:
@@ -59,6 +61,8 @@ class Divergence(NamedTuple):
                 f"{self.describe()}. If code or libraries have changed, undo that. Otherwise it is not deterministic: "
                 f"correct it, and run {repair}"
             )
+        if self.is_follow_up:
+            return f"{self.describe()}. It may only have used the values of an earlier call: {repair} shows them"
         if self.is_split:
             return f"{self.describe()}. It is not deterministic, and can stop the cluster: correct it, and run {repair}"
         return (
@@ -154,10 +158,10 @@ def _some(names: Iterable[str], separator: str) -> str:
 
 
 def distinct(found: Iterable[Divergence | None]) -> list[Divergence]:
-    """The first of each call."""
+    """The first of each call. All but the earliest are follow-ups."""
     firsts: dict[str, Divergence] = {}
     for one in filter(None, found):
-        firsts.setdefault(one.call, one)
+        firsts.setdefault(one.call, one._replace(is_follow_up=any(first.is_split for first in firsts.values())))
     return list(firsts.values())
 
 
