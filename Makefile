@@ -18,7 +18,7 @@ DEBIAN_PYTHON := 3.13
 NEWEST_PYTHON := 3.15
 ON_OTHER_PYTHONS := tests/messages/test_codec.py tests/paper/test_4_2_normal_case.py tests/core/test_guard.py \
   tests/core/test_compiled_nesting.py tests/client/test_sync.py tests/end_to_end/test_watch.py tests/repository/test_api_reference.py
-SOME_OBJECTS := $(patsubst %,tests/objects/%.py,test_objects test_direct_calls test_containers values/test_annotations \
+SOME_OBJECTS := $(patsubst %,tests/objects/%.py,test_objects test_direct_calls test_direct_path test_containers values/test_annotations \
   code/test_versions test_second_steps test_portable_frames)
 ALL_OBJECTS := tests/objects --ignore tests/objects/test_types.py \
   --deselect tests/objects/code/test_imported_modules.py::test_a_backup_of_folders \

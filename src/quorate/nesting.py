@@ -19,6 +19,8 @@ _Result = TypeVar("_Result")
 
 NESTED_CALLS: Final = 1000
 """The calls of a service may be nested so deep. Python's own default is as large, but counts the other calls too."""
+_depths: Final[dict[str, int]] = {}
+"""By the message that names it."""
 
 
 @contextmanager
@@ -49,6 +51,8 @@ def _present_depth() -> int:
     try:
         sys.setrecursionlimit(1)
     except RecursionError as error:
-        depth = str(error).rpartition("depth ")[2].partition(":")[0]
-        return int(depth) if depth.isdigit() else 0
+        if (text := error.args[0]) not in _depths:
+            depth = text.rpartition("depth ")[2].partition(":")[0]
+            _depths[text] = int(depth) if depth.isdigit() else 0
+        return _depths[text]
     return 1

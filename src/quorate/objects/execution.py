@@ -9,15 +9,15 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass
 from typing import Any, Final, Protocol
 from zlib import crc32
+
+import msgspec
 
 from quorate import features
 from quorate.core.ports import Context
 from quorate.objects import calls, timers
 from quorate.objects.calls import Call
-from quorate.objects.checks.decimal_context import note_context
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
 from quorate.objects.descriptors import unreadable
 from quorate.objects.evolution.migrations import ONLY_IN_METHODS, write_catalogue
@@ -57,8 +57,8 @@ _NOT_MADE: Final = (
     "without `@quorate.reads`"
 )
 _DUE_MAX: Final = 1 << 62
-_ROW_WORK: Final = 10_000
-_BYTE_WORK: Final = 50
+ROW_WORK: Final = 10_000
+BYTE_WORK: Final = 50
 _NO_CODECS: Final = NO_CODEC, NO_CODEC
 
 _Step = Callable[[StoredClass, Rows, bytes, bytes], bytes]
@@ -77,8 +77,7 @@ class Service(Protocol):
         """The number that all new fencing tokens lie above."""
 
 
-@dataclass
-class _Used:
+class _Used(msgspec.Struct):
     """An object that the present call uses."""
 
     name: str
@@ -138,15 +137,16 @@ class Execution:
     @property
     def work(self) -> int:
         """The charge to `quorate.budget`. Reading a container is free, since logging may do it at one replica only."""
-        return self._load_work + _ROW_WORK * len(self._rows.changed)
+        return self._load_work + ROW_WORK * len(self._rows.changed)
 
     def call(self, call: Call, *, has_types: bool) -> bytes:
         """The written result of one call."""
-        context = note_context()
+        guard = self._served.class_values
+        guard.begin_call(self._context)
         try:
             return self._call(call, has_types)
         finally:  # checks of arguments and migrations run the user's code too
-            self._served.class_values.refuse_changes(context)
+            guard.refuse_changes()
 
     def _call(self, call: Call, has_types: bool) -> bytes:
         stored, method = method_of(self._served, call, self._context.state_format)
@@ -201,11 +201,11 @@ class Execution:
     def fire(self, timer: Timer) -> None:
         """Make the call of a timer, unless its object was deleted."""
         if self._has_its_object(timer):
-            context = note_context()
+            self._served.class_values.begin_call(self._context)
             try:
                 self._fire(timer)
             finally:
-                self._served.class_values.refuse_changes(context)
+                self._served.class_values.refuse_changes()
 
     def _fire(self, timer: Timer) -> None:
         try:
@@ -278,7 +278,7 @@ class Execution:
         key, rows = stored.key_of(name), self._rows
         if key not in self._used:
             row = rows.get(key)
-            self._load_work += _ROW_WORK + _BYTE_WORK * len(row or b"")
+            self._load_work += ROW_WORK + BYTE_WORK * len(row or b"")
             loaded = self._new(stored, name) if row is None else self._up_to_date(stored, key, row)
             for field in stored.kind.tokens if row is None else ():
                 loaded.instance.__dict__[field] = rows.get(_TOKEN + stored.name.encode()) or 0

@@ -12,9 +12,9 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, MappingView
 from collections.abc import Set as AbstractSet
 from contextlib import AbstractContextManager, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import cached_property, partial
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import msgspec
 
@@ -77,7 +77,7 @@ def with_level(row: bytes, level: int) -> bytes:
     return encode((level, *_read_row(row)[1:]))
 
 
-class Fields(NamedTuple):
+class Fields(msgspec.Struct, frozen=True):
     """What a row holds."""
 
     values: dict[str, Any]
@@ -92,15 +92,14 @@ class Fields(NamedTuple):
         return {name: one for name, one in self.lost.items() if one[0] == _UNANNOTATED and name in kind.unannotated}
 
 
-@dataclass
-class Loaded:
+class Loaded(msgspec.Struct, eq=False):
     """An object that a call uses."""
 
     stored: StoredClass
     key: bytes
     instance: Any
     attached: dict[str, Container]
-    lost: dict[str, tuple[int, Any]] = field(default_factory=dict)
+    lost: dict[str, tuple[int, Any]] = {}
     source: bytes | None = None
     """The row that it was read from, if the typed codec has read it."""
 

@@ -134,11 +134,12 @@ class Method:
 class Class:
     """A class as its newest version has it."""
 
-    def __init__(self, types, name, *, is_simple=False):
+    def __init__(self, types, name, *, is_simple=False, has_containers=False):
         self.types, self.random, self.name, self.is_simple = types, types.random, name, is_simple
         self.fields, self.methods, self.migrations, self.numbers = [], [], {}, iter(range(1000))
         self.names = NAMES[:1] if is_simple else NAMES
-        for form in ("",) if is_simple else ("", "Map", "Log"):
+        self.forms = ("", "Map", "Log") if has_containers else ("",)
+        for form in self.forms:
             self._add_field(form)
 
     def call(self):
@@ -182,7 +183,7 @@ class Class:
                 source = f"@staticmethod\n{label}def upgrade_{field.name}(old):\n    return old, {number}"
                 self.migrations[field.name] = source
         if random.random() < 0.5:
-            self._add_field("" if self.is_simple else random.choice(("", "Map", "Log")))
+            self._add_field("" if self.is_simple else random.choice(self.forms))
 
     def _add_field(self, form):
         kind = self.types.simple() if self.is_simple else self.types.any(self.random.randint(0, 2))
@@ -197,7 +198,8 @@ class Program:
         self.seed, random = seed, Random(seed)
         types = Types(random)
         self.records, self.versions = types.source, []
-        classes = [Class(types, "Thing"), Class(types, "Tally", is_simple=True)]
+        has_containers = seed % 8 < 6  # only a class without them takes `objects.direct`
+        classes = [Class(types, "Thing", has_containers=has_containers), Class(types, "Tally", is_simple=True)]
         self.steps = [Call(cls.name, name, "count") for cls in classes for name in cls.names[:2]]
         count = random.choice((1, 1, 1, 1, 2, 2, 3, 4))
         for version in range(count):

@@ -17,7 +17,7 @@ from objects.like_python.values import OF_FORMS
 from quorate.objects.containers.base import Container
 from quorate.objects.values import codec, forms
 
-SEEDS = range(150)
+SEEDS = range(200)
 OF_EVERY_CLASS = {*dir(object), "__class_getitem__"}
 
 

@@ -150,11 +150,14 @@ class Versions:
 
 def start(versions, *, is_native):
     with patch.object(native, "is_used", native.is_used and is_native):
-        return ObjectsService(versions.kinds("0"), versions)
+        service = ObjectsService(versions.kinds("0"), versions)
+    if not is_native:
+        service.execute = service.go_on
+    return service
 
 
 class Replicated:
-    """A client and two replicas, one of which executes in Python only. One of them is disturbed, and the other is not.
+    """A client and two replicas, one of which takes no fast path. One of them is disturbed, and the other is not.
     They must give the same answers and digests."""
 
     def __init__(self, compiled):

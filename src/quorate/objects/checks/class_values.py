@@ -6,13 +6,14 @@ from __future__ import annotations
 import sys
 from collections import ChainMap, UserDict, UserList, deque
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from decimal import getcontext
 from enum import Enum
 from io import IOBase
 from random import Random
 from types import FunctionType, SimpleNamespace
 from typing import Any, Final, NamedTuple
 
-from quorate.objects.checks.decimal_context import CHANGED_CONTEXT, Noted, put_context_back
+from quorate.objects.checks.decimal_context import CHANGED_CONTEXT, Noted, note_context, put_context_back
 from quorate.objects.checks.default_arguments import CHANGED_DEFAULT, defaults_of
 from quorate.objects.checks.snapshots import OfClass, Snapshot, Watch, snapshots_of
 from quorate.objects.classes import Kind
@@ -67,23 +68,37 @@ class _Member(NamedTuple):
 
 class ClassValues:
     """Snapshots of a service's replicated classes, of their bases, and of the mutable values that these hold at any
-    depth. The descriptors of its records are among them, as one may keep a field's value for itself."""
+    depth. The descriptors of its records are among them, as one may keep a field's value for itself.
+
+    They are compared after each call. A check at the end of a request would miss a change that a later call takes
+    back, so results would depend on how operations are grouped."""
+
+    _decimal: Noted
 
     def __init__(self, kinds: Sequence[Kind]) -> None:
         self._kinds: Final = kinds
         self._modules: Final = {name for kind in kinds for name in kind.modules}
         self._importing: Final = [kind for kind in kinds if kind.unimported]
+        self.request: object = None
+        """The one in which the context of `decimal` was noted. None: the next call notes it again."""
         self._note()
+
+    def begin_call(self, request: object) -> None:
+        """A call begins, without the flags of `decimal` that earlier ones have left."""
+        if request is self.request and getcontext() is self._decimal[0]:
+            self._decimal[0].clear_flags()
+        else:
+            self.request, self._decimal = request, note_context()
 
     def accept_changes(self) -> None:
         """Let the classes stay as they are now."""
         if self._iterators or not self._watch.is_untouched():
             self._note()
 
-    def refuse_changes(self, context: Noted) -> None:
-        """If anything has changed, put it back and raise TypeError. That includes the *context* of `decimal`, which
+    def refuse_changes(self) -> None:
+        """If anything has changed, put it back and raise TypeError. That includes the context of `decimal`, which
         is only put back for the classes that are not watched, as state format 2 allowed it."""
-        has_changed_context = put_context_back(context)
+        has_changed_context = put_context_back(self._decimal)
         if self._iterators or not self._watch.is_untouched():
             self._put_back()
         if has_changed_context and self._kinds:

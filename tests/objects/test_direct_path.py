@@ -1,0 +1,183 @@
+"""The fast path against `objects.execution`: equal answers, rows and charges, however calls are grouped."""
+
+import decimal
+import sys
+from dataclasses import dataclass
+from decimal import Decimal
+from enum import Enum
+from random import Random
+from unittest.mock import patch
+
+import msgspec
+import pytest
+
+import quorate
+from quorate.core.ports import Context
+from quorate.objects.calls import WITH_TYPES, Call, ReturnedWithTypes, decode_answer, encode_plain
+from quorate.objects.classes import kind_of
+from quorate.objects.output import OUTPUT
+from quorate.objects.surroundings import current_surroundings
+from quorate.objects.values import codec
+from quorate.services.objects import ObjectsService
+
+
+class Level(Enum):
+    LOW = 1
+    HIGH = 2
+
+
+@dataclass
+class Note:
+    text: str = ""
+
+
+class Methods:
+    """What methods may do, and what they may not."""
+
+    number: int = 0
+    LIMIT = 0
+
+    def add(self, amount: int = 1) -> int:
+        self.number += amount
+        return self.number
+
+    def refuse(self, amount: int) -> None:
+        self.number = amount
+        raise ValueError(amount)
+
+    def overflow(self, amount: int) -> None:
+        self.number = 2**64 + amount if amount % 2 else 0
+
+    def misfit(self, amount: int) -> None:
+        self.number = str(amount)
+
+    def draw(self, amount: int) -> int:
+        self.number += 1
+        return quorate.random().randrange(100) if amount > 8 else 0
+
+    def catch(self, amount: int) -> None:
+        try:
+            self.number += len(quorate.name_of(self)) if amount > 8 else 0
+        except BaseException:  # noqa: BLE001
+            sys.exit()
+
+    def leave(self, amount: int) -> None:
+        sys.exit()
+
+    def own_hash(self, amount: int) -> int:
+        return hash(self)
+
+    def talk(self, amount: int) -> None:
+        self.number += 1
+        if amount > 8:
+            OUTPUT.write(current_surroundings(), f"{self.number}\n")
+
+    def shout(self, amount: int) -> str:
+        self.number += 1
+        return "x" * 200 * amount
+
+    def set_limit(self, amount: int) -> None:
+        self.number += 1
+        Methods.LIMIT = amount
+
+    def set_precision(self, amount: int) -> bool:
+        self.number += 1
+        was_inexact = decimal.getcontext().flags[decimal.Inexact]
+        decimal.getcontext().prec = amount + 20
+        Decimal(1) / 3
+        return was_inexact
+
+    @quorate.reads
+    def look(self, amount: int) -> int:
+        return quorate.now().year if amount > 8 else self.number
+
+    @quorate.reads
+    def lie(self, amount: int) -> None:
+        self.number += amount
+
+
+@quorate.replicated
+class Simple(Methods):
+    pass
+
+
+@quorate.replicated
+class Ordinary(Methods):
+    is_open: bool = False
+    price: Decimal = Decimal(1)
+    level: Level = Level.LOW
+    notes: list[Note] = []  # noqa: RUF012 - how fields are declared
+    last: Note | None = None
+
+    def note(self, amount: int) -> list[Note]:
+        self.notes = [*self.notes[-2:], Note("x" * amount)]
+        self.price, self.level, self.is_open = self.price + amount, Level(1 + amount % 2), not self.is_open
+        self.last = self.notes[0] if amount > 8 else None
+        return self.notes
+
+
+def new_service():
+    service = ObjectsService({cls.__name__: kind_of(cls) for cls in (Simple, Ordinary)})
+    service.reply_bytes_max = 1000
+    return service
+
+
+def operation(kind, method, amount, name="a"):
+    return encode_plain([WITH_TYPES, Call(kind, name, method, msgspec.Raw(codec.write({"amount": amount})))])
+
+
+def history(seed, state_format, *, is_fast, request_size):
+    random, service, seen = Random(seed), new_service(), []
+    if not is_fast:
+        service.execute = service.go_on
+    with patch.object(OUTPUT, "emit", lambda line: seen.append(line[1:])), patch.object(OUTPUT, "replayed_until", 0):
+        for number in range(600):
+            cls = random.choice([Simple, Ordinary, Ordinary])
+            method = random.choice(sorted(kind_of(cls).methods))
+            each = operation(cls.__name__, method, random.choice([*range(10), True]), random.choice("ab"))
+            if number % request_size == 0:
+                prefixes = (b"Ordinary/a", b"Simple/") if number // 20 % 3 == 0 else ()
+                context = Context(b"c" * 32, 1, b"s", 1, prefixes, state_format, is_disk_full=number // 20 == 7)
+            seen.append(service.query(each, context))
+            service.request_budget[0], service.disk_headroom[0] = 0, random.choice([0, 1 << 40, 1 << 40])
+            try:
+                seen.append(service.execute(each, context))
+            except SystemExit:
+                seen.append("exit")
+            seen.append((service.request_budget[0], service.disk_headroom[0], service.stored_checksums[0]))
+    return seen, service.checkpoint(1)
+
+
+@pytest.mark.parametrize("state_format", [3, 4])
+@pytest.mark.parametrize("seed", range(2))
+def test_it_gives_what_the_general_path_gives(seed, state_format):
+    expected = history(seed, state_format, is_fast=False, request_size=1)
+    assert history(seed, state_format, is_fast=True, request_size=1) == expected
+    assert history(seed, state_format, is_fast=True, request_size=20) == expected
+
+
+@pytest.mark.parametrize("kind", ["Simple", "Ordinary"])
+@pytest.mark.parametrize(("method", "change", "back"), [("set_limit", 1, 0), ("set_precision", 1, 8)])
+def test_a_change_is_refused_although_the_next_call_of_the_request_would_take_it_back(kind, method, change, back):
+    service, context = new_service(), Context(b"c" * 32, 1, b"", 1)
+    service.execute(operation(kind, "add", 1), context)
+    answers = [decode_answer(service.execute(operation(kind, method, amount), context)) for amount in (change, back)]
+    assert [isinstance(answer, ReturnedWithTypes) for answer in answers] == [False, True]
+
+
+def test_a_change_of_the_decimal_context_between_requests_is_blamed_on_no_call():
+    service = new_service()
+    with decimal.localcontext() as arithmetic:
+        for number in range(1, 5):
+            arithmetic.prec += 1
+            answer = service.execute(operation("Ordinary", "add", 1), Context(b"c" * 32, 1, b"", number))
+            assert msgspec.msgpack.decode(answer) == [2, [number]]
+
+
+@pytest.mark.parametrize("prefixes", [(), (b"Ordinary/",)])
+def test_an_ordinary_class_takes_it(prefixes):
+    service, context = new_service(), Context(b"c" * 32, 1, b"", 1, prefixes)
+    service.execute(operation("Ordinary", "note", 1), context)
+    with patch.object(service, "_execute", side_effect=AssertionError):
+        for method in ("note", "look", "refuse"):
+            service.execute(operation("Ordinary", method, 1), context)
