@@ -1,7 +1,9 @@
-"""`python -m benchmarks.banks`: run one small bank on Quorate, on PySyncObj and on Redis, and compare.
+"""`python -m benchmarks.banks`: run one small bank on Quorate, on PySyncObj and on Redis, and compare. A shop with
+`Decimal`, an enum, a dataclass and a `Map` runs on the first two.
 
 Each is a file beside this one. Four replicas, three nodes and one server run on this machine, without TLS. Quorate and
-PySyncObj keep their state in memory here, as PySyncObj does by default.
+PySyncObj keep their state in memory here, as PySyncObj does by default. The systems alternate. PySyncObj polls while
+it is idle, so it is started anew for each round.
 """
 
 from __future__ import annotations
@@ -15,22 +17,31 @@ import signal
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
+from decimal import Decimal
+from functools import partial
+from itertools import cycle
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
+import quorate
+from benchmarks.banks import shop_with_quorate, with_quorate
+from benchmarks.measurement import MeasurementFailed
+from benchmarks.processes import ROOT
+from benchmarks.rounds import HEAD, alternate, ratio_row
+from benchmarks.started import in_one_view
+from benchmarks.systems.quorate import cluster_of
 from quorate.local.addresses import LOOPBACK, free_ports
 
 HERE: Final = Path(__file__).parent
-SECONDS: Final = 1.0
-ROUNDS: Final = 7
-"""A figure is the median of so many."""
 PATIENCE: Final = 10.0
 THREADS: Final = 64
+_WARM_UP_SECONDS: Final = 0.2
+_ORDERS: Final = cycle(range(1000))
+_PRICE: Final = Decimal("19.99")
 Deposit = Callable[[str, int], int]
 
 
@@ -57,13 +68,9 @@ class Row(NamedTuple):
 
 
 @contextmanager
-def process(*arguments: str, folder: Path) -> Iterator[subprocess.Popen[str]]:
+def process(*arguments: str) -> Iterator[subprocess.Popen[bytes]]:
     """A process that ends with this."""
-    environment = os.environ | {"PYTHONPATH": f"{HERE}{os.pathsep}{HERE.parents[1]}"}
-    quiet = subprocess.DEVNULL
-    with subprocess.Popen(
-        arguments, cwd=folder, env=environment, text=True, stdout=subprocess.PIPE, stderr=quiet
-    ) as running:
+    with subprocess.Popen(arguments, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as running:
         try:
             yield running
         finally:
@@ -71,89 +78,127 @@ def process(*arguments: str, folder: Path) -> Iterator[subprocess.Popen[str]]:
 
 
 @contextmanager
-def quorate_bank(folder: Path) -> Iterator[Bank]:
-    """Four replicas, one of which may lie."""
-    import quorate
-
-    options = ["--service", "with_quorate", "--dir", "data", "--durability", "memory", "--no-redis"]
-    with process(sys.executable, "-m", "quorate", "up", "--json", *options, folder=folder) as up:
-        assert up.stdout is not None
-        events = map(json.loads, up.stdout)
-        primary = next(event["pid"] for event in events if event.get("is_primary"))
-        next(event for event in events if event["event"] == "ready")
-        account = importlib.import_module("with_quorate").Account
-        with quorate.connect_sync(folder / "data" / "client") as cluster:
-            yield Bank(
-                lambda name, amount: cluster.open(account, name).deposit(amount),
-                lambda name, amount: cluster.open(account, name).withdraw(amount),
-                lambda: primary,
-            )
+def quorate_cluster(module: str, *, keeps_view: bool) -> Iterator[tuple[quorate.Client, int]]:
+    """Four replicas, one of which may lie: their client, and the primary's process."""
+    with cluster_of(module, "--durability", "memory") as running, ExitStack() as stack:
+        assert running.cluster is not None
+        if keeps_view:
+            stack.enter_context(in_one_view(running))
+        yield stack.enter_context(quorate.connect_sync(running.cluster / "client")), running.roles["primary"][0]
 
 
 @contextmanager
-def pysyncobj_bank(folder: Path) -> Iterator[Bank]:
-    """Three nodes, one of which may die. This process is one of them."""
+def quorate_bank(*, keeps_view: bool = False) -> Iterator[Bank]:
+    """The bank on Quorate."""
+    with quorate_cluster(with_quorate.__name__, keeps_view=keeps_view) as (cluster, primary):
+        yield Bank(
+            lambda name, amount: cluster.open(with_quorate.Account, name).deposit(amount),
+            lambda name, amount: cluster.open(with_quorate.Account, name).withdraw(amount),
+            lambda: primary,
+        )
+
+
+@contextmanager
+def pysyncobj_nodes(module: str, name: str) -> Iterator[tuple[Any, Callable[[], int]]]:
+    """Three nodes, one of which may die: the one in this process, and what finds the leader's process."""
     own, one, other = [f"{LOOPBACK}:{port}" for port in free_ports(3)]
-    program = "import sys, time; from with_pysyncobj import Bank; _ = Bank(sys.argv[1], sys.argv[2:]); time.sleep(999)"
+    module = f"{__package__}.{module}"
+    program = f"import sys, time; from {module} import {name}; _ = {name}(sys.argv[1], sys.argv[2:]); time.sleep(999)"
     python = (sys.executable, "-c", program)
-    with (
-        process(*python, one, own, other, folder=folder) as first,
-        process(*python, other, own, one, folder=folder) as second,
-    ):
+    with process(*python, one, own, other) as first, process(*python, other, own, one) as second:
         nodes = {one: first, other: second}
-        bank = importlib.import_module("with_pysyncobj").Bank(own, [one, other])
-        while not bank.isReady():
-            time.sleep(0.05)
+        node = getattr(importlib.import_module(module), name)(own, [one, other])
         try:
-            yield Bank(
-                lambda name, amount: bank.deposit(name, amount, sync=True, timeout=PATIENCE),
-                lambda name, amount: bank.withdraw(name, amount, sync=True, timeout=PATIENCE),
-                lambda: nodes.get(str(bank._getLeader()), first).pid,  # this process itself cannot be killed
-            )
+            while not (node.isReady() and all(map(node.isNodeConnected, node.otherNodes))):
+                time.sleep(0.05)
+            yield node, lambda: nodes.get(str(node._getLeader()), first).pid  # this process itself cannot be killed
         finally:
-            bank.destroy()
+            node.destroy()
 
 
 @contextmanager
-def redis_bank(folder: Path) -> Iterator[Bank]:
+def pysyncobj_bank() -> Iterator[Bank]:
+    """The bank on PySyncObj."""
+    with pysyncobj_nodes("with_pysyncobj", "Bank") as (bank, leader):
+        yield Bank(*(partial(method, sync=True, timeout=PATIENCE) for method in (bank.deposit, bank.withdraw)), leader)
+
+
+@contextmanager
+def redis_bank() -> Iterator[Bank]:
     """One server."""
     [port] = free_ports(1)
-    with process("redis-server", "--port", str(port), "--bind", LOOPBACK, "--save", "", folder=folder) as server:
-        bank = importlib.import_module("with_redis").Bank(port)
+    with process("redis-server", "--port", str(port), "--bind", LOOPBACK, "--save", "") as server:
+        bank = importlib.import_module(f"{__package__}.with_redis").Bank(port)
         yield Bank(bank.deposit, bank.withdraw, lambda: server.pid)
 
 
-def observe(system: str, source: str, bank: Bank) -> Row:
-    """Use a bank, kill its leader, and withdraw too much."""
-    deadline = time.monotonic() + PATIENCE
-    while _outcome(lambda: bank.deposit("begin", 1)) != "answers" and time.monotonic() < deadline:
-        time.sleep(0.1)
-    alone = statistics.median_low(_count(lambda: bank.deposit("alice", 1), 1) for _ in range(ROUNDS))
-    together = statistics.median_low(_count(lambda: bank.deposit("bob", 1), THREADS) for _ in range(ROUNDS))
+def bank_rates(rounds: int, seconds: float) -> dict[str, list[tuple[float, float]]]:
+    """By system the deposits a second in each round: of one thread, and of many."""
+
+    def rates(bank: Bank) -> tuple[float, float]:
+        return _rate(lambda: bank.deposit("alice", 1), 1, seconds), _rate(
+            lambda: bank.deposit("bob", 1), THREADS, seconds
+        )
+
+    def of_pysyncobj() -> tuple[float, float]:
+        with pysyncobj_bank() as bank:
+            return rates(bank)
+
+    with quorate_bank(keeps_view=True) as ours, redis_bank() as redis:
+        measures = {"Quorate": lambda: rates(ours), "PySyncObj": of_pysyncobj, "Redis": lambda: rates(redis)}
+        return alternate(measures, rounds)
+
+
+def shop_rates(rounds: int, seconds: float) -> dict[str, list[float]]:
+    """By system the calls a second of many threads in each round."""
+
+    def rate(add: Callable[[int, Decimal], object]) -> float:
+        return _rate(lambda: add(next(_ORDERS), _PRICE), THREADS, seconds)
+
+    def of_pysyncobj() -> float:
+        with pysyncobj_nodes("shop_with_pysyncobj", "Shop") as (shop, _):
+            return rate(partial(shop.add, sync=True, timeout=PATIENCE))
+
+    with quorate_cluster(shop_with_quorate.__name__, keeps_view=True) as (cluster, _):
+        shop = cluster.open(shop_with_quorate.Shop, "shop")
+        return alternate({"Quorate": lambda: rate(shop.add), "PySyncObj": of_pysyncobj}, rounds)
+
+
+def observe(system: str, source: str, bank: Bank, rates: list[tuple[float, float]]) -> Row:
+    """Kill the leader of a bank, and withdraw too much."""
+    _wait_for(lambda: bank.deposit("begin", 1))
     os.kill(bank.leader(), signal.SIGKILL)
-    began = time.monotonic()
-    while (outcome := _outcome(lambda: bank.deposit("alice", 1))) != "answers" and time.monotonic() < began + PATIENCE:
-        time.sleep(0.05)
+    began, outcome = time.monotonic(), _wait_for(lambda: bank.deposit("alice", 1))
     killed = f"{outcome} after {time.monotonic() - began:.1f} s" if outcome == "answers" else outcome
     refusal = _outcome(lambda: bank.withdraw("alice", 10**9))
     refusal += f"; after that it {_outcome(lambda: bank.deposit('alice', 1))}"
     lines = [line for line in (HERE / source).read_text().splitlines() if line.strip()]
+    alone, together = (round(statistics.median(each)) for each in zip(*rates, strict=True))
     return Row(system, len(lines), alone, together, killed, refusal)
 
 
-def _count(call: Callable[[], int], threads: int) -> int:
+def _wait_for(call: Callable[[], object]) -> str:
+    """Repeat a call until it answers or patience runs out. Returns its last outcome."""
+    deadline = time.monotonic() + PATIENCE
+    while (outcome := _outcome(call)) != "answers" and time.monotonic() < deadline:
+        time.sleep(0.05)
+    return outcome
+
+
+def _rate(call: Callable[[], object], threads: int, seconds: float) -> float:
     """How many calls a second so many threads have answered."""
-    end = time.monotonic() + SECONDS
+    _wait_for(call)
+    start = time.monotonic() + _WARM_UP_SECONDS
 
     def work(_: int) -> int:
-        count = 0
-        while time.monotonic() < end:
+        count, now = 0, 0.0
+        while now < start + seconds:
             call()
-            count += 1
+            count += start <= (now := time.monotonic()) < start + seconds
         return count
 
     with ThreadPoolExecutor(threads) as pool:
-        return round(sum(pool.map(work, range(threads))) / SECONDS)
+        return sum(pool.map(work, range(threads))) / seconds
 
 
 def _outcome(call: Callable[[], object]) -> str:
@@ -171,19 +216,20 @@ def main() -> None:
         "python -m benchmarks.banks", description=__doc__, epilog="example: %(prog)s --json"
     )
     parser.add_argument("--json", action="store_true", help="print the rows as JSON")
+    parser.add_argument("--rounds", type=int, default=7, help="number of rounds (default: 7)")
+    parser.add_argument("--seconds", type=float, default=1.0, help="length of one measurement (default: 1)")
     options = parser.parse_args()
-    sys.path.insert(0, str(HERE))
     logging.disable()  # PySyncObj tells of the failed withdrawal without end
+    try:
+        rates = bank_rates(options.rounds, options.seconds)
+        shop = None if options.json else shop_rates(options.rounds, options.seconds)
+    except MeasurementFailed as error:
+        sys.exit(f"failed: {error}")
     rows = []
-    for system, source, start in (
-        ("Quorate", "with_quorate.py", quorate_bank),
-        ("PySyncObj", "with_pysyncobj.py", pysyncobj_bank),
-        ("Redis", "with_redis.py", redis_bank),
-    ):
-        print(f"running {source} ...", file=sys.stderr, flush=True)
-        with tempfile.TemporaryDirectory() as folder, start(Path(folder)) as bank:
-            rows.append(observe(system, source, bank))
-    if options.json:
+    for system, start in (("Quorate", quorate_bank), ("PySyncObj", pysyncobj_bank), ("Redis", redis_bank)):
+        with start() as bank:
+            rows.append(observe(system, f"with_{system.lower()}.py", bank, rates[system]))
+    if shop is None:
         print(json.dumps([row._asdict() for row in rows], indent=2))
         return
     print("| | lines | deposits a second | of 64 threads | after `kill -9` of the leader it | who withdraws too much |")
@@ -191,6 +237,11 @@ def main() -> None:
     for row in rows:
         cells = (row.system, row.lines, f"{row.alone:,}", f"{row.together:,}", row.killed, row.refusal)
         print("|", " | ".join(map(str, cells)), "|")
+    print(f"\n{HEAD}")
+    ours, theirs = (zip(*rates[system], strict=True) for system in ("Quorate", "PySyncObj"))
+    for threads, own, other in zip(("one thread", f"{THREADS} threads"), ours, theirs, strict=True):
+        print(ratio_row(f"the bank, {threads}, against PySyncObj", own, other, "a second"))
+    print(ratio_row(f"the shop, {THREADS} threads, against PySyncObj", shop["Quorate"], shop["PySyncObj"], "a second"))
 
 
 if __name__ == "__main__":

@@ -7,7 +7,10 @@ import json
 import os
 import re
 import subprocess
-from collections.abc import Mapping
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -90,6 +93,26 @@ def start_replicas(processes: Processes, settings: Settings) -> Path:
     cluster = make_cluster(processes, settings, 4, place)
     _start(processes, cluster, place)
     return cluster.path
+
+
+@contextmanager
+def cluster_of(service: str, *options: str, python: str = sys.executable) -> Iterator[Running]:
+    """Four replicas of the Quorate that *python* has installed, without a load. *options* are for `quorate init`."""
+    with (
+        tempfile.TemporaryDirectory(prefix="quorate-benchmark-", dir="/var/tmp") as temporary,
+        Processes(Path(temporary)) as processes,
+    ):
+        folder, command, names = (
+            processes.folder / "cluster",
+            [python, "-m", "quorate"],
+            [f"replica-{n}" for n in range(4)],
+        )
+        _command([*command, "init", str(folder), "--service", service, "--port-base", str(free_ports(4)), *options])
+        for name in names:
+            processes.start(name, [*command, "replica", str(folder / name)])
+        processes.wait_until(lambda: _is_healthy(folder, Place()), _START_SECONDS, "starting the replicas")
+        reason = partial(view_change_reason, list(map(processes.log_of, names)))
+        yield Running(roles_of(folder), cluster=folder, view=partial(_view, folder, Place()), view_change_reason=reason)
 
 
 def make_cluster(
