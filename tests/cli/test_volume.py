@@ -17,6 +17,7 @@ from quorate import connect_sync
 from quorate.cli.main import cli
 from quorate.files.client import Files
 from quorate.files.protocol import operations as op
+from quorate.files.protocol.calls import Call, encode_call
 from support.files.rig import SECONDS, Rig
 
 pytestmark = pytest.mark.processes
@@ -109,7 +110,8 @@ def test_holders_are_shown_and_removal_asks_first(rig):
 
 
 def test_delegations_are_switched_and_their_holders_shown(rig):
-    assert volume(rig.client, "delegations taken --json") == {"volume": "taken", "enabled": True, "leases": []}
+    unused = {"volume": "taken", "enabled": True, "paused_until": None, "leases": []}
+    assert volume(rig.client, "delegations taken --json") == unused
     assert "are off" in volume(rig.client, "delegations taken --off")
     assert "are on" in volume(rig.client, "delegations taken --on")
     with connect_sync(rig.client) as client:
@@ -119,3 +121,13 @@ def test_delegations_are_switched_and_their_holders_shown(rig):
         assert volume(rig.client, "delegations taken --json")["leases"] == [lease]
         assert re.search(rf"{lease} +client .* taken", volume(rig.client, "holders"))
         files.run(op.EndLease(), lease=lease)
+
+
+def test_a_pause_of_delegations_is_shown_with_its_remedy(rig):
+    volume(rig.client, "add paused")
+    change = Call(op.Create(op.FOUND, b"file"), after=(op.GetRoot(b"paused"),))
+    with connect_sync(rig.client) as client:
+        client.invoke(encode_call(change, can_wait=False))  # as a client of 0.3 sends it
+    until = volume(rig.client, "delegations paused --json")["paused_until"]
+    assert re.search(rf"paused until {re.escape(until)}.*--on", volume(rig.client, "delegations paused"))
+    assert volume(rig.client, "delegations paused --on --json")["paused_until"] is None

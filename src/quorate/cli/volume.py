@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import sys
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -237,10 +238,14 @@ def delegations(cluster: Connection, name: str, is_enabled: bool | None, as_json
     operation = op.GetDelegations(op.FOUND) if is_enabled is None else op.SetDelegations(op.FOUND, is_enabled)
     with _needing_format_4():
         state = _run_in(cluster, name, operation)
+    leases = [holder.lease for holder in state.holders]
+    until = iso_time(state.paused_until // 1000) if state.is_enabled and state.paused_until > time.time_ns() else None
     if as_json:
-        print_json({"volume": name, "enabled": state.is_enabled, "leases": [one.lease for one in state.holders]})
-    else:
-        say(f"delegations of {name} are {'on' if state.is_enabled else 'off'}: {counted(len(state.holders), 'holder')}")
+        print_json({"volume": name, "enabled": state.is_enabled, "paused_until": until, "leases": leases})
+        return
+    say(f"delegations of {name} are {'on' if state.is_enabled else 'off'}: {counted(len(leases), 'holder')}")
+    if until:
+        say(f"they are paused until {until}, after a recall or a change by a client of 0.3; --on ends the pause")
 
 
 @volume.command(cls=ClusterCommand)

@@ -219,7 +219,7 @@ def _other_grants(run: Execution, volume: _Volume) -> dict[int, _Grant]:
 
 def _listed(volume: _Volume) -> Delegations:
     holders = [Holder(lease, grant.client, grant.recalled_at is not None) for lease, grant in volume.grants.items()]
-    return Delegations(volume.is_enabled, holders)
+    return Delegations(volume.is_enabled, holders, volume.paused_until * 1000)
 
 
 def _kept_files(root: int) -> Stack:

@@ -226,3 +226,5 @@ class Delegations(Result, frozen=True):
 
     is_enabled: bool
     holders: list[Holder]
+    paused_until: int
+    """No delegation is granted before this agreed time."""
