@@ -14,6 +14,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.main import cli
+from quorate.errors import PermissionDenied
 from quorate.files.client import AsyncFiles
 from quorate.files.fuse import locks, mount, open_files, server, wire
 from quorate.files.fuse.cluster import MOUNT, Cluster
@@ -100,7 +101,7 @@ def test_open_files_are_held_again_as_soon_as_the_end_of_the_lease_shows(run, mo
 
 @pytest.mark.parametrize("answered", [40, 20])
 def test_a_mount_that_ends_waits_as_long_as_the_cluster_answers(run, monkeypatch, caplog, answered):
-    monkeypatch.setattr(mount, "FAREWELL_SECONDS", 0)
+    monkeypatch.setattr(mount, "SILENCE_SECONDS", 0)
     monkeypatch.setattr(mount, "_QUICK_SECONDS", 0)
 
     async def scenario():
@@ -122,6 +123,41 @@ def test_a_mount_that_ends_waits_as_long_as_the_cluster_answers(run, monkeypatch
 
     run(scenario())
     assert caplog.messages == ["committing-before-the-end"]
+
+
+def test_a_mount_that_ends_outwaits_a_dead_holder_of_a_delegation(run, monkeypatch):
+    async def scenario():
+        client, volume = await opened_volume()
+        client.machine.run(op.Delegate(op.ROOT), lease=client.machine.run(op.BeginLease(600)).number)
+        work = asyncio.create_task(volume.cluster.run(op.SetAttributes(op.ROOT, mode=0o755)))
+
+        async def wait(futures, timeout):
+            client.machine.wait(max(0, timeout - 1))  # the last try needs time too
+            calls = client.calls
+            while not work.done() and client.calls < calls + 2:
+                await asyncio.sleep(0.01)
+
+        with monkeypatch.context() as patch:
+            patch.setattr(asyncio, "wait", wait)
+            await mount._wait_while_answered(work, volume.cluster)
+        assert work.done()
+
+    run(scenario())
+
+
+@pytest.mark.parametrize(("operation", "logged"), [(op.BeginLease(30), []), (op.GetRoot(), ["call-failed"])])
+def test_a_read_only_key_is_refused_its_lease_without_a_warning(run, caplog, operation, logged):
+    async def refuse(*_):
+        raise PermissionDenied("this client may only read")
+
+    async def scenario():
+        client = Client()
+        client.invoke = client.query = refuse
+        with pytest.raises(PermissionError):
+            await Cluster(AsyncFiles(client)).run_at_once(operation, MOUNT)
+
+    run(scenario())
+    assert caplog.messages == logged
 
 
 def test_the_log_says_once_that_the_cluster_does_not_answer(run, monkeypatch, caplog):

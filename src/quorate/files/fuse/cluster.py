@@ -19,13 +19,14 @@ from quorate.files.fuse.listings import page_query
 from quorate.files.fuse.volume_cache import QUERIES, VolumeCache
 from quorate.files.protocol.calls import Call, Caller
 from quorate.files.protocol.errors import Errno
-from quorate.files.protocol.operations import Delegate, Lookup, Operation, ReadDirectory, RenewLease
+from quorate.files.protocol.limits import DELEGATION_SECONDS
+from quorate.files.protocol.operations import BeginLease, Delegate, Lookup, Operation, ReadDirectory, RenewLease
 from quorate.files.protocol.results import Result
 
 MOUNT: Final = Caller()
 """The caller of what the mount does for itself, and of what needs no permission."""
-SILENCE_SECONDS: Final = 10.0
-"""After so long a wait, the log says why programs hang."""
+SILENCE_SECONDS: Final = DELEGATION_SECONDS + 5
+"""A working cluster answers within this time, even if it replaces its primary or waits for a delegation to expire."""
 
 log: Final = logging.getLogger("quorate")
 
@@ -85,8 +86,11 @@ class Cluster(Calls):
         try:
             result = await super().run_at_once(operation, caller, after, lease)
         except RequestFailed as error:
-            log.warning("call-failed", extra={"fields": {"operation": type(operation).__name__, "reason": str(error)}})
-            raise refusal(errno.EACCES if isinstance(error, PermissionDenied) else errno.EIO) from error
+            is_denied = isinstance(error, PermissionDenied)
+            if not (is_denied and isinstance(operation, BeginLease)):  # how a mount learns that its key is read-only
+                fields = {"operation": type(operation).__name__, "reason": str(error)}
+                log.warning("call-failed", extra={"fields": fields})
+            raise refusal(errno.EACCES if is_denied else errno.EIO) from error
         finally:
             timer.cancel()
         self.answers += not isinstance(operation, RenewLease | Delegate)

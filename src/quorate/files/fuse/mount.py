@@ -16,7 +16,7 @@ from quorate.client.request_sizes import largest_operation
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed
 from quorate.files.client import AsyncFiles, refusal
 from quorate.files.fuse import device, wire
-from quorate.files.fuse.cluster import Cluster, log
+from quorate.files.fuse.cluster import SILENCE_SECONDS, Cluster, log
 from quorate.files.fuse.job import Volume
 from quorate.files.fuse.kernel_cache import KernelCache
 from quorate.files.fuse.lease import Lease
@@ -29,8 +29,6 @@ from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
 from quorate.files.protocol.operations import GetRoot, GetSpace, ListVolumes, Lookup
 from quorate.files.protocol.results import Attributes
 
-FAREWELL_SECONDS: Final = 10
-"""How long a mount that ends waits for the cluster's next answer. That is enough to replace a primary."""
 _QUICK_SECONDS: Final = 0.2
 """An end that takes longer is announced."""
 _GATHERING_SECONDS: Final = 1
@@ -162,4 +160,4 @@ async def _wait_while_answered(work: asyncio.Future[Any], cluster: Cluster) -> N
         answers = None
         while not work.done() and answers != cluster.answers:
             answers = cluster.answers
-            await asyncio.wait([work], timeout=FAREWELL_SECONDS)
+            await asyncio.wait([work], timeout=SILENCE_SECONDS)
