@@ -128,9 +128,9 @@ applications: $(VENV)/.installed  ## Celery, BullMQ and others that use Redis, u
 	@nice -n 10 $(BIN)/python tools/applications/run.py $(ARGS)
 
 .PHONY: nfs-guest packages-for-nfs-guest
-nfs-guest: $(VENV)/.installed native packages-for-nfs-guest  ## pjdfstest through the NFS gateway, with Linux' own client in qemu; ARGS="crashes mounts programs own_mount" runs other checks.
+nfs-guest: $(VENV)/.installed native packages-for-nfs-guest  ## pjdfstest through the NFS gateway, with Linux' own client in qemu; ARGS="crashes mounts programs own_mount andrew" runs others.
 	@PATH="$$PATH:$(BIN)" type -P pjdfstest >/dev/null || cargo install --quiet --debug --root $(VENV) --version 0.2.2 pjdfstest
-	@PATH="$$PATH:$(abspath $(BIN))" $(BIN)/python tools/nfs_guest/run.py $(ARGS)
+	@PATH="$$PATH:$(abspath $(BIN))" $(BIN)/python -m tools.nfs_guest.run $(ARGS)
 
 .PHONY: random-scripts
 random-scripts: $(VENV)/.installed-for-development native  ## 100,000 random Lua scripts at replicas with other hash seeds, libraries and free memory; ARGS=5000 runs fewer.

@@ -57,13 +57,13 @@ def _run(source: Path, target: Path) -> dict[str, float]:
     return seconds
 
 
-def make_tree(source: Path, functions: int = _FUNCTIONS) -> Path:
-    """Write the sources, each with so many functions. Returns *source*."""
-    headers = [f"part{number % _FOLDERS}/header{number}.h" for number in range(_HEADERS)]
+def make_tree(source: Path, divisor: int = 1, functions: int = _FUNCTIONS) -> Path:
+    """Write the tree, with its number of files divided by *divisor*. Returns *source*."""
+    headers = [f"part{number % _FOLDERS}/header{number}.h" for number in range(_HEADERS // divisor)]
     for number, name in enumerate(headers):
         (source / name).parent.mkdir(parents=True, exist_ok=True)
         (source / name).write_text("".join(f"#define LIMIT_{number}_{one} ({one} * 7 + 1)\n" for one in range(40)))
-    for number in range(_SOURCES):
+    for number in range(_SOURCES // divisor):
         lines = [f'#include "{name}"' for name in headers[number % 4 :: 4]]
         lines += [
             f"int step_{number}_{one}(const int *items, int count) {{\n  int sum = 0;\n"

@@ -1,7 +1,7 @@
 # What the guest does: the checks that /job/checks names. A line that begins with "please " is a request to run.py.
 
-mount_at() {  # with the command that the gateway has printed last
-  echo "please tell how to mount"
+mount_at() {  # FOLDER [CLUSTER], with the command that the gateway has printed last
+  echo "please tell how to mount ${2:-four}"
   until [ -s /job/mount ]; do sleep 0.2; done
   local words=($(< /job/mount))
   rm /job/mount
@@ -60,6 +60,27 @@ check_programs() {
   tar -cf - -C second . | tar -xpf - -C third
   diff -r second third
   rm -r first second third
+}
+
+check_andrew() {
+  mount_at /one one
+  local -A folders=([four]=$PWD [one]=/one [tmp]=/tmp)
+  export SOURCE=/tmp/source TARGET
+  cp -r /job/source $SOURCE
+  ln -s /usr/bin/gcc /tmp/cc  # /usr/bin/cc leads to /etc, which the guest lacks
+  PATH=/tmp:$PATH
+  (cd $SOURCE; cc -O2 -c source0.c -o /tmp/warm.o)  # fetches the compiler from the host
+  number=0
+  for place in tmp four one one four tmp four one tmp; do
+    TARGET=${folders[$place]}/run-$((number += 1))
+    while IFS=: read -r phase script; do
+      began=$EPOCHREALTIME
+      sh -c "$script" < /dev/null > /dev/null 2> /tmp/errors
+      echo "$place $began $EPOCHREALTIME $phase" | tee -a /job/andrew.log
+      diff /dev/null /tmp/errors
+    done < /job/phases
+  done
+  umount /one
 }
 
 start_gateway() {

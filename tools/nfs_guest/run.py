@@ -2,7 +2,9 @@
 
 Four replicas and the gateway run on this machine. The client runs in qemu, so it needs neither KVM nor NFS in this
 machine's kernel. The guest sees /usr and this checkout, read-only, and its network leads only to the gateway.
-Emulation hides what the cluster costs, so this measures no speed.
+
+ARGS=andrew runs the paper's experiment: the Andrew benchmark on four replicas, on one, and in the guest's memory.
+Emulation slows the programs but not the cluster, which flatters the ratio. So the differences are printed too.
 """
 
 from __future__ import annotations
@@ -14,8 +16,13 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections import defaultdict
+from contextlib import ExitStack
 from pathlib import Path
+from statistics import median
 from typing import Final
+
+from benchmarks.files import andrew
 
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster
@@ -23,7 +30,7 @@ from quorate.local.addresses import LOOPBACK, free_ports
 
 HERE: Final = Path(__file__).resolve().parent
 BUILT: Final = HERE.parents[1] / "build" / "nfs-guest"
-CHECKS: Final = ("pjdfstest", "crashes", "mounts", "programs", "own_mount")
+CHECKS: Final = ("pjdfstest", "crashes", "mounts", "programs", "own_mount", "andrew")
 GATEWAY_IN_GUEST: Final = "10.0.2.100"
 SECONDS: Final = 3600
 IS_ROOT: Final = os.geteuid() == 0
@@ -36,17 +43,17 @@ EXPECTED_FAILURES: Final = {
 
 
 class Cluster:
-    """Four replicas that sync their disks, and a gateway."""
+    """Replicas that sync their disks, and a gateway."""
 
-    def __init__(self, folder: Path) -> None:
-        self.port, *ports = free_ports(5)
+    def __init__(self, folder: Path, replicas: int) -> None:
+        self.port, *ports = free_ports(1 + replicas)
         self._folder = create_cluster(
             folder, [(LOOPBACK, port) for port in ports], "quorate.files", Settings(durability="sync")
         )
         self._processes: list[subprocess.Popen[str]] = []
 
     def start(self) -> None:
-        """Start all five processes."""
+        """Start all processes."""
         gateway = ["gateway", "nfs", self._folder.client(), "--listen", f"{LOOPBACK}:{self.port}", "--wait", "60"]
         gateway += ["--json"] if IS_ROOT else ["--json", "--any-port"]
         for words in (*(["replica", folder] for folder in self._folder.replicas()), gateway):
@@ -77,15 +84,16 @@ class Cluster:
             self._processes.pop().communicate()
 
 
-def qemu(job: Path, port: int) -> list[str]:
+def qemu(job: Path, ports: list[int]) -> list[str]:
     """The command that runs the guest."""
-    relay = f"socat -lf/dev/null -b262144 - TCP:{LOOPBACK}:{port},,nodelay" + ",,lowport" * IS_ROOT
+    relay = f"socat -lf/dev/null -b262144 - TCP:{LOOPBACK}:{{}},,nodelay" + ",,lowport" * IS_ROOT
+    forwards = ",".join(f"guestfwd=tcp:{GATEWAY_IN_GUEST}:{port}-cmd:{relay.format(port)}" for port in ports)
     return [
         *("timeout", "--foreground", str(SECONDS), "qemu-system-x86_64", "-accel", "tcg", "-m", "1024"),
         *("-nodefaults", "-display", "none", "-serial", "stdio", "-no-reboot"),
         *("-kernel", str(BUILT / "vmlinuz"), "-initrd", str(BUILT / "initrd")),
         *("-append", "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check cryptomgr.notests"),
-        *("-netdev", f"user,id=net,restrict=on,ipv6=off,guestfwd=tcp:{GATEWAY_IN_GUEST}:{port}-cmd:{relay}"),
+        *("-netdev", f"user,id=net,restrict=on,ipv6=off,{forwards}"),
         *("-device", "virtio-net-pci,netdev=net,romfile="),
         *("-virtfs", "local,path=/usr,mount_tag=usr,security_model=none,readonly=on"),
         *("-virtfs", f"local,path={HERE.parents[1]},mount_tag=checkout,security_model=none,readonly=on"),
@@ -93,16 +101,16 @@ def qemu(job: Path, port: int) -> list[str]:
     ]
 
 
-def run_guest(cluster: Cluster, job: Path) -> None:
+def run_guest(clusters: dict[str, Cluster], job: Path) -> None:
     """Run the guest to its end, and do what it asks for."""
-    cluster.start()
-    command = qemu(job, cluster.port)
+    cluster, command = clusters["four"], qemu(job, [each.port for each in clusters.values()])
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, errors="replace") as guest:
         try:
             for line in map(str.rstrip, guest.stdout):
                 print(line, flush=True)
-                if line == "please tell how to mount":
-                    (job / "draft").write_text(cluster.mount_command().replace(LOOPBACK, GATEWAY_IN_GUEST))
+                if line.startswith("please tell how to mount "):
+                    mount_command = clusters[line.split()[-1]].mount_command()
+                    (job / "draft").write_text(mount_command.replace(LOOPBACK, GATEWAY_IN_GUEST))
                     (job / "draft").rename(job / "mount")
                 elif line == "please kill primary":
                     cluster.kill_primary()
@@ -126,6 +134,18 @@ def pjdfstest_has_passed(log: Path) -> bool:
     return summary is not None and int(summary[1]) == len(failures) and set(failures) <= set(EXPECTED_FAILURES)
 
 
+def print_andrew(log: Path) -> None:
+    """The median seconds of each phase."""
+    seconds: dict[tuple[str, str], list[float]] = defaultdict(list)
+    for place, began, ended, phase in (line.split(maxsplit=3) for line in log.read_text().splitlines()):
+        seconds[phase, place].append(float(ended) - float(began))
+    rows = {phase: [median(seconds[phase, place]) for place in ("four", "one", "tmp")] for phase in andrew.PHASES}
+    rows["all"] = [sum(column) for column in zip(*rows.values(), strict=True)]
+    print("| phase | four replicas, s | one replica, s | tmpfs, s | four minus one, s | four in units of one |")
+    for phase, (four, one, local) in rows.items():
+        print(f"| {phase} | {four:.1f} | {one:.1f} | {local:.1f} | {four - one:.1f} | {four / one:.2f} |")
+
+
 def main(checks: list[str]) -> int:
     """Returns the exit code."""
     if not set(checks) <= set(CHECKS):
@@ -141,13 +161,20 @@ def main(checks: list[str]) -> int:
         shutil.copy(path, job)
     if "pjdfstest" in checks:
         shutil.copy(shutil.which("pjdfstest") or sys.exit("pjdfstest is not on the PATH"), job)
-    with tempfile.TemporaryDirectory() as folder:
-        cluster = Cluster(Path(folder) / "cluster")
-        try:
-            run_guest(cluster, job)
-        finally:
-            cluster.kill()
+    sizes = {"four": 4}
+    if "andrew" in checks:
+        sizes["one"] = 1
+        andrew.make_tree(job / "source", divisor=4, functions=1)  # so that the emulated compiler hides less
+        (job / "phases").write_text("".join(f"{phase}:{script}\n" for phase, script in andrew.PHASES.items()))
+    with tempfile.TemporaryDirectory() as folder, ExitStack() as stack:
+        clusters = {name: Cluster(Path(folder, name), replicas) for name, replicas in sizes.items()}
+        for cluster in clusters.values():
+            stack.callback(cluster.kill)
+            cluster.start()
+        run_guest(clusters, job)
     passed = set((job / "finished").read_text().split())
+    if "andrew" in passed:
+        print_andrew(job / "andrew.log")
     if "pjdfstest" in passed and not pjdfstest_has_passed(job / "pjdfstest.log"):
         passed.remove("pjdfstest")
     for name in checks:
