@@ -11,7 +11,7 @@ from quorate.files.protocol.limits import STEPS_MAX
 from quorate.files.protocol.operations import Reach
 
 RUN_BATCHES: Final = 4
-"""So many batches of sequential writes are gathered, to be sent together."""
+"""Number of batches of sequential writes that are sent together."""
 
 
 class Author(NamedTuple):

@@ -32,7 +32,7 @@ GATHERED_BYTES_MAX: Final = 32 << 20
 _KEPT_SECONDS: Final = 5.0
 """So long a file is held after a lookup, for the `open` that may follow."""
 _SERIAL_TIME: Final = 60 * SECOND
-"""So long writes are sent one at a time after the cluster has refused `CheckSize`, which needs state format 4."""
+"""How long writes are sent one at a time after the cluster has refused `CheckSize`, which needs state format 4."""
 
 
 class Snapshot(NamedTuple):
