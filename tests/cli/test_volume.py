@@ -51,13 +51,18 @@ def test_the_commands_of_the_guide(rig):
     assert "photos" not in volume(rig.client, "list")
 
 
+@pytest.mark.parametrize("size", ["1.5G", "1536mb", "'1.5 GiB'", "1610612736"])
+def test_a_size_is_taken_as_people_and_the_table_write_it(rig, size):
+    assert volume(rig.client, f"resize taken --size {size} --json")["bytes_max"] == 3 << 29
+
+
 @pytest.mark.parametrize(
     ("line", "complaint"),
     [
         ("add taken --size 1G", "exists already"),
         ("add a/b --size 1G", "letters, digits"),
-        ("add new --size 1.5G", "whole number"),
-        ("add new --size 9999999T", "whole number"),
+        ("add new --size 1.5", "not a number"),
+        ("add new --size 9999999T", "not a number"),
         ("resize missing --size 1G", "no such volume"),
         ("resize taken", "--size, --files or both"),
         ("quota taken 7 --size 1G", "both --size and --files"),

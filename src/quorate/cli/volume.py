@@ -46,9 +46,9 @@ class _Amount(click.ParamType):  # type: ignore[type-arg]
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int | str:
         if value in self._words:
             return str(value)
-        number = parse_number(os.fsencode(str(value)).upper())
+        number = parse_number(os.fsencode(str(value)))
         if number is None:
-            self.fail(f"{value!r} is not a whole number below 2^63; it may end in K, M, G or T.", param, ctx)
+            self.fail(f"{value!r} is not a number below 2^63, such as 4096, 500M or 1.5GiB.", param, ctx)
         return number
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from fractions import Fraction
 from typing import Final
 
 from quorate.errors import ConfigurationError
@@ -66,9 +67,12 @@ def for_programs(answer: bytes) -> bytes:
 
 
 def parse_number(word: bytes) -> int | None:
-    """The value of a word such as `100G`; None if it is malformed or too large."""
-    found = re.fullmatch(rb"([0-9]{1,19})([KMGT]?)", word)
-    return number if found and (number := int(found[1]) * _FACTORS[found[2]]) < 2**63 else None
+    """The value of a word such as `100G` or `1.5 GiB`; None if it is malformed or too large."""
+    found = re.fullmatch(rb"([0-9]{1,19})|([0-9]{1,19}(?:\.[0-9]{1,19})?) ?([KMGT])(?:I?B)?", word.upper())
+    if found is None:
+        return None
+    number = int(Fraction((found[1] or found[2]).decode()) * _FACTORS[found[3] or b""])
+    return number if number < 2**63 else None
 
 
 def format_size(size: int) -> str:
