@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import os
 import time
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from benchmarks.files.cluster import PYTHON, running
 from benchmarks.measurement import MeasurementFailed
 from benchmarks.results import MountCosts, MountTransfers
+from benchmarks.rounds import alternate
 
 _PIECE_BYTES: Final = 1 << 20
 _PIECES: Final = 128
@@ -19,15 +21,13 @@ _SETTLING_SECONDS: Final = 1.0
 
 def measure(directory: Path, rounds: int, baseline: Path | None) -> MountTransfers:
     """Each measurement has a new cluster. *baseline* is the Python of the other installation."""
-    ours, theirs = MountCosts(write=[], read=[]), MountCosts(write=[], read=[])
-    turns = [(PYTHON, ours), *([(baseline, theirs)] if baseline else [])]
-    for _ in range(rounds):
-        for python, costs in turns:
-            write, read = _write_and_read(directory, python)
-            costs.write.append(write)
-            costs.read.append(read)
-        turns.reverse()
-    return MountTransfers(ours=ours, baseline=theirs if baseline else None)
+    pythons = {"ours": PYTHON} | ({"baseline": baseline} if baseline else {})
+    found = alternate({name: partial(_write_and_read, directory, python) for name, python in pythons.items()}, rounds)
+    costs = {
+        name: MountCosts(write=[write for write, _ in pairs], read=[read for _, read in pairs])
+        for name, pairs in found.items()
+    }
+    return MountTransfers(ours=costs["ours"], baseline=costs.get("baseline"))
 
 
 def _write_and_read(directory: Path, python: Path) -> tuple[float, float]:
