@@ -109,6 +109,7 @@ RIGHT = (
     "return self.x == NOBODY, self.x is None, self.x is RED, self.x is Colour.RED, self.x is MISSING",
     "role = self.role; return self.role is role, self.best is None, self.best is MISSING, self.best.name is role",
     "return getcontext().prec",
+    "print(self.x, file=sys.stderr)",
     "with decimal.localcontext(): getcontext().prec = 6",
     "time = 5; id = time; return id",
     "return datetime.datetime(2030, 1, 1), json.dumps(self.names)",

@@ -60,6 +60,7 @@ _NAMES: Final = {
     **dict.fromkeys(("urllib", "http", "requests", "httpx", "aiohttp", "open", "input"), _OUTSIDE),
     **dict.fromkeys(("id", "hash", "object", "globals", "locals", "gc", "inspect"), _ADDRESS),
     **dict.fromkeys([f"math.{name}" for name in _INEXACT], _DIGITS),
+    **dict.fromkeys(("sys.stdout", "sys.stderr")),
 }
 """By the name of a function or module what is wrong with it. The longest name that fits counts."""
 _SHOW_ORDER: Final = frozenset(
