@@ -57,10 +57,11 @@ class Event:
         price: Decimal | None = None,
         day: date | None = None,
         seats: list[Seat] | None = None,
+        tier: Tier | None = None,
         data: bytes = b"",
         anything: Any = None,
     ) -> str:
-        return repr(text or price or day or seats or data or anything)
+        return repr(text or price or day or seats or tier or data or anything)
 
 
 @pytest.fixture
@@ -139,6 +140,9 @@ def test_format_3_knows_none_of_these_calls(replica_of):
         ("day=2030-01-02", repr(date(2030, 1, 2))),
         ('seats=[{"number": 1, "tier": "box"}]', repr([Seat(1)])),
         ('seats=[{"number": -1}]', "ValueError"),
+        ("tier=box", repr(Tier.BOX)),
+        ("tier=BOX", repr(Tier.BOX)),
+        ("tier=BALCONY", "TypeError"),
         ("data=abcd", "b'abcd'"),
         ("anything=1.5", "1.5"),
         ("day=soon", "TypeError"),

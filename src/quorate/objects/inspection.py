@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from enum import Enum
 from typing import Any, Final
 
 from quorate.core.ports import Context
@@ -20,7 +21,7 @@ from quorate.objects.rows import Rows
 from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
 from quorate.objects.values import codec
-from quorate.objects.values.hints import ANY, Type, type_of
+from quorate.objects.values.hints import ANY, Type, classes_of, type_of
 from quorate.objects.values.scopes import Scope
 
 PAGE_DEFAULT: Final = 20
@@ -136,4 +137,5 @@ def _convert(declared: Type, text: str, value: Any) -> Any:
         with suppress(OverflowError):
             if declared.fits(converted := declared.read_format_2(calls.encode(candidate))):
                 return converted
-    return value
+    members = (cls.__members__.get(text) for cls in classes_of([declared]) if issubclass(cls, Enum))
+    return next((one for one in members if one is not None and declared.fits(one)), value)  # `show` prints its name
