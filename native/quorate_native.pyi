@@ -12,7 +12,7 @@ from quorate.errors import RequestFailed
 from quorate.messages.protocol import Reply
 from quorate.messages.reads import ReadReply
 from quorate.net.tls import Records
-from quorate.objects.direct import DirectHost, Plan
+from quorate.objects.direct import Plan, Request
 from quorate.state.table import Table as Table
 
 INTERFACE: int
@@ -407,7 +407,8 @@ class DirectCalls:
         self,
         table: Table[Any],
         stored: array[int],
-        host: DirectHost,
+        budget: array[int],
+        begin: Callable[[Context], Request | None],
         go_on: Callable[[bytes, Context], bytes],
         raised: Callable[[Exception, Context], bytes],
     ) -> None: ...

@@ -13,14 +13,13 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import cache
 from typing import Any, Final, TypeVar
 
 _Result = TypeVar("_Result")
 
 NESTED_CALLS: Final = 1000
 """The calls of a service may be nested so deep. Python's own default is as large, but counts the other calls too."""
-_depths: Final[dict[str, int]] = {}
-"""By the message that names it."""
 
 
 @contextmanager
@@ -51,8 +50,11 @@ def _present_depth() -> int:
     try:
         sys.setrecursionlimit(1)
     except RecursionError as error:
-        if (text := error.args[0]) not in _depths:
-            depth = text.rpartition("depth ")[2].partition(":")[0]
-            _depths[text] = int(depth) if depth.isdigit() else 0
-        return _depths[text]
+        return _depth_in(error.args[0])
     return 1
+
+
+@cache  # every call of a method gets here
+def _depth_in(message: str) -> int:
+    depth = message.rpartition("depth ")[2].partition(":")[0]
+    return int(depth) if depth.isdigit() else 0

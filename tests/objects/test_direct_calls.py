@@ -156,13 +156,10 @@ def call(kind, name, method, arguments):
     return Call(f"tests:{kind}", name, method, msgspec.Raw(codec.write(bound)))
 
 
-def service(is_compiled: bool, is_direct: bool = False) -> ObjectsService:
+def service(is_compiled: bool) -> ObjectsService:
     kinds = {kind.name: kind for kind in map(kind_of, (Desk, Counter, Diver))}
     with patch("quorate.services.objects.native", SimpleNamespace(is_used=is_compiled)):
-        made = ObjectsService(kinds)
-    if not (is_compiled or is_direct):
-        made.execute = made.go_on  # type: ignore[method-assign]
-    return made
+        return ObjectsService(kinds)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -234,7 +231,7 @@ def test_guard_5_a_method_may_nest_its_calls_equally_deep_however_it_is_reached(
     def execute(subject, frames):
         return execute(subject, frames - 1) if frames else subject.execute(operation, context)
 
-    for subject in (service(True), service(False), service(False, is_direct=True)):
+    for subject in (service(True), service(False)):
         depths |= {msgspec.msgpack.decode(execute(subject, frames))[1][0] for frames in range(30)}
     assert len(depths) == 1
     assert depths.pop() > 990

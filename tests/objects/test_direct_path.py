@@ -14,11 +14,16 @@ import pytest
 import quorate
 from quorate.core.ports import Context
 from quorate.objects.calls import WITH_TYPES, Call, ReturnedWithTypes, decode_answer, encode_plain
+from quorate.objects.checks.module_values import ModuleValues
 from quorate.objects.classes import kind_of
 from quorate.objects.output import OUTPUT
 from quorate.objects.surroundings import current_surroundings
 from quorate.objects.values import codec
 from quorate.services.objects import ObjectsService
+from support.needs import needs_native
+
+pytestmark = needs_native
+SHARED = [1]
 
 
 class Level(Enum):
@@ -108,12 +113,25 @@ class Ordinary(Methods):
     level: Level = Level.LOW
     notes: list[Note] = []  # noqa: RUF012 - how fields are declared
     last: Note | None = None
+    numbers: list[int] = []  # noqa: RUF012
 
     def note(self, amount: int) -> list[Note]:
         self.notes = [*self.notes[-2:], Note("x" * amount)]
         self.price, self.level, self.is_open = self.price + amount, Level(1 + amount % 2), not self.is_open
         self.last = self.notes[0] if amount > 8 else None
         return self.notes
+
+    def share(self, amount: int) -> None:
+        """Stores a value of the module, and may change it too."""
+        self.numbers = SHARED
+        if amount > 5:
+            self.numbers.append(amount)
+        if amount > 7:
+            raise ValueError(amount)
+
+    def pay(self, amount: Decimal) -> Decimal:
+        self.price += amount
+        return self.price
 
 
 def new_service():
@@ -149,8 +167,12 @@ def history(seed, state_format, *, is_fast, request_size):
 
 
 @pytest.mark.parametrize("state_format", [3, 4])
-@pytest.mark.parametrize("seed", range(2))
-def test_it_gives_what_the_general_path_gives(seed, state_format):
+@pytest.mark.parametrize("has_module_values", [False, True])
+def test_it_gives_what_the_general_path_gives(has_module_values, state_format, monkeypatch):
+    seed, kind = state_format + 2 * has_module_values, kind_of(Ordinary)
+    if not has_module_values:  # then the fast path also reports exceptions
+        monkeypatch.setattr(kind, "module_values", ModuleValues([]))
+        monkeypatch.delitem(kind.methods, "share")
     expected = history(seed, state_format, is_fast=False, request_size=1)
     assert history(seed, state_format, is_fast=True, request_size=1) == expected
     assert history(seed, state_format, is_fast=True, request_size=20) == expected
@@ -179,5 +201,14 @@ def test_an_ordinary_class_takes_it(prefixes):
     service, context = new_service(), Context(b"c" * 32, 1, b"", 1, prefixes)
     service.execute(operation("Ordinary", "note", 1), context)
     with patch.object(service, "_execute", side_effect=AssertionError):
-        for method in ("note", "look", "refuse"):
+        for method in ("note", "look", "pay"):
             service.execute(operation("Ordinary", method, 1), context)
+
+
+def test_a_call_that_raises_takes_it():
+    service, context = new_service(), Context(b"c" * 32, 1, b"", 1)
+    service.execute(operation("Simple", "add", 1), context)
+    with patch.object(service, "_execute", side_effect=AssertionError):
+        assert not isinstance(
+            decode_answer(service.execute(operation("Simple", "refuse", 1), context)), ReturnedWithTypes
+        )

@@ -1,56 +1,28 @@
-"""The fast path: one call of one existing object that has no container, without `objects.execution`.
+"""What the native extension needs for its fast path: one call of an existing object that has no container.
 
-`DirectPath` takes all values that have a typed codec. In front of it, the native extension takes `int`, `str` and
-`bytes`. If anything unusual happens, both drop what they have done, and `objects.execution` executes the operation.
+It gives the same answers, rows and charges as `objects.execution`. If anything unusual happens, it drops what it has
+done, and `objects.execution` executes the operation.
 """
 
 from __future__ import annotations
 
-from array import array
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, Final, NamedTuple, NoReturn, Protocol
-from zlib import crc32
+from typing import Any, Final, NamedTuple, NoReturn
 
-import msgspec
-
-from quorate.budget import Budget
 from quorate.core.ports import Context
-from quorate.headroom import Headroom
 from quorate.nesting import call_nested
-from quorate.objects.calls import WITH_TYPES, Call, ReturnedWithTypes, encode_plain
-from quorate.objects.checks.class_values import ClassValues
+from quorate.objects.calls import Call
+from quorate.objects.checks.class_values import Baseline
 from quorate.objects.execution import BYTE_WORK, ROW_WORK
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.lock_queues import Queued
 from quorate.objects.methods import Method
-from quorate.objects.rows import Rows
 from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
-from quorate.objects.surroundings import Surroundings, current_surroundings, surround
+from quorate.objects.surroundings import Surroundings
 from quorate.objects.values.codec import Owners
 from quorate.objects.values.hints import SIMPLE, are_simple
-from quorate.objects.values.typed import NO_CODEC, UNHANDLED, TypedCodec
-
-_ONE_CALL: Final = encode_plain([WITH_TYPES, None])[:-1]
-_RETURNED: Final = encode_plain(ReturnedWithTypes([msgspec.Raw(b"\xc0")]))[:-1]
-_decode_call: Final = msgspec.msgpack.Decoder(Call).decode
-
-
-class Service(Protocol):
-    """What a direct call uses of `services.objects.ObjectsService`."""
-
-    stored_checksums: array[int]
-    request_budget: Budget
-    disk_headroom: Headroom
-    reply_bytes_max: int
-
-    @property
-    def table(self) -> Rows:
-        """The state."""
-
-    def token_floor(self) -> int:
-        """The number that all new fencing tokens lie above."""
 
 
 class Plan(NamedTuple):
@@ -61,12 +33,21 @@ class Plan(NamedTuple):
     """What the keys of its objects begin with."""
     header: bytes
     """What their rows begin with."""
-    fields: list[tuple[str, type]]
+    simple_fields: list[tuple[str, type]] | None
+    """The extension reads and writes these by itself. None: it calls `read_fields` and `write_fields`."""
+    read_fields: Callable[[bytes], Any]
+    write_fields: Callable[[dict[str, Any]], bytes | None]
+    simple_parameters: list[tuple[str, type, Any]] | None
+    """With their defaults, where these are simple too. None: it calls `read_arguments`."""
+    read_arguments: Callable[[bytes], Any]
     function: Callable[..., Any]
-    parameters: list[tuple[str, type, Any]]
-    """With their defaults; None: it has none that is simple."""
+    """Takes the object, and then the simple arguments or the result of `read_arguments`."""
     write_result: Callable[[Any], bytes]
     only_reads: bool
+    row_work: int
+    byte_work: int
+    repeats_failures: bool
+    """Whether `objects.execution` has to repeat a call that raises, to see if it has changed a module's value."""
     is_given_up: bool = False
     """Whether the method has needed what only Python has, so that it probably will again."""
 
@@ -91,102 +72,40 @@ class DirectHost:
     hashes = reply_bytes_max = time_offset = property(leave)
 
 
-class _Target(msgspec.Struct, frozen=True):
-    stored: StoredClass
-    method: Method
-    arguments: TypedCodec
-    write_result: Callable[[Any], bytes]
+class Request(NamedTuple):
+    """What consecutive direct calls with one context share."""
+
+    context: Context
+    surroundings: Surroundings
+    host: DirectHost
+    prefixes: tuple[bytes, ...]
+    reply_bytes_max: int
+    baseline: Baseline
+    refuse_changes: Callable[[], None]
 
 
-class DirectPath:
-    """Gives the same answers, rows and charges as `objects.execution`. *raised* makes the answer to an exception."""
-
-    def __init__(self, served: Served, service: Service, raised: Callable[[Exception, Context], bytes]) -> None:
-        self._service, self._raised, self._guard = service, raised, served.class_values
-        self._host: Final = DirectHost(service.token_floor)
-        self._targets: Final[dict[tuple[str, str], _Target]] = {}
-        for stored in (one for one in served.classes.values() if served.is_the_only_one(one) and _is_ordinary(one)):
-            for method, (arguments, result) in stored.typed_methods.items():
-                write = served.write_for_any_client if stored.is_neutral else result.write_any
-                self._targets[stored.kind.name, method.name] = _Target(stored, method, arguments, write)
-
-    def execute(self, operation: bytes, context: Context) -> bytes | None:
-        """The answer to an operation. None: nothing has happened."""
-        if not operation.startswith(_ONE_CALL) or context.is_disk_full:
-            return None
-        try:
-            call = _decode_call(operation[len(_ONE_CALL) :])
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-            return None
-        target = self._targets.get(name := (call.kind.rpartition(":")[2], call.method))
-        if target is None or "\0" in call.name:
-            return None
-        key, budget = target.stored.key_of(call.name), self._service.request_budget
-        if context.prefixes and not key.startswith(context.prefixes):
-            return None
-        answer, left, before = None, budget[0], surround(Surroundings(context, self._host))
-        try:
-            answer = self._call(target, key, call.arguments, context)
-        except BaseException:
-            if not self._host.was_needed:
-                raise
-        finally:
-            surround(before)
-            if target.stored.kind.has_simple_fields:  # see `may_be_direct`
-                budget[0] = left
-        if self._host.was_needed:  # the method will probably need it again
-            self._host.was_needed, answer = False, None
-            del self._targets[name]
-        if answer is None:
-            budget[0] = left
-        return answer
-
-    def _call(self, target: _Target, key: bytes, arguments: msgspec.Raw, context: Context) -> bytes | None:
-        service, stored, method, header = self._service, target.stored, target.method, target.stored.header
-        if (row := service.table.get(key)) is None or not row.startswith(header):
-            return None
-        self._guard.begin_call(context)
-        bound, fields = target.arguments.read(arguments), stored.typed_fields.read(row[len(header) :])
-        if bound is UNHANDLED or fields is UNHANDLED:
-            return None
-        service.request_budget[0] -= ROW_WORK + BYTE_WORK * len(row)
-        instance = stored.kind.make(fields)
-        written: bytes | None = b""
-        try:
-            try:
-                answer = _RETURNED + method.write_result(method.run(instance, bound), target.write_result)
-                written = stored.typed_fields.write(instance.__dict__, Owners())
-                service.request_budget[0] -= 0 if method.only_reads else ROW_WORK
-            finally:
-                self._guard.refuse_changes()
-        except Exception as error:  # noqa: BLE001 - it goes on to the caller
-            return None if written is None else call_nested(self._raised, error, context)
-        if written is None or self._host.was_needed or len(answer) > service.reply_bytes_max:
-            return None
-        if (after := header + written) != row:
-            if method.only_reads or len(key) + len(after) > service.disk_headroom[0]:
-                return None
-            service.table.put(key, after)
-            service.stored_checksums[0] = (service.stored_checksums[0] + crc32(after, crc32(key))) & 0xFFFF_FFFF
-        return answer
-
-
-def _is_ordinary(stored: StoredClass) -> bool:
-    """A module's mutable value rules a class out, as an abandoned call might leave it half changed."""
-    kind = stored.kind
-    has_more_rows = kind.containers or issubclass(kind.cls, Queued)
-    needs_checks = kind.module_values or kind.cached_methods or kind.problem or kind.unsorted_loop
-    return not (has_more_rows or needs_checks) and stored.typed_fields is not NO_CODEC
+def begin_request(served: Served, context: Context, token_floor: Callable[[], int], reply_bytes_max: int) -> Request:
+    """Prepare for the first of these calls."""
+    host, guard = DirectHost(token_floor), served.class_values
+    surroundings = Surroundings(context, host)
+    guard.begin_call()
+    return Request(
+        context, surroundings, host, context.prefixes, reply_bytes_max, guard.baseline(), guard.refuse_changes
+    )
 
 
 def plans_of(served: Served) -> dict[str, dict[str, Plan]]:
     """By the names of their classes and their own, the methods that can be called directly."""
-    simple = (one for one in served.classes.values() if one.kind.has_simple_fields)
-    return {one.kind.name: _plans(one, served.class_values) for one in simple if served.is_the_only_one(one)}
+    return {
+        stored.kind.name: {name: _plan(served, stored, method) for name, method in stored.kind.methods.items()}
+        for stored in served.classes.values()
+        if served.is_the_only_one(stored) and _is_ordinary(stored)
+    }
 
 
 def may_be_direct(served: Served, calls: Sequence[Call]) -> bool:
-    """Whether the native extension may execute these calls. It follows from the classes, so all replicas agree."""
+    """Whether these calls are free of charge, and exempt from the limit of replies. State format 3 grants that to all
+    that its native extension could execute."""
     is_one_method = len(calls) == 1 and calls[0].method not in OF_SERVICE
     try:
         return is_one_method and served.named(calls[0].kind).kind.has_simple_fields
@@ -194,24 +113,46 @@ def may_be_direct(served: Served, calls: Sequence[Call]) -> bool:
         return False
 
 
-def _plans(stored: StoredClass, watched: ClassValues) -> dict[str, Plan]:
-    fields, plans = [(name, one.hint) for name, one in stored.kind.types.items()], {}
-    for name, method in stored.kind.methods.items():
-        if are_simple(method.types.values()) and not (
-            method.is_async or method.is_decorated or method.keywords or name == "__iter__"
-        ):
-            defaults = {name: value for name, value in method.defaults.items() if type(value) in SIMPLE}
-            parameters = [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]
-            row = stored.kind.cls, f"{stored.name}/", stored.header, fields
-            is_watched = not stored.kind.is_built_in
-            function = partial(partial(_call_watched, watched) if is_watched else call_nested, method.function)
-            plans[name] = Plan(*row, function, parameters, method.write_result, method.only_reads)
-    return plans
+def _is_ordinary(stored: StoredClass) -> bool:
+    kind = stored.kind
+    has_more_rows = kind.containers or issubclass(kind.cls, Queued)
+    return not (has_more_rows or kind.cached_methods or kind.problem or kind.unsorted_loop)
 
 
-def _call_watched(watched: ClassValues, function: Callable[..., Any], *arguments: Any) -> Any:
-    watched.begin_call(current_surroundings())  # the extension makes one for each request
-    try:
-        return call_nested(function, *arguments)
-    finally:
-        watched.refuse_changes()
+def _plan(served: Served, stored: StoredClass, method: Method) -> Plan:
+    kind, parameters = stored.kind, _simple_parameters(method)
+    is_simple = kind.has_simple_fields
+    arguments, result = stored.codecs_of(method)
+    return Plan(
+        cls=kind.cls,
+        prefix=f"{stored.name}/",
+        header=stored.header,
+        simple_fields=[(name, one.hint) for name, one in kind.types.items()] if is_simple else None,
+        read_fields=stored.typed_fields.read,
+        write_fields=partial(_write_fields, stored),
+        simple_parameters=parameters,
+        read_arguments=arguments.read,
+        function=method.run if parameters is None else partial(call_nested, method.function),
+        write_result=partial(
+            method.write_result, write=served.write_for_any_client if stored.is_neutral else result.write_any
+        ),
+        only_reads=method.only_reads,
+        row_work=0 if is_simple else ROW_WORK,  # see `may_be_direct`
+        byte_work=0 if is_simple else BYTE_WORK,
+        repeats_failures=not is_simple and bool(kind.module_values),
+    )
+
+
+def _simple_parameters(method: Method) -> list[tuple[str, type, Any]] | None:
+    needs_run = method.is_async or method.is_decorated or method.keywords or method.name == "__iter__"
+    if needs_run or not are_simple(method.types.values()):
+        return None
+    defaults = {name: value for name, value in method.defaults.items() if type(value) in SIMPLE}
+    return [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]
+
+
+def _write_fields(stored: StoredClass, fields: dict[str, Any]) -> bytes | None:
+    written = stored.typed_fields.write(fields, owners := Owners())
+    if stored.kind.module_values:
+        stored.kind.module_values.refuse_changes(owners)
+    return written

@@ -43,7 +43,7 @@ from quorate.objects.stored import Fields, Loaded, StoredClass, shapes_in
 from quorate.objects.timers import Timer, arguments_of, method_named
 from quorate.objects.values import codec
 from quorate.objects.values.hints import ANY
-from quorate.objects.values.typed import NO_CODEC, UNHANDLED
+from quorate.objects.values.typed import NO_CODECS, UNHANDLED
 
 _LIVES: Final = b"\0lives"
 _TOKEN: Final = b"\0token\0"
@@ -59,7 +59,6 @@ _NOT_MADE: Final = (
 _DUE_MAX: Final = 1 << 62
 ROW_WORK: Final = 10_000
 BYTE_WORK: Final = 50
-_NO_CODECS: Final = NO_CODEC, NO_CODEC
 
 _Step = Callable[[StoredClass, Rows, bytes, bytes], bytes]
 
@@ -142,7 +141,7 @@ class Execution:
     def call(self, call: Call, *, has_types: bool) -> bytes:
         """The written result of one call."""
         guard = self._served.class_values
-        guard.begin_call(self._context)
+        guard.begin_call()
         try:
             return self._call(call, has_types)
         finally:  # checks of arguments and migrations run the user's code too
@@ -158,7 +157,7 @@ class Execution:
         if prefixes and not stored.key_of(call.name).startswith(prefixes):
             raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
         self._tickets = {}
-        arguments, result = stored.typed_methods.get(method, _NO_CODECS) if has_types else _NO_CODECS
+        arguments, result = stored.codecs_of(method) if has_types else NO_CODECS
         if (bound := arguments.read(call.arguments)) is UNHANDLED:
             bound = self._read_arguments(stored, method, call, has_types)
         write: Callable[[Any], bytes] = result.write_any if has_types else calls.encode
@@ -201,7 +200,7 @@ class Execution:
     def fire(self, timer: Timer) -> None:
         """Make the call of a timer, unless its object was deleted."""
         if self._has_its_object(timer):
-            self._served.class_values.begin_call(self._context)
+            self._served.class_values.begin_call()
             try:
                 self._fire(timer)
             finally:

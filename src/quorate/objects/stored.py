@@ -228,9 +228,12 @@ class StoredClass:
         types = {name: type_of(None) if name in kind.containers else kind.types[name] for name in kind.fields}
         return typed.NO_CODEC if self._may_convert else typed.compile_fields(types, self.scope)
 
+    def codecs_of(self, method: Method) -> tuple[typed.TypedCodec, typed.TypedCodec]:
+        """The codecs of a method's arguments and result."""
+        return self._method_codecs.get(method, typed.NO_CODECS)
+
     @cached_property
-    def typed_methods(self) -> dict[Method, tuple[typed.TypedCodec, typed.TypedCodec]]:
-        """The codecs of each method's arguments and result."""
+    def _method_codecs(self) -> dict[Method, tuple[typed.TypedCodec, typed.TypedCodec]]:
         scope, methods = self.scope, () if self._may_convert else self.kind.methods.values()
         return {
             one: (typed.compile_arguments(one.types, one.defaults, scope), typed.compile_value(one.returns, scope))

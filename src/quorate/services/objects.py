@@ -39,7 +39,7 @@ from quorate.objects.calls import (
 from quorate.objects.checks.samples import sample_call
 from quorate.objects.classes import VERSION, Kind
 from quorate.objects.code.environment import set_portable
-from quorate.objects.direct import DirectHost, DirectPath, may_be_direct, plans_of
+from quorate.objects.direct import Request, begin_request, may_be_direct, plans_of
 from quorate.objects.evolution.losses import losses_of_upgrade
 from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
 from quorate.objects.evolution.outdated import is_outdated
@@ -112,13 +112,12 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self.objects_opened = 0
         """How often a method has opened another object."""
         self.on_timer_failure: Callable[[str, Exception], None] = _log_timer_failure
-        self._direct: DirectPath | None = None
         self._native = None
         if native.is_used:
             from quorate_native import DirectCalls
 
-            host = DirectHost(self.token_floor)
-            self._native = DirectCalls(self.table, self.stored_checksums, host, self.execute, self._raised_directly)
+            callbacks = self._begin_direct_calls, self.execute, self._raised_directly
+            self._native = DirectCalls(self.table, self.stored_checksums, self.request_budget, *callbacks)
             self.execute = self._native.execute  # type: ignore[method-assign]
 
     def keep_classes(self) -> None:
@@ -128,8 +127,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Run the calls of an operation in their order. If one raises, none of them has changed anything."""
-        direct = self._direct if self._format_in_force == context.state_format else None
-        return (direct and direct.execute(operation, context)) or self.go_on(operation, context)
+        return self.go_on(operation, context)
 
     def go_on(self, operation: bytes, context: Context) -> bytes:
         """Execute an operation that has not been executed directly. Reading and writing values nests calls too, so all
@@ -201,19 +199,17 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if isinstance(error, NotReady) or (isinstance(error, MemoryError) and not self.table.is_asked):
             raise error
 
-    def _forget_decimal_context(self) -> None:
-        """The user's code runs outside of a call: an import, or a method of an exception. No call is to blame for what
-        it changes."""
-        if self._served is not None:
-            self._served[1].class_values.request = None
+    def _begin_direct_calls(self, context: Context) -> Request | None:
+        if self._served is None or self._format_in_force != context.state_format or context.is_disk_full:
+            return None
+        return begin_request(self._served[1], context, self.token_floor, self.reply_bytes_max)
 
     def _raised_directly(self, error: Exception, context: Context) -> bytes:
-        return self._raised(error, 0, True, context.state_format)
+        return call_nested(self._raised, error, 0, True, context.state_format)
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         """The result of an operation whose call with this number raised."""
         self._raise_own_trouble(error)
-        self._forget_decimal_context()
         if is_outdated(error) and (surroundings := current_surroundings()) is not None:
             OUTPUT.write_traceback(surroundings, error)
         if has_types:
@@ -365,8 +361,6 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if not state_format:  # other classes may give other answers
             self.table.tracker.change(EVERYTHING)
         served = self._served[1] if self._served is not None and state_format >= features.TYPED_CLASSES else None
-        self._forget_decimal_context()
-        self._direct = None if served is None else DirectPath(served, self, self._raised_directly)
         if self._native is not None:
             self._native.learn({} if served is None else plans_of(served))
 

@@ -150,10 +150,7 @@ class Versions:
 
 def start(versions, *, is_native):
     with patch.object(native, "is_used", native.is_used and is_native):
-        service = ObjectsService(versions.kinds("0"), versions)
-    if not is_native:
-        service.execute = service.go_on
-    return service
+        return ObjectsService(versions.kinds("0"), versions)
 
 
 class Replicated:

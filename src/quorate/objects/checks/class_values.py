@@ -6,7 +6,6 @@ from __future__ import annotations
 import sys
 from collections import ChainMap, UserDict, UserList, deque
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from decimal import getcontext
 from enum import Enum
 from io import IOBase
 from random import Random
@@ -66,6 +65,16 @@ class _Member(NamedTuple):
         return TypeError(text.format(cls=self.cls.__name__, name=self.name, type=annotation))
 
 
+class Baseline(NamedTuple):
+    """Lets the native extension see that a call has changed nothing, without calling Python."""
+
+    views: list[Iterable[Any]]
+    seen: list[Any]
+    decimal: Noted
+    is_complete: bool
+    """False: `ClassValues.refuse_changes` has work to do after every call."""
+
+
 class ClassValues:
     """Snapshots of a service's replicated classes, of their bases, and of the mutable values that these hold at any
     depth. The descriptors of its records are among them, as one may keep a field's value for itself.
@@ -79,16 +88,16 @@ class ClassValues:
         self._kinds: Final = kinds
         self._modules: Final = {name for kind in kinds for name in kind.modules}
         self._importing: Final = [kind for kind in kinds if kind.unimported]
-        self.request: object = None
-        """The one in which the context of `decimal` was noted. None: the next call notes it again."""
         self._note()
 
-    def begin_call(self, request: object) -> None:
+    def begin_call(self) -> None:
         """A call begins, without the flags of `decimal` that earlier ones have left."""
-        if request is self.request and getcontext() is self._decimal[0]:
-            self._decimal[0].clear_flags()
-        else:
-            self.request, self._decimal = request, note_context()
+        self._decimal = note_context()
+
+    def baseline(self) -> Baseline:
+        """What `refuse_changes` compares the process with, after `begin_call`."""
+        is_complete = not self._iterators and not any(kind.unimported for kind in self._importing)
+        return Baseline(self._watch.views, self._watch.seen, self._decimal, is_complete)
 
     def accept_changes(self) -> None:
         """Let the classes stay as they are now."""

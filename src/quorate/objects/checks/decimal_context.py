@@ -11,8 +11,8 @@ CHANGED_CONTEXT: Final = (
     "the call has changed the context of `decimal`, which would not be stored: use `with decimal.localcontext()`, or "
     "set it at the top of the module"
 )
-_NAMES: Final = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp", "traps")
-_settings: Final = attrgetter(*_NAMES)
+SETTINGS: Final = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp", "traps")
+_settings: Final = attrgetter(*SETTINGS)
 
 Noted = tuple[Context, tuple[Any, ...], tuple[Any, ...], list[Context]]
 """The context in force, its settings, those of `DefaultContext`, and the copies that own the memory of their traps."""
@@ -33,7 +33,7 @@ def put_context_back(noted: Noted) -> bool:
     has_changed = _settings(present) != own or _settings(DefaultContext) != default
     if has_changed or present is not context:
         setcontext(context)
-        for name, value, default_value in zip(_NAMES, own, default, strict=True):
+        for name, value, default_value in zip(SETTINGS, own, default, strict=True):
             setattr(context, name, value)  # in place, as `objects.code.arithmetic` explains
             setattr(DefaultContext, name, default_value)
     return has_changed

@@ -165,12 +165,12 @@ class Watch:
     did. Only then is it worth asking the snapshots."""
 
     def __init__(self, snapshots: Iterable[Snapshot]) -> None:
-        self._views: Final = [view for one in snapshots for view in (*one.views(), (_END,))]
-        self._seen: Final = list(chain.from_iterable(self._views))
+        self.views: Final = [view for one in snapshots for view in (*one.views(), (_END,))]
+        self.seen: Final = list(chain.from_iterable(self.views))
 
     def is_untouched(self) -> bool:
         """Whether all views show the very objects that they showed."""
-        return all(map(operator.is_, chain.from_iterable(self._views), self._seen))
+        return all(map(operator.is_, chain.from_iterable(self.views), self.seen))
 
 
 class _View:

@@ -94,6 +94,7 @@ class TypedCodec:
 
 
 NO_CODEC: Final = TypedCodec()
+NO_CODECS: Final = NO_CODEC, NO_CODEC
 
 
 def compile_value(declared: Type, scope: Scope) -> TypedCodec:

@@ -1,0 +1,278 @@
+//! `quorate.objects.execution`, for one call of an existing object that has a single row (`quorate.objects.direct`).
+
+mod guard;
+mod plan;
+
+use std::collections::HashMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use pyo3::buffer::PyBuffer;
+use pyo3::exceptions::PyException;
+use pyo3::gc::{PyTraverseError, PyVisit};
+use pyo3::intern;
+use pyo3::prelude::*;
+use pyo3::types::{PyBytes, PyDict, PyTuple};
+
+use self::guard::{Baseline, Guard};
+use self::plan::Plan;
+use crate::headroom::Budget;
+use crate::python::{get, try_bytes, Object};
+use crate::state::leaf::Value;
+use crate::state::msgpack::{Plain, Reader};
+use crate::state::shape::Address;
+use crate::state::table::Table;
+
+/// An operation before its only call: an array of two, and the call that says that it has types.
+const ONE_CALL: [u8; 8] = [0x92, 0x94, 0xa0, 0xa0, 0xa2, 0x2a, 0x33, 0x90];
+/// An answer before the result of its only call: `ReturnedWithTypes` in msgpack.
+const RETURNED: [u8; 3] = [0x92, 2, 0x91];
+
+type Plans = HashMap<String, HashMap<String, Plan>>;
+
+/// `objects.direct.Request`.
+#[derive(FromPyObject)]
+struct Request {
+    context: Py<PyAny>,
+    surroundings: Py<PyAny>,
+    host: Py<PyAny>,
+    prefixes: Vec<Vec<u8>>,
+    reply_bytes_max: usize,
+    baseline: Baseline,
+    refuse_changes: Py<PyAny>,
+}
+
+/// What a call has come to.
+struct Outcome {
+    answer: Vec<u8>,
+    /// None: the method has raised an exception.
+    row: Option<Vec<u8>>,
+    /// Whether the baseline of the request still holds.
+    is_untouched: bool,
+}
+
+#[pyclass(frozen, module = "quorate_native")]
+pub struct DirectCalls {
+    table: Py<Table>,
+    /// The sum of the checksums of the rows that were written.
+    stored: PyBuffer<u32>,
+    budget: Budget,
+    begin: Py<PyAny>,
+    go_on: Py<PyAny>,
+    raised: Py<PyAny>,
+    /// `object.__new__`, which makes an object without calling the methods of its class.
+    new_object: Py<PyAny>,
+    /// The names of the module `objects.surroundings`.
+    names: Py<PyDict>,
+    guard: Guard,
+    /// That of the last operation, if it was direct and left the process untouched.
+    request: Mutex<Option<Request>>,
+    plans: Mutex<Arc<Plans>>,
+}
+
+/// `objects.calls.Call`.
+struct Call<'data> {
+    class: &'data str,
+    name: &'data str,
+    method: &'data str,
+    arguments: &'data [u8],
+}
+
+impl<'data> Call<'data> {
+    /// The only call of an operation. None: it is something else.
+    fn read(operation: &'data [u8]) -> Option<Self> {
+        let mut reader = Reader::new(operation.strip_prefix(&ONE_CALL)?);
+        if reader.array()? != 4 {
+            return None;
+        }
+        let mut text = || match reader.plain() {
+            Some(Plain::Text(text)) => Some(text),
+            _ => None,
+        };
+        let (class, name, method) = (text()?.rsplit(':').next()?, text()?, text()?);
+        let arguments = reader.whole()?;
+        (reader.is_at_end() && !name.contains('\0')).then_some(Call { class, name, method, arguments })
+    }
+}
+
+#[pymethods]
+impl DirectCalls {
+    #[new]
+    fn new(
+        table: Py<Table>,
+        stored: PyBuffer<u32>,
+        budget: Object<'_>,
+        begin: Py<PyAny>,
+        go_on: Py<PyAny>,
+        raised: Py<PyAny>,
+    ) -> PyResult<Self> {
+        let py = budget.py();
+        Ok(DirectCalls {
+            table,
+            stored,
+            budget: Budget::of(&budget)?,
+            begin,
+            go_on,
+            raised,
+            new_object: py.import("builtins")?.getattr("object")?.getattr("__new__")?.unbind(),
+            names: py.import("quorate.objects.surroundings")?.dict().unbind(),
+            guard: Guard::new(py)?,
+            request: Mutex::default(),
+            plans: Mutex::default(),
+        })
+    }
+
+    fn learn(&self, plans: Plans) {
+        self.replace_request(None);
+        *self.plans.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(plans);
+    }
+
+    fn execute<'py>(&self, operation: Object<'py>, context: Object<'py>) -> PyResult<Object<'py>> {
+        match self.call_directly(&operation, &context)? {
+            Some(answer) => Ok(answer),
+            None => self.go_on.bind(operation.py()).call1((operation, context)),
+        }
+    }
+
+    fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
+        if let Ok(Some(request)) = self.request.try_lock().as_deref() {
+            visit.call(&request.surroundings)?;
+            visit.call(&request.host)?;
+        }
+        visit.call(&self.begin)?;
+        visit.call(&self.raised)?;
+        visit.call(&self.go_on)
+    }
+}
+
+impl DirectCalls {
+    /// The answer to an operation. None: nothing has happened, and Python has to execute it.
+    fn call_directly<'py>(&self, operation: &Object<'py>, context: &Object<'py>) -> PyResult<Option<Object<'py>>> {
+        let (py, last) = (operation.py(), self.replace_request(None));
+        let Some(call) = Call::read(operation.cast::<PyBytes>()?.as_bytes()) else { return Ok(None) };
+        let plans = Arc::clone(&self.plans.lock().unwrap_or_else(PoisonError::into_inner));
+        let plan = plans.get(call.class).and_then(|methods| methods.get(call.method));
+        let Some(plan) = plan.filter(|plan| !plan.is_given_up.load(Ordering::Relaxed)) else { return Ok(None) };
+        let Some(request) = self.request_of(context, last)? else { return Ok(None) };
+        let key = [plan.prefix.as_bytes(), call.name.as_bytes()].concat();
+        if !request.prefixes.is_empty() && !request.prefixes.iter().any(|prefix| key.starts_with(prefix)) {
+            return Ok(None);
+        }
+        let address = self.table.borrow(py).address_of(&key);
+        let Some(before) = self.row(py, address, &key) else { return Ok(None) };
+        let Some((fields, arguments)) = self.prepare(py, plan, &before, call.arguments) else { return Ok(None) };
+
+        let outer = self.surround(request.surroundings.bind(py))?;
+        let outcome = self.run(plan, &request, &fields, arguments);
+        self.surround(&outer)?;
+        if get!(request.host.bind(py), was_needed).is_truthy()? {
+            plan.is_given_up.store(true, Ordering::Relaxed);
+            return Ok(None);
+        }
+
+        // The charges are those of `Execution.work`.
+        let load_work = plan.row_work + plan.byte_work * before.len() as i64;
+        let outcome = outcome.inspect_err(|_| self.budget.subtract(py, load_work))?;
+        let Some(outcome) = outcome.filter(|one| one.answer.len() <= request.reply_bytes_max) else { return Ok(None) };
+        if let Some(row) = outcome.row.as_ref().filter(|row| **row != before) {
+            if plan.only_reads || !self.table.borrow(py).has_headroom(py, row.len()) {
+                return Ok(None);
+            }
+            self.table.bind(py).borrow_mut().put_bytes(py, address, &key, row)?;
+            self.note_stored(py, &key, row)?;
+        }
+        let store_work = if plan.only_reads || outcome.row.is_none() { 0 } else { plan.row_work };
+        self.budget.subtract(py, load_work + store_work);
+        self.replace_request(outcome.is_untouched.then_some(request));
+        Ok(Some(try_bytes(py, &outcome.answer)?.into_any()))
+    }
+
+    /// The caller drops the old one, as that may run Python code.
+    fn replace_request(&self, request: Option<Request>) -> Option<Request> {
+        std::mem::replace(&mut self.request.lock().unwrap_or_else(PoisonError::into_inner), request)
+    }
+
+    /// Operations that came together have one context, and share a request. None: no call may be direct.
+    fn request_of(&self, context: &Object<'_>, last: Option<Request>) -> PyResult<Option<Request>> {
+        let py = context.py();
+        match last {
+            Some(last) if last.context.is(context) && self.guard.resume(py, &last.baseline)? => Ok(Some(last)),
+            _ => self.begin.bind(py).call1((context,))?.extract(),
+        }
+    }
+
+    /// As in `ObjectsService._write`.
+    fn note_stored(&self, py: Python<'_>, key: &[u8], row: &[u8]) -> PyResult<()> {
+        let mut checksum = crc32fast::Hasher::new();
+        checksum.update(key);
+        checksum.update(row);
+        let mut stored = [0];
+        self.stored.copy_to_slice(py, &mut stored)?;
+        self.stored.copy_from_slice(py, &[stored[0].wrapping_add(checksum.finalize())])
+    }
+
+    /// The written fields of an object. None: there is no such object.
+    fn row(&self, py: Python<'_>, address: Address, key: &[u8]) -> Option<Vec<u8>> {
+        match self.table.bind(py).borrow().find_at(address, key)?.value() {
+            Value::Written(written) => Reader::new(written).bytes().map(<[u8]>::to_vec),
+            Value::Object(_) => None,
+        }
+    }
+
+    /// `surroundings.surround`.
+    fn surround<'py>(&self, surroundings: &Object<'py>) -> PyResult<Object<'py>> {
+        let (names, present) = (self.names.bind(surroundings.py()), intern!(surroundings.py(), "_present"));
+        let before = names.as_any().get_item(present)?;
+        names.set_item(present, surroundings)?;
+        Ok(before)
+    }
+
+    /// The fields of an object, and the arguments of a call behind an object with these fields. None: an older version of
+    /// the class has written it, or the arguments are wrong. Python tells what is wrong.
+    fn prepare<'py>(
+        &self,
+        py: Python<'py>,
+        plan: &Plan,
+        row: &[u8],
+        written: &[u8],
+    ) -> Option<(Bound<'py, PyDict>, Vec<Object<'py>>)> {
+        let target = self.new_object.bind(py).call1((&plan.cls,)).ok()?;
+        // Fill its own dictionary: after `PyObject_GenericSetDict`, Python 3.13 reads the defaults of the class.
+        let own = target.getattr(intern!(py, "__dict__")).ok()?.cast_into::<PyDict>().ok()?;
+        plan.read_fields(row, &own)?;
+        let mut arguments = vec![target];
+        plan.read_arguments(py, written, &mut arguments)?;
+        Some((own, arguments))
+    }
+
+    /// Calls the method. None: Python has to call it again, and tell what is wrong.
+    fn run(
+        &self,
+        plan: &Plan,
+        request: &Request,
+        fields: &Bound<'_, PyDict>,
+        arguments: Vec<Object<'_>>,
+    ) -> PyResult<Option<Outcome>> {
+        let (py, mut answer) = (fields.py(), RETURNED.to_vec());
+        let result = plan.function.bind(py).call1(PyTuple::new(py, arguments)?);
+        let row = result.and_then(|result| plan.write_result(result, &mut answer)).map(|()| plan.write_fields(fields));
+        let is_untouched = self.guard.is_untouched(py, &request.baseline)?;
+        if !is_untouched && request.refuse_changes.call0(py).is_err() {
+            return Ok(None);
+        }
+        match row {
+            Ok(row) => Ok(row.is_some().then_some(Outcome { answer, row, is_untouched })),
+            Err(error) if !error.is_instance_of::<PyException>(py) => Err(error),
+            Err(_) if plan.repeats_failures => Ok(None),
+            Err(error) => {
+                // The methods of an exception are the user's code too, and run after the guard.
+                let answer = self.raised.bind(py).call1((error.into_value(py), &request.context))?;
+                Ok(Some(Outcome {
+                    answer: answer.cast::<PyBytes>()?.as_bytes().to_vec(),
+                    row: None,
+                    is_untouched: false,
+                }))
+            }
+        }
+    }
+}
