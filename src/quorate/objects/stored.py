@@ -21,6 +21,7 @@ import msgspec
 from quorate import features
 from quorate.errors import NotReady
 from quorate.nesting import call_nested
+from quorate.objects.checks.floats import warn_of_floats
 from quorate.objects.classes import Kind, no_field
 from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Container, Contents
@@ -395,6 +396,8 @@ class StoredClass:
                     types[name].check(value)
             except Misfit as misfit:
                 raise TypeError(f"a field of {title} cannot be stored: {misfit.at(f'{title}.{name}')}") from None
+            if owners is not None and name not in self.kind.containers:
+                warn_of_floats(types[name], value, f"{title}.{name}")
         if lost or list(values) != list(self.kind.fields):
             shapes = [*(self._stamps[name] for name in values), *(shape for shape, _ in lost.values())]
             header = _ROW + encode(self.level) + encode(shapes)

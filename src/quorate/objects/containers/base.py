@@ -13,6 +13,7 @@ from typing import Any, Final, Self
 
 import msgspec
 
+from quorate.objects.checks.floats import warn_of_floats
 from quorate.objects.evolution.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
 from quorate.objects.values import codec
@@ -130,6 +131,8 @@ class Contents:
             raise TypeError(f"this field holds something else: {misfit.at(self.title + '[...]')}") from None
         except TypeError as error:
             raise TypeError(f"an entry of {self.title} cannot be stored: {error}") from None
+        if owners is not None:
+            warn_of_floats(self.value, value, f"{self.title}[...]")
         return written
 
     def read_plain(self, entry: Entry) -> Any:

@@ -165,8 +165,8 @@ class _Compiler:
     def _scalar(self, cls: type, atoms: frozenset[type]) -> _Converter:
         if cls in ATOMS:  # msgspec would convert an int where a float is declared
             return _Converter(atoms, schema=cls if cls in (int, str, bool, NoneType) else Any)
-        if cls in _FLAT_FORMS:
-            return _flat_form(cls, atoms)
+        if cls in _FLAT_FORMS:  # the general codec warns of a float for a Decimal
+            return _flat_form(cls, atoms - {float})
         if issubclass(cls, Enum) and not issubclass(cls, Flag):
             return _enum(self._layout(cls))
         raise _Unsupported
