@@ -300,6 +300,9 @@ class Mailbox:
     def expect(self, session: int, timestamp: int) -> None:
         """The caller has sent this request, perhaps again. It is the present one of its session."""
 
+    def audit(self, session: int, timestamp: int) -> None:
+        """Leave all replies to this request to the caller, in place of the request that was audited before."""
+
     def finish(self, session: int) -> None:
         """The session's present request has its result. Further replies to it are dropped."""
 

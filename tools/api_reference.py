@@ -49,6 +49,7 @@ SECTIONS: Final = {
         *("replicated", "reads", "migration", "Map", "Log", "now", "random", "caller", "next_token"),
         *("open_object", "name_of", "call_at", "call_later", "cancel_call", "pretend"),
     ),
+    "Receipts": ("Receipt", "verify_receipt", "VerifiedReceipt"),
     "Testing": ("testing.LocalCluster", "testing.TimerFailed"),
     "Services of bytes": ("TableService", "Context", "Table", "StoreService", "Store", "Service"),
     "The file service": ("files.client.Files", "files.client.AsyncFiles"),

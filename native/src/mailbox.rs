@@ -80,6 +80,8 @@ pub struct Mailbox {
     /// Makes a Python object of a message.
     decode: Py<PyAny>,
     expected: Vec<Expected>,
+    /// Session and timestamp of the request whose replies all go to Python, also the late ones (`client.audit`).
+    audited: Option<(u64, u64)>,
     reading: Vec<Reading>,
     finished_reads: VecDeque<u64>,
 }
@@ -107,6 +109,7 @@ impl Mailbox {
             authenticate,
             decode,
             expected: Vec::new(),
+            audited: None,
             reading: Vec::new(),
             finished_reads: VecDeque::new(),
         }
@@ -121,6 +124,10 @@ impl Mailbox {
         if session > 0 && !is_known {
             self.expect_for(session, timestamp, Who::Here); // of session 0 several may be in progress
         }
+    }
+
+    fn audit(&mut self, session: u64, timestamp: u64) {
+        self.audited = Some((session, timestamp));
     }
 
     fn finish(&mut self, session: u64) {
@@ -257,6 +264,9 @@ impl Mailbox {
     fn take_one<'py>(&mut self, py: Python<'py>, frame: &[u8], taken: &mut Taken<'py>) -> PyResult<bool> {
         let Some(envelope) = Envelope::read(frame) else { return Ok(false) };
         let Some(reply) = Reply::read(envelope.payload) else { return self.take_read_reply(py, &envelope, taken) };
+        if self.audited == Some((reply.session, reply.timestamp)) {
+            return Ok(false);
+        }
         let Some(one) = self.expected.iter_mut().find(|one| one.session == reply.session) else { return Ok(false) };
         if reply.timestamp < one.timestamp || reply.timestamp == one.timestamp && matches!(one.who, Who::Nobody) {
             return Ok(true); // nobody needs it any more

@@ -33,8 +33,10 @@ if TYPE_CHECKING:
         ClusterUnreachable,
         ConfigurationError,
         DiskFull,
+        InvalidProof,
         LeaseLost,
         MethodFailed,
+        NoReceipt,
         OperationFailed,
         OperationTooLarge,
         PermissionDenied,
@@ -60,6 +62,8 @@ if TYPE_CHECKING:
         pretend,
         random,
     )
+    from quorate.proofs.receipt import Receipt
+    from quorate.proofs.verification import VerifiedReceipt, verify_receipt
     from quorate.services.store import StoreService
     from quorate.services.table import TableService
     from quorate.state import Table
@@ -76,16 +80,19 @@ __all__ = [
     "Dict",
     "DiskFull",
     "Election",
+    "InvalidProof",
     "LeaseLost",
     "Lock",
     "Log",
     "Map",
     "MethodFailed",
+    "NoReceipt",
     "OperationFailed",
     "OperationTooLarge",
     "PermissionDenied",
     "Queue",
     "QuorateError",
+    "Receipt",
     "RequestFailed",
     "RequestNotSent",
     "RequestRefused",
@@ -97,6 +104,7 @@ __all__ = [
     "StoreService",
     "Table",
     "TableService",
+    "VerifiedReceipt",
     "WatchTimeout",
     "aio",
     "call",
@@ -116,6 +124,7 @@ __all__ = [
     "reads",
     "replicated",
     "timeout",
+    "verify_receipt",
 ]
 
 __version__ = "0.4.0"
@@ -158,6 +167,9 @@ _MODULES = {
     "open_object": "quorate.objects.surroundings",
     "migration": "quorate.objects.classes",
     "timeout": "quorate.client.timeouts",
+    "Receipt": "quorate.proofs.receipt",
+    "VerifiedReceipt": "quorate.proofs.verification",
+    "verify_receipt": "quorate.proofs.verification",
 }
 """Where a public name is; an error is in `quorate.errors`."""
 

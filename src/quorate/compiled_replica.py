@@ -13,6 +13,7 @@ from msgspec.structs import astuple
 from quorate import native
 from quorate.config import ClientEntry, ClusterConfiguration, Member
 from quorate.core import execution
+from quorate.core.attestation import Executed
 from quorate.core.context import Core
 from quorate.core.effects import Effect
 from quorate.core.log import MessageLog, OpenBatch
@@ -20,6 +21,7 @@ from quorate.core.ports import Authenticator, Context, Opened
 from quorate.core.replica import Replica
 from quorate.core.report import ReplicaReport
 from quorate.core.tables import ClientRow, SessionRow
+from quorate.messages.proofs import Attest
 from quorate.messages.protocol import Request
 
 if TYPE_CHECKING or native.is_used:
@@ -142,6 +144,11 @@ class CompiledReplica(Replica):
         """This replica is about to stop."""
         self.rules.give_back()
         super().step_down(now, wall)
+
+    def look_up(self, question: Attest) -> Executed | int:
+        """What may be signed for a receipt."""
+        self.rules.give_back()
+        return super().look_up(question)
 
     def worked(self, took: int) -> None:
         """The last turn took so many microseconds, which `now` leaves out."""

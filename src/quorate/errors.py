@@ -4,6 +4,8 @@ The docstring of each public error ends with two paragraphs, "Executed:" and "Sa
 place that raises the error to a client's caller. `tools/api_reference.py` makes the manual's table from them.
 """
 
+from typing import Any
+
 
 class QuorateError(Exception):
     """The base of all errors of this package.
@@ -100,7 +102,8 @@ class RequestRefused(RequestFailed):
 
 
 class RequestNotSent(RequestRefused):
-    """The client has not sent the operation: it is too large, too many wait already, or its chunks were not stored.
+    """The client has not sent the operation: it is too large, too many wait already, its chunks were not stored, or the
+    cluster cannot give the receipt that was asked for.
 
     Executed: No.
 
@@ -170,6 +173,26 @@ class MethodFailed(OperationFailed):
     Executed: It ran, but was rolled back: a method that raises changes nothing.
 
     Safe to retry: Yes. The same holds for any other exception that the method raised."""
+
+
+class NoReceipt(RequestFailed):
+    """The operation was executed, but no quorum has signed for it: the time was up, or its session was closed. A
+    receipt cannot be had later.
+
+    Executed: Yes. `result` is what the call would have returned.
+
+    Safe to retry: Only if the operation is idempotent."""
+
+    result: Any = None
+    """The result of the operation."""
+
+
+class InvalidProof(QuorateError):
+    """A receipt or a file of evidence is damaged, was changed, or is not vouched for by the trusted keys.
+
+    Executed: Unknown. The file proves nothing.
+
+    Safe to retry: Yes. A check changes nothing."""
 
 
 class LeaseLost(QuorateError):

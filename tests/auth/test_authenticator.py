@@ -21,6 +21,7 @@ from quorate.auth.keys import Half, KeyPair, PublicKey, session_key
 from quorate.config import ClusterConfiguration, Settings
 from quorate.errors import AuthenticationFailed, ConfigurationError, MalformedMessage, QuorateError
 from quorate.messages.codec import Envelope, decode, decode_envelope, encode, encode_envelope
+from quorate.messages.proofs import Attest
 from quorate.messages.protocol import (
     BackupPieces,
     Batches,
@@ -106,6 +107,7 @@ def test_every_type_has_a_scheme() -> None:
         Read,
         Await,
         ReadReply,
+        Attest,
     }
     assert policy_of(configuration_of(4, MACS))[Request] is Scheme.VECTOR
 

@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 import quorate
-from quorate.cli.common.values import as_text
 from quorate.cli.objects import _call, _parse
 from quorate.core.ports import Context
 from quorate.objects import inspection
 from quorate.objects.calls import Returned, decode_answer, decode_calls, encode_plain
 from quorate.objects.inspection import CLASSES, SHOW, WORDS
 from quorate.objects.values import codec
+from quorate.objects.values.display import as_text
 from quorate.objects.values.scopes import Scope
 
 WHOLE = {"field": None, "cursor": None, "limit": 20}

@@ -21,11 +21,11 @@ from support.core.broken_states import BROKEN
 from support.protocol_page import PAGE, ROOT, RULES, rows
 
 ID = re.compile(
-    r"\b(?:ACCESS|BACKUP|COM|CP|DEC|DIG|DISK|EPOCH|EXEC|FETCH|FRAME|GC|GUARD|INV|KEY|LINK|MEMBER|NV|PP|PREP|REC|REQ|RO|SEP"
-    r"|SPACE|SESS|ST|STAT|TENT|TIME|TIMER|VC|VOTE)-(?:\d+|A|B)\b"
+    r"\b(?:ACCESS|BACKUP|COM|CP|DEC|DIG|DISK|EPOCH|EXEC|FETCH|FRAME|GC|GUARD|INV|KEY|LINK|MEMBER|NV|PP|PREP|PROOF|REC|REQ"
+    r"|RO|SEP|SPACE|SESS|ST|STAT|TENT|TIME|TIMER|VC|VOTE)-(?:\d+|A|B)\b"
 )
 KINDS = {kind.__name__: kind for kind in get_args(Message)}
-NOT_FOR_REPLICAS = {"Reply", "ReadReply", "Inspect", "Inspection", "BackupPieces"}
+NOT_FOR_REPLICAS = {"Reply", "ReadReply", "Inspect", "Inspection", "BackupPieces", "Attest"}
 
 
 MESSAGES = rows(7)
@@ -61,7 +61,9 @@ def test_a_messages_row_is_true(row: list[str]) -> None:
 
 
 def ids_in_source() -> set[str]:
-    return {found for path in (ROOT / "src/quorate/core").rglob("*.py") for found in ID.findall(path.read_text())}
+    source = ROOT / "src" / "quorate"
+    paths = [*source.glob("core/**/*.py"), *source.glob("proofs/*.py"), source / "client" / "receipts.py"]
+    return {found for path in paths for found in ID.findall(path.read_text())}
 
 
 def test_no_rule_lacks_its_source_or_function() -> None:

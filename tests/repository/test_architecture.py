@@ -55,14 +55,15 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files": {"files.protocol", "services"},
     "files.protocol": set(),
     "files.engine": {"core", "files.protocol", "services", "store"},
+    "proofs": {"auth", "config", "core", "errors", "folders", "messages", "objects", "services", "wording"},
     "client": {
-        *("auth", "config", "core", "errors", "folders", "messages", "native", "net", "objects"),
+        *("auth", "config", "core", "errors", "folders", "messages", "native", "net", "objects", "proofs"),
         "service_import",
     },
     "runtime": {
         "own_command",
         *("auth", "compiled_replica", "config", "core", "errors", "folders", "messages", "native", "net", "services"),
-        *("error_origin", "folder_sync", "nesting", "objects", "storage", "store"),
+        *("error_origin", "folder_sync", "nesting", "objects", "proofs", "storage", "store"),
     },
     "compiled_replica": {"config", "core", "messages", "native"},
     "local": {"errors", "own_command"},
@@ -165,6 +166,7 @@ MAY_IMPORT: dict[str, set[str]] = {
             "native",
             "net",
             "objects",
+            "proofs",
             "redis.engine",
             "redis.gateway",
             "redis.migration",
@@ -182,7 +184,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "former_places": set(),
     "__init__": {
         *("batteries", "client", "config", "core", "errors", "former_places", "objects", "services", "state"),
-        "store",
+        *("proofs", "store"),
     },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
@@ -201,6 +203,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "files.engine": CORE_PORTS,
     "client": {*CORE_PORTS, "estimates"},
     "objects": CORE_PORTS,
+    "proofs": {*CORE_PORTS, "attestation"},
     "admin": {*CORE_PORTS, "agreed_time"},
     "cli": CORE_PORTS,
     "monitor": {*CORE_PORTS, "agreed_time"},
@@ -221,7 +224,10 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "__init__": CORE_PORTS,
     "lab.adversary": {*CORE_PORTS, "effects", "new_view"},
     "runtime": {*CORE_PORTS, "effects", "meter", "replay", "replica", "reserve", "sessions", "tables"},
-    "compiled_replica": {*CORE_PORTS, "context", "effects", "execution", "log", "replica", "report", "tables"},
+    "compiled_replica": {
+        *CORE_PORTS,
+        *("attestation", "context", "effects", "execution", "log", "replica", "report", "tables"),
+    },
 }
 """Which modules of the core the others may know. The simulator looks inside: it judges."""
 

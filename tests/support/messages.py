@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hypothesis import strategies as st
 
+from quorate.messages.proofs import Attest
 from quorate.messages.protocol import (
     BackupPieces,
     Batch,
@@ -76,6 +77,7 @@ OF_TYPE: dict[type, st.SearchStrategy[Message]] = {
     FetchBatches: st.builds(FetchBatches, many(digests), replicas),
     Batches: st.builds(Batches, replicas),
     Inspect: st.builds(Inspect, digests, naturals),
+    Attest: st.builds(Attest, digests, naturals, naturals, naturals),
     Inspection: st.builds(Inspection, naturals, texts, replicas),
     FetchState: st.builds(FetchState, naturals, many(paths), replicas),
     StatePieces: st.builds(StatePieces, naturals, many(paths), replicas),

@@ -349,7 +349,9 @@ impl Replica {
         let digest = (self.state.state_format > 1 && results.size > KEPT_BYTES_MAX).then(|| reply_digest(&results));
         let key = request.key();
         self.state.answered.remove(&key); // it was used last
-        self.state.answered.insert(key, Answered { timestamp: request.timestamp, results: results.clone(), digest });
+        let (timestamp, time) = (request.timestamp, self.state.time.now);
+        let answered = Answered { timestamp, results: results.clone(), digest, request: request.digest, number, time };
+        self.state.answered.insert(key, answered);
         if let Some(digest) = digest {
             self.state.large_results.remove(&key);
             self.state.large_results.insert(key, (digest, results.clone()));

@@ -16,6 +16,9 @@ use super::Replica;
 use crate::python::{call, dict, field, get, set, Object};
 use crate::wire::{Digest, Envelope, Reader, Writer};
 
+/// `features.RECEIPTS`.
+const RECEIPTS: u64 = 4;
+
 impl Replica {
     /// Gives the state back, if it is here.
     pub fn give_back(&mut self, py: Python<'_>) -> PyResult<()> {
@@ -96,6 +99,11 @@ impl Replica {
             match &answered.digest {
                 None => set!(row, results, in_python(py, &answered.results)?),
                 Some(digest) => set!(row, results, PyBytes::new(py, digest)),
+            }
+            if self.state.state_format >= RECEIPTS {
+                set!(row, request, PyBytes::new(py, &answered.request));
+                set!(row, sequence_number, answered.number);
+                set!(row, time, answered.time);
             }
             sessions.del_item(session)?;
             sessions.set_item(session, row)?; // it was used last

@@ -137,6 +137,10 @@ pub struct Answered {
     pub results: Arc<Results>,
     /// The digest of large results (REQ-5).
     pub digest: Option<Digest>,
+    /// The digest of the request, and the sequence number and the agreed time of its batch, for receipts.
+    pub request: Digest,
+    pub number: u64,
+    pub time: i64,
 }
 
 #[derive(Clone, Copy)]

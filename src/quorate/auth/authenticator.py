@@ -27,6 +27,7 @@ from quorate.core.ports import Opened
 from quorate.errors import AuthenticationFailed
 from quorate.messages.codec import Envelope, decode, decode_envelope, encode, encode_envelope
 from quorate.messages.digests import request_digest
+from quorate.messages.proofs import Attest
 from quorate.messages.protocol import (
     BackupPieces,
     Batches,
@@ -76,7 +77,9 @@ VERIFIED_MAX: Final = 4096
 
 Check = Callable[[Any, Envelope], bool]
 """Checks whether an envelope's authentication is that of the sender whom the message names."""
-_FROM_CLIENTS: Final = frozenset({Inspect, FetchBackup, Read, Await})
+Question = Inspect | FetchBackup | Attest
+"""What a client sends to one replica."""
+_FROM_CLIENTS: Final = frozenset({Inspect, FetchBackup, Read, Await, Attest})
 _TO_CLIENTS: Final = (Reply, ReadReply, BackupPieces)
 """Those that name the client whom they are for."""
 
@@ -130,6 +133,7 @@ def policy_of(configuration: ClusterConfiguration) -> dict[type, Scheme]:
         Read: Scheme.VECTOR,
         Await: Scheme.VECTOR,
         ReadReply: Scheme.SINGLE,
+        Attest: Scheme.SINGLE,
     }
 
 
@@ -515,8 +519,8 @@ class ClientAuthenticator:
         payload = encode(request)
         return encode_envelope(Envelope(payload, self.forms.authenticate(payload, is_signed)))
 
-    def seal_question(self, question: Inspect | FetchBackup, receiver: int) -> bytes:
-        """The frame of an INSPECT or a FETCH-BACKUP to one replica."""
+    def seal_question(self, question: Question, receiver: int) -> bytes:
+        """The frame of a message to one replica."""
         payload = encode(question)
         return encode_envelope(Envelope(payload, _mac(self._keys.to_replicas[receiver], payload)))
 

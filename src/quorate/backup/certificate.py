@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from hashlib import sha256
 from typing import Final
 
-import msgspec
 from nacl.exceptions import CryptoError
 
+from quorate.auth.fingerprint import fingerprint as fingerprint
+from quorate.auth.fingerprint import public_part as public_part
 from quorate.auth.keys import PublicKey
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
@@ -18,8 +18,6 @@ from quorate.errors import BackupRefused, MalformedMessage
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import Checkpoint
 from quorate.messages.recoveries import decode_recoveries
-
-_NO_INCARNATION: Final = "0" * 32
 
 
 class Epochs:
@@ -87,16 +85,3 @@ def _key(text: str) -> PublicKey | None:
         return PublicKey(bytes.fromhex(text))
     except CryptoError:
         return None
-
-
-def public_part(configuration: ClusterConfiguration) -> ClusterConfiguration:
-    """What a backup's file says of its cluster. Not the clients: whom it lets in stands in the access table."""
-    return msgspec.structs.replace(configuration, clients=())
-
-
-def fingerprint(configuration: ClusterConfiguration) -> str:
-    """What names a cluster, its keys and its settings in one line that can be written down; the incarnation apart."""
-    part = msgspec.structs.replace(public_part(configuration), incarnation=_NO_INCARNATION, restored=False)
-    transition = configuration.transition
-    begun = b"" if transition is None else transition.digest()  # members may have other signatures of it
-    return sha256(b"quorate cluster" + msgspec.structs.replace(part, chain=()).as_json() + begun).hexdigest()

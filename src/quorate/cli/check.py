@@ -12,7 +12,6 @@ import click
 
 from quorate.admin.versions import path_of
 from quorate.cli.common.output import print_json, say
-from quorate.cli.common.values import as_text
 from quorate.errors import ConfigurationError
 from quorate.objects.calls import decode_calls
 from quorate.objects.checks.determinism import Finding, examine_files, replicated_classes
@@ -22,6 +21,7 @@ from quorate.objects.classes import kinds_in, namesakes_in
 from quorate.objects.code.sources import files_of, imported_by_name, path_below_root, root_of, syntax_errors
 from quorate.objects.evolution.plan import unsorted_sets
 from quorate.objects.values import codec
+from quorate.objects.values.display import as_text
 from quorate.objects.values.scopes import Scope
 from quorate.service_import import import_service
 from quorate.services.conformance import Finding as Difference

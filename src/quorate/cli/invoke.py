@@ -16,6 +16,7 @@ from quorate.cli.common.directory import (
 )
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.proofs import Answered, invoke_with_receipt, receipt_option
 from quorate.client.aio import connect
 from quorate.errors import RequestFailed
 from quorate.objects.calls import Returned, decode_answer
@@ -48,8 +49,9 @@ class _Operation(ForwardingCommand):
     type=Seconds(),
     help="Seconds to wait for an answer that can be trusted.",
 )
+@receipt_option
 @passphrase_option
-def invoke(directory: Path, operation: tuple[str, ...], timeout: float) -> None:
+def invoke(directory: Path, operation: tuple[str, ...], timeout: float, receipt: Path | None) -> None:
     """Execute OPERATION once, as the client of DIRECTORY.
 
     For the service redis OPERATION is a command; other services get its words, joined by spaces. The answer is printed
@@ -60,18 +62,21 @@ def invoke(directory: Path, operation: tuple[str, ...], timeout: float) -> None:
     Example:  quorate invoke quorate-data/client -- SET greeting hello
 
     Exit codes: 0 executed; 1 the service answered with an error or failed, or the request timed out; 2 DIRECTORY is
-    wrong.
+    wrong; 6 it was executed, and has no receipt.
     """
     _, configuration = load_requester(directory, ask_passphrase)
     service = describe(configuration.service)
-    result = asyncio.run(_invoke(directory, service.encode([os.fsencode(word) for word in operation]), timeout))
+    encoded = service.encode([os.fsencode(word) for word in operation])
+    answered = asyncio.run(_invoke(directory, encoded, timeout, receipt))
+    result = answered.result
     if has_classes(configuration.service) and not isinstance(decode_answer(result), Returned):
         raise RequestFailed("the operation failed: call a method with `quorate objects call`")
     click.echo(service.for_people(result) if sys.stdout.isatty() else service.for_programs(result))
     if service.is_error(result):
         sys.exit(REFUSED)
+    answered.exit_if_receipt_is_missing()
 
 
-async def _invoke(directory: Path, operation: bytes, timeout: float) -> bytes:
+async def _invoke(directory: Path, operation: bytes, timeout: float, receipt: Path | None) -> Answered:
     async with connect(directory) as client:
-        return await client.invoke(operation, timeout)
+        return await invoke_with_receipt(client, operation, timeout, receipt)

@@ -84,6 +84,7 @@ GROUPS: Final = {
         "join": _Command("quorate.cli.founding:join", "Give the folder of a replica or a client its cluster."),
         "proposal": _Command("quorate.cli.proposals:proposal", "Require approvals; list, approve and withdraw."),
         "audit": _Command("quorate.cli.proposals:audit", "Show which administrators have changed what."),
+        "receipt": _Command("quorate.cli.receipt:receipt", "Check the receipt of an operation, without a cluster."),
         "endorse": _Command("quorate.cli.founding:endorse", "Sign for the successor of a cluster that is lost."),
     },
     "Back it up": {
@@ -190,7 +191,8 @@ def cli() -> None:
 
     Exit codes: 0 all is well; 1 the cluster is unhealthy, or what was asked of it failed; 2 the command line, a file or
     a folder is wrong; 3 a replica stopped because of a defect; 4 it has left the cluster; 5 a change is proposed, and
-    awaits approvals. `doctor` and `attack` have their own meanings for 3 and 4: see their help.
+    awaits approvals; 6 an operation was executed, and has no receipt. `doctor` and `attack` have their own meanings for
+    3 and 4: see their help.
     """
 
 

@@ -17,7 +17,6 @@ from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import Seconds, json_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
-from quorate.cli.common.values import as_json_value, as_text
 from quorate.client.aio import AsyncClient, connect
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, Returned, decode_answer, encode_plain
@@ -25,6 +24,7 @@ from quorate.objects.classes import NAMES
 from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW, WORDS
 from quorate.objects.tracebacks import format_frames
 from quorate.objects.values import codec
+from quorate.objects.values.display import as_json_value, as_text
 from quorate.objects.values.scopes import Scope
 from quorate.services.registry import has_classes
 from quorate.wording import printable

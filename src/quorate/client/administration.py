@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Callable
 from typing import TypeVar
 
-from quorate.client.session import Completed, Failed, SendRequest, Session
-from quorate.config import ClusterConfiguration
+from quorate.client.session import Session
+from quorate.client.solo import SoloSession
 from quorate.errors import AwaitsApproval, PermissionDenied, RequestFailed
 from quorate.messages.access import (
     Accepted,
@@ -40,9 +40,8 @@ from quorate.messages.access import (
 from quorate.messages.approvals import OPEN_MAX, PROPOSAL_SECONDS, AuditEntry, Proposal
 from quorate.messages.legacy import legacy_code
 from quorate.messages.members import Membership, encode_members
-from quorate.messages.protocol import Reply
 from quorate.messages.reasons import Code
-from quorate.net.alarm import MICROSECONDS, microseconds_now
+from quorate.net.alarm import microseconds_now
 
 _Result = TypeVar("_Result")
 
@@ -55,8 +54,7 @@ class Administration:
     def __init__(self, make_session: Callable[[], Session], send: Callable[[int, bytes], bool]) -> None:
         self._make_session = make_session
         self._send = send
-        self._session: Session | None = None
-        self._replied = asyncio.Event()
+        self._solo: SoloSession | None = None
         self._turn = asyncio.Lock()
 
     async def add(self, grant: Grant) -> int:
@@ -145,63 +143,22 @@ class Administration:
                 return rows
             rows += listed.rows
 
-    def follow(self, configuration: ClusterConfiguration) -> None:
-        """Send the present operation to the replicas of a later configuration."""
-        if self._session is not None:
-            self._session.follow(configuration, microseconds_now())
-            self._replied.set()
-
-    def link_changed(self, replica_id: int) -> None:
-        """The link to a replica was opened or lost. An operation that waits for that replica goes to all."""
-        if self._session is not None:
-            self._session.link_changed(replica_id, microseconds_now())
-            self._replied.set()
-
-    def awaits(self, reply: Reply) -> bool:
-        """Whether a reply, not verified yet, would be of use."""
-        return self._session is not None and self._session.awaits(reply.session, reply.timestamp)
-
-    def receive(self, reply: Reply) -> None:
-        """Take in a verified reply."""
-        assert self._session is not None
-        self._session.receive(reply, microseconds_now())
-        self._replied.set()
+    @property
+    def sessions(self) -> list[SoloSession]:
+        """The session of the present operation, if there is one. The client tells it what the links bring."""
+        return [] if self._solo is None else [self._solo]
 
     async def _execute(self, operation: AccessOperation) -> AccessResult:
         async with self._turn:
-            session = self._session = self._make_session()
+            solo = self._solo = SoloSession(self._make_session(), self._send)
             try:
-                session.administer((encode_access(operation),), microseconds_now())
-                return await self._answer(session)
+                solo.session.administer((encode_access(operation),), microseconds_now())
+                results = (await solo.complete()).results
             finally:
-                self._session = None
-
-    async def _answer(self, session: Session) -> AccessResult:
-        while True:
-            self._replied.clear()
-            now = microseconds_now()
-            for effect in session.settle(now):
-                match effect:
-                    case SendRequest(receivers, frame, needs_primary):
-                        reached = [receiver for receiver in receivers if self._send(receiver, frame)]
-                        if needs_primary and session.primary not in reached:
-                            session.primary_lost(now)
-                    case Completed((None,)):
-                        raise RequestFailed("it was executed; its result was above reply_bytes_max")
-                    case Completed(results):
-                        return decode_result(results[0] or b"")
-                    case Failed(error):
-                        raise error
-            await self._wait(session.next_deadline())
-
-    async def _wait(self, deadline: int | None) -> None:
-        """Wait until a reply comes, or until it is time to send again."""
-        seconds = None if deadline is None else max(0, deadline - microseconds_now()) / MICROSECONDS
-        try:
-            async with asyncio.timeout(seconds):
-                await self._replied.wait()
-        except TimeoutError:
-            pass
+                self._solo = None
+        if results == (None,):
+            raise RequestFailed("it was executed; its result was above reply_bytes_max")
+        return decode_result(results[0] or b"")
 
 
 def _accepted(result: AccessResult) -> int:

@@ -7,7 +7,7 @@ import os
 import secrets
 import sys
 import time
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar, overload
@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.keys import KeyPair
+from quorate.client import receipted
 from quorate.client.administration import Administration
 from quorate.client.awaits import Awaits
 from quorate.client.backups import BackupQuestions, Pieces
@@ -27,10 +28,12 @@ from quorate.client.openings import CHANCE_BITS, OPENING_TICKS, opening_timestam
 from quorate.client.pacing import Pacing
 from quorate.client.queries import Queries
 from quorate.client.reads import NONCE_BITS, Reads
+from quorate.client.receipts import Receipts
 from quorate.client.replicas import Replicas
 from quorate.client.session import Session
 from quorate.client.silence import START_THEM, Reach
 from quorate.client.single_reads import SingleReads
+from quorate.client.solo import SoloSession
 from quorate.client.timeouts import INVOKE_SECONDS as INVOKE_SECONDS
 from quorate.client.timeouts import WithDefault, seconds_to_send, timeout_of
 from quorate.client.upgraded import UpgradeWatch
@@ -48,6 +51,7 @@ from quorate.net.alarm import microseconds_now
 from quorate.net.links import LinkLimits
 from quorate.net.switchboard import FRAMES_MAX
 from quorate.net.tls import Credentials, credentials_of
+from quorate.proofs.receipt import Receipt
 from quorate.service_import import connecting
 
 if TYPE_CHECKING:
@@ -106,6 +110,7 @@ class AsyncClient:
         self._mailbox = self._make_mailbox()
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
+        self._receipts = Receipts(configuration, self._make_session, send, self.inspections, reach)
         reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS), self._pacing)
         self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self.inspections.ask)
         self._single_reads = SingleReads(self._authenticator, send)
@@ -188,6 +193,26 @@ class AsyncClient:
         from quorate.objects.opened import perform_later
 
         return await perform_later(calls, partial(self.ask_later, timeout=timeout_of(calls, timeout)))
+
+    @overload
+    async def with_receipt(self, call: Pending[_Result], *, timeout: float | None = ...) -> tuple[_Result, Receipt]: ...
+    @overload
+    async def with_receipt(self, call: Operation, *, timeout: float | None = ...) -> tuple[bytes, Receipt]: ...
+    @overload
+    async def with_receipt(
+        self, call: Sequence[Pending[Any]], *, timeout: float | None = ...
+    ) -> tuple[list[Any], Receipt]: ...
+    async def with_receipt(self, call: Any, *, timeout: float | None = INVOKE_SECONDS) -> tuple[Any, Receipt]:
+        """Execute a call, and return its result and a `Receipt`, with which outsiders can check both. *call* comes from
+        `quorate.call`, or is a list of such calls for one transaction, or an operation of a service of bytes. It is
+        ordered even if it only reads.
+
+        Raises NoReceipt, which has the result, if it was executed and no quorum has signed. If a method raises, its
+        exception has the receipt of that as `quorate_receipt`.
+
+        Example: `balance, receipt = await client.with_receipt(quorate.call(alice.deposit, 5))`"""
+        self._coalescer.raise_if_refused()
+        return await receipted.perform(self._receipts, call, timeout)
 
     @overload
     def watch(self, watched: Pending[_Result], *, timeout: float | None = None) -> AsyncWatch[_Result]: ...
@@ -288,7 +313,9 @@ class AsyncClient:
         self._coalescer.follow(configuration, self._mailbox)
         self._queries.follow(configuration, self._mailbox)
         self._awaits.follow(configuration.replica_count)
-        self.access.follow(configuration)
+        self._receipts.follow(configuration)
+        for solo in self._solo_sessions():
+            solo.follow(configuration)
         vars(self).pop("large_answers", None)
         if self._bulk is not None:
             self._bulk.follow(configuration)
@@ -341,6 +368,7 @@ class AsyncClient:
         self._awaits.close()
         self._queries.close()
         self._coalescer.close()
+        self._receipts.close()
         self._replicas.close()
         if self._bulk is not None:
             self._bulk.close()
@@ -407,13 +435,17 @@ class AsyncClient:
             self._authenticator, self.configuration, first_opening, first_timestamp, OPENING_TICKS, self._pacing
         )
 
+    def _solo_sessions(self) -> list[SoloSession]:
+        return self.access.sessions + self._receipts.sessions
+
     def _refused(self, reason: str | None) -> None:
         self._coalescer.refuse(reason)
 
     def _link_changed(self, replica_id: int) -> None:
         self._let_mailbox_send()
         self._coalescer.link_changed(replica_id)
-        self.access.link_changed(replica_id)
+        for solo in self._solo_sessions():
+            solo.link_changed(replica_id)
         if replica_id in self.connected:
             self._pacing.link_opened()
             self._awaits.send_again(replica_id)
@@ -462,10 +494,9 @@ class AsyncClient:
                 verified = self._authenticator.open(frame)
                 assert isinstance(verified, Reply)
                 self._coalescer.receive(verified)
-            elif self.access.awaits(message):
-                verified = self._authenticator.open(frame)
-                assert isinstance(verified, Reply)
-                self.access.receive(verified)
+            elif solo := next((one for one in self._solo_sessions() if one.awaits(message)), None):
+                self._authenticator.open(frame)
+                solo.receive(message)
         elif isinstance(message, ReadReply) and message.nonce == ADVICE_NONCE:
             self._authenticator.open(frame)
             self._queries.receive_advice(message)

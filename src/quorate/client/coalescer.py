@@ -51,6 +51,13 @@ Launch = Callable[[tuple[int, int, int], int, bool, Sequence[Waiting]], bool]
 """`quorate_native.Mailbox.launch`, with its links."""
 
 
+def error_of(completed: Completed) -> RequestFailed:
+    """Why an operation of a request has no result."""
+    if completed.is_restricted:
+        return PermissionDenied(_ONLY_READS)
+    return DiskFull(_DISK_FULL) if completed.is_disk_full else OperationFailed(_OPERATION_FAILED)
+
+
 class _Lane:
     """A session, and the callers whose operations its present request carries."""
 
@@ -158,6 +165,11 @@ class Coalescer:
     def is_refused(self) -> bool:
         """Whether the replicas refuse to serve this client."""
         return self._refusal is not None
+
+    def raise_if_refused(self) -> None:
+        """Raise PermissionDenied if the replicas refuse to serve this client."""
+        if self._refusal is not None:
+            raise PermissionDenied(self._refusal)
 
     def is_writing(self) -> bool:
         """Whether an operation that may change something is being ordered, without trouble."""
@@ -374,12 +386,8 @@ class Coalescer:
         for waiting, result in zip(carried, completed.results, strict=False):
             if waiting.future.done():
                 continue  # its time was up, or its caller gave up
-            if result is None and completed.is_restricted:
-                waiting.future.set_exception(PermissionDenied(_ONLY_READS))
-            elif completed.is_disk_full:
-                waiting.future.set_exception(DiskFull(_DISK_FULL))
-            elif result is None:
-                waiting.future.set_exception(OperationFailed(_OPERATION_FAILED))
+            if result is None or completed.is_disk_full:
+                waiting.future.set_exception(error_of(completed))
             else:
                 waiting.future.set_result(result)
 

@@ -12,12 +12,18 @@ from quorate.auth.authenticator import ClientAuthenticator
 from quorate.client.replicas import Replicas
 from quorate.errors import RequestFailed, RequestRefused, RequestTimeout
 from quorate.messages.batch_report import BatchReport, nonce_for_batch
+from quorate.messages.proofs import Attest
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reasons import Code
 from quorate.messages.report import Report, read_report
 
 _NONCE_BITS: Final = 62
 _PENDING_MAX: Final = 1024
+
+
+def new_nonce() -> int:
+    """What tells the answer to one question from all others."""
+    return secrets.randbits(_NONCE_BITS)
 
 
 class NoReport(RequestTimeout):
@@ -32,6 +38,7 @@ class Inspections:
     """By nonce the questions that are not answered yet."""
 
     def __init__(self, authenticator: ClientAuthenticator, replicas: Replicas) -> None:
+        self.client_id: Final = authenticator.client_id
         self._authenticator = authenticator
         self._replicas = replicas
         self._pending: dict[int, tuple[int, asyncio.Future[bytes]]] = {}
@@ -59,7 +66,7 @@ class Inspections:
         """The report, and the JSON object as it came, which may have fields of a later release."""
         try:
             async with asyncio.timeout(timeout):
-                return _parse(replica_id, await self._fetch(replica_id, secrets.randbits(_NONCE_BITS)))
+                return _parse(replica_id, await self.fetch(replica_id, Inspect(self.client_id, new_nonce())))
         except TimeoutError:
             where, remedy = self._replicas.describe(replica_id), self._replicas.remedy(replica_id) or "is it running?"
             text = f"no answer within {timeout:g} seconds from {where}; {remedy}"
@@ -67,22 +74,22 @@ class Inspections:
 
     async def ask_for_batch(self, replica_id: int, sequence_number: int) -> BatchReport | None:
         """What a recent batch did at one replica; None: it does not say."""
-        nonce = nonce_for_batch(secrets.randbits(_NONCE_BITS), sequence_number)
-        report, _ = _parse(replica_id, await self._fetch(replica_id, nonce))
+        nonce = nonce_for_batch(new_nonce(), sequence_number)
+        report, _ = _parse(replica_id, await self.fetch(replica_id, Inspect(self.client_id, nonce)))
         return report.batch
 
-    async def _fetch(self, replica_id: int, nonce: int) -> bytes:
+    async def fetch(self, replica_id: int, question: Inspect | Attest) -> bytes:
+        """What a replica answers with an INSPECTION, once it is connected. It may never answer."""
         await self._replicas.until(lambda connected: replica_id in connected)
         if len(self._pending) >= _PENDING_MAX:
             raise RequestRefused(f"{_PENDING_MAX} inspections are under way: wait for some of them")
         future: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
-        self._pending[nonce] = (replica_id, future)
+        self._pending[question.nonce] = (replica_id, future)
         try:
-            inspect = Inspect(self._authenticator.client_id, nonce)
-            self._replicas.send(replica_id, self._authenticator.seal_question(inspect, replica_id))
+            self._replicas.send(replica_id, self._authenticator.seal_question(question, replica_id))
             return await future
         finally:
-            del self._pending[nonce]
+            del self._pending[question.nonce]
 
 
 def _parse(replica_id: int, report: bytes) -> tuple[Report, dict[str, object]]:

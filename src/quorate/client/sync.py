@@ -10,7 +10,7 @@ from __future__ import annotations
 import atexit
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from types import TracebackType
 from typing import Any, Final, Self, TypeVar, overload
@@ -25,6 +25,7 @@ from quorate.client.watches import Watch
 from quorate.errors import RequestFailed
 from quorate.objects.classes import NAMES
 from quorate.objects.opened import Pending, call_of_all, deletion, open_object, perform
+from quorate.proofs.receipt import Receipt
 from quorate.service_import import connecting
 
 _Class = TypeVar("_Class")
@@ -90,6 +91,21 @@ class Client:
 
         Example: `cluster.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`"""
         return perform(calls, partial(self.ask, timeout=timeout_of(calls, timeout)))
+
+    @overload
+    def with_receipt(self, call: Pending[_Result], *, timeout: float | None = ...) -> tuple[_Result, Receipt]: ...
+    @overload
+    def with_receipt(self, call: Operation, *, timeout: float | None = ...) -> tuple[bytes, Receipt]: ...
+    @overload
+    def with_receipt(
+        self, call: Sequence[Pending[Any]], *, timeout: float | None = ...
+    ) -> tuple[list[Any], Receipt]: ...
+    def with_receipt(self, call: Any, *, timeout: float | None = INVOKE_SECONDS) -> tuple[Any, Receipt]:
+        """Execute a call, and return its result and a `Receipt`, with which outsiders can check both. See
+        `AsyncClient.with_receipt`.
+
+        Example: `balance, receipt = cluster.with_receipt(quorate.call(alice.deposit, 5))`"""
+        return self._call(lambda client: client.with_receipt(call, timeout=timeout))
 
     @overload
     def watch(self, watched: Pending[_Result], *, timeout: float | None = None) -> Watch[_Result]: ...

@@ -204,7 +204,8 @@ def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[Exe
         tables = core.tables
         context = Context(b"", tables.time, tables.seed, sequence_number, (), tables.state_format)
         guard.tick(core, context._replace(is_disk_full=tables.disks.alarm))
-    return [execute_request(core, request, sequence_number, index) for index, request in enumerate(batch.requests)]
+    requests = enumerate(batch.requests)
+    return [execute_request(core, request, sequence_number, index, batch.digests[index]) for index, request in requests]
 
 
 def answer(core: Core, executions: list[Execution]) -> None:
@@ -255,7 +256,7 @@ def shut_out(core: Core, client: bytes) -> None:
     core.note("client-revoked", client=client.hex(), sequence_number=core.tables.access.revoked_at(client))
 
 
-def execute_request(core: Core, request: Request, sequence_number: int, index: int) -> Execution:
+def execute_request(core: Core, request: Request, sequence_number: int, index: int, request_digest: bytes) -> Execution:
     """Judge the request that is number *index* in its batch, and run it if it is new (EXEC-2)."""
     if (report := core.tables.disk_report(request)) is not None:
         return record_disk_report(core, request, report, sequence_number)
@@ -278,7 +279,7 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
     if verdict.is_new:
         began = core.meter.now()
         outcome, results = run(core, request, sequence_number)
-        digest = core.tables.record(request, outcome, results)
+        digest = core.tables.record(request, outcome, results, request_digest, sequence_number)
         if digest is not None:
             core.large_results.put(request, digest, results)
         core.meter.charge(request.client, REQUEST, request.session, len(results), began)

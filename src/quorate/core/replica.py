@@ -8,6 +8,7 @@ from typing import Final
 from quorate.config import ClusterConfiguration
 from quorate.core import (
     admission,
+    attestation,
     awaits,
     checkpoints,
     disk_space,
@@ -38,6 +39,7 @@ from quorate.core.state import Mode, check_invariants
 from quorate.core.suspicion import slow_primary, timers, unequal_primary
 from quorate.core.tables import TablesSnapshot
 from quorate.messages import protocol
+from quorate.messages.proofs import Attest
 from quorate.messages.reads import Await, Read
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
 
@@ -191,6 +193,10 @@ class Replica:
         core = self._core
         core.now, core.wall = now, wall
         hand_over.step_down(core)
+
+    def look_up(self, question: Attest) -> attestation.Executed | int:
+        """What may be signed for a receipt (PROOF-1). Call `settle` afterwards."""
+        return attestation.look_up(self._core, question)
 
     def grown_on_disk(self) -> int:
         """The `Space.grown` of the next measurement. Asking does not interrupt the native core."""

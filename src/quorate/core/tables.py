@@ -48,6 +48,14 @@ class SessionRow(Struct, array_like=True):
     outcome: int
     results: Results | bytes
     """The results, or their digest if they are large. Format 1 of the state always has the results."""
+    request: bytes = b""
+    """The request's digest. It and the next two fields are for receipts, and are set from state format 4 on."""
+    sequence_number: int = 0
+    time: int = 0
+
+    def stored(self) -> SessionRow | tuple[int, int, Results | bytes]:
+        """What a checkpoint holds. Without a request's digest that is the row of older formats."""
+        return self if self.request else (self.timestamp, self.outcome, self.results)
 
 
 class ClientRow(Struct, array_like=True):
@@ -217,13 +225,17 @@ class ReplicatedTables:
             return Verdict(False, row.outcome, row.results)
         return Verdict(False, Outcome.STALE, ())
 
-    def record(self, request: Request, outcome: int, results: Results) -> bytes | None:
+    def record(
+        self, request: Request, outcome: int, results: Results, request_digest: bytes = b"", sequence_number: int = 0
+    ) -> bytes | None:
         """A request was executed. Keep its reply, and note its session as the most recently used. Returns the digest
         of its results if they are large, as only that is kept (REQ-5)."""
         sessions = self._rows[request.client].sessions
         row = sessions.pop(request.session)
         row.timestamp = request.timestamp
         row.outcome = outcome
+        if self.state_format >= features.RECEIPTS:
+            row.request, row.sequence_number, row.time = request_digest, sequence_number, self.time
         is_large = self.state_format >= features.LARGE_RESULTS_BY_DIGEST and results_bytes(results) > KEPT_BYTES_MAX
         digest = reply_digest(outcome, results) if is_large else None
         row.results = results if digest is None else digest
@@ -336,7 +348,7 @@ class ReplicatedTables:
         for client in sorted(self._changed):  # a set of bytes has another order in every process
             row = self._rows[client]
             # Sessions as a list: their order, least recently used first, is part of what is agreed.
-            fields = (row.opening, list(row.sessions.items()))
+            fields = (row.opening.stored(), [(session, one.stored()) for session, one in row.sessions.items()])
             encoded = msgspec.msgpack.encode(fields if row.history is None else (*fields, row.history))
             self._encoded[client] = encoded
             self._digests[client] = row_digest(client, encoded)

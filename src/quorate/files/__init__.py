@@ -10,6 +10,7 @@ DESCRIPTION: Final = Description(
     gateway=Gateway(protocol="NFS", command="quorate.cli.gateway_nfs:nfs", port=2049, name="nfs"),
     examples=lazy("quorate.files.tools:examples"),
     encode=lazy("quorate.files.text:encode"),
+    show_operation=lazy("quorate.files.text:show_operation"),
     for_people=lazy("quorate.files.text:for_people"),
     for_programs=lazy("quorate.files.text:for_programs"),
     is_error=is_refusal,

@@ -9,7 +9,7 @@ from typing import Final
 
 from quorate.errors import ConfigurationError
 from quorate.files.protocol import operations, results
-from quorate.files.protocol.calls import Call, decode_answer, encode_call
+from quorate.files.protocol.calls import Call, decode_answer, decode_call, encode_call
 from quorate.files.protocol.errors import Errno, Refused
 from quorate.files.protocol.operations import FOUND, GetRoot
 
@@ -44,6 +44,11 @@ def encode(words: Sequence[bytes]) -> bytes:
         case _:
             raise ConfigurationError(_USAGE)
     return encode_call(call)
+
+
+def show_operation(operation: bytes) -> str:
+    """A call as text."""
+    return repr(decode_call(operation) or operation)
 
 
 def for_people(answer: bytes) -> str:

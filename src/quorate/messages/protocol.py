@@ -20,6 +20,7 @@ from quorate.messages.fields import Digest as Digest
 from quorate.messages.fields import Half as Half
 from quorate.messages.fields import Natural as Natural
 from quorate.messages.fields import ReplicaId as ReplicaId
+from quorate.messages.proofs import Attest
 from quorate.messages.reads import Await, Read, ReadReply
 
 SEPARATE_BYTES: Final = 1024
@@ -192,7 +193,7 @@ class Inspect(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
 
 
 class Inspection(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=14):
-    """INSPECTION: the answer to INSPECT, a JSON object for people and programs."""
+    """INSPECTION: the answer to INSPECT, a JSON object for people and programs. `messages.proofs` uses it too."""
 
     nonce: Natural
     report: Annotated[bytes, Meta(max_length=1 << 20)]
@@ -289,7 +290,7 @@ FromReplica = (
     | BackupPieces
     | ReadReply
 )
-FromClient = Request | Inspect | FetchBackup | Read | Await
+FromClient = Request | Inspect | FetchBackup | Read | Await | Attest
 Message = FromReplica | FromClient
 
 

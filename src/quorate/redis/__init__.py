@@ -15,6 +15,7 @@ DESCRIPTION: Final = Description(
         examples=lazy("quorate.redis.tools:examples"),
     ),
     encode=lazy("quorate.redis.tools:redis_operation"),
+    show_operation=lazy("quorate.redis.tools:show_operation"),
     for_people=lazy("quorate.redis.text:format_replies"),
     for_programs=lazy("quorate.redis.text:raw_replies"),
     is_error=lazy("quorate.redis.text:is_error"),

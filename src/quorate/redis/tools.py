@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import itertools
+import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from quorate import features
 from quorate.messages.tree import Path
-from quorate.redis.engine.operation import DATABASES, Pipeline, encode_command, encode_operation
+from quorate.redis.engine.operation import DATABASES, Pipeline, decode_operation, encode_command, encode_operation
+from quorate.redis.engine.parser import CommandParser
 from quorate.services.table import keys_in_leaf
 
 KEYS: Final = 10_000
@@ -17,6 +20,16 @@ VALUE_BYTES: Final = 32
 def redis_operation(words: Sequence[bytes]) -> bytes:
     """One Redis command, in database 0."""
     return encode_operation(Pipeline(0, 2, encode_command(words)))
+
+
+def show_operation(operation: bytes) -> str:
+    """The commands of an operation, as one would type them."""
+    pipeline = decode_operation(operation)
+    if not isinstance(pipeline, Pipeline):
+        return repr(pipeline)
+    commands = [[b"SELECT", b"%d" % pipeline.database]] if pipeline.database else []
+    commands += CommandParser().parse(pipeline.commands, features.STRICT_PARSING)
+    return "; ".join(shlex.join(word.decode(errors="backslashreplace") for word in words) for words in commands)
 
 
 def load(only_reads: bool) -> Iterator[bytes]:

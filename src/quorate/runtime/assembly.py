@@ -45,6 +45,7 @@ from quorate.runtime.moving import may_save_configuration
 from quorate.runtime.node import Core, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, SystemClock
+from quorate.runtime.proof_desk import ProofDesk
 from quorate.runtime.reachability import Reachability
 from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
@@ -220,7 +221,7 @@ class Assembly:
         return replica
 
     def _node(self, fittings: Fittings, refusals: Refusals) -> Node:
-        return Node(
+        node = Node(
             fittings.core_of(self),
             self.driver,
             self.roster,
@@ -231,6 +232,8 @@ class Assembly:
             self.throttle,
             self.switchboard,
         )
+        node.proofs = ProofDesk(self.folder, self.replica, self.authenticator, self.driver)
+        return node
 
     def _advice(self, client: bytes, operations: int) -> bytes:
         return self.authenticator.seal(ReadReply(client, ADVICE_NONCE, operations, (), self.folder.replica_id))

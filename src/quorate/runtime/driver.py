@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple, cast
 
 from quorate.config import ClusterConfiguration
 from quorate.core.effects import Broadcast, CloseLinks, Effect, Move, Persist, Send, SendReply, Trace
@@ -18,6 +18,13 @@ from quorate.storage.memory import MemoryJournal
 TURNS_AHEAD_MAX: Final = 16
 """So many turns may wait for the disk while others are taken."""
 REVOKED: Final = "its client was revoked"
+
+
+class _Answer(NamedTuple):
+    """An effect of the process, which keeps its place among those of the rules."""
+
+    link: Link
+    frame: bytes
 
 
 def records_of(effects: Sequence[Effect]) -> list[Record]:
@@ -41,6 +48,10 @@ class Outlet:
     def perform(self, effects: Sequence[Effect]) -> None:
         """Carry out the effects of a turn."""
         raise NotImplementedError
+
+    def send_when_written(self, link: Link, frame: bytes) -> None:
+        """Send a frame once the records of all turns so far are written."""
+        self.perform([cast(Effect, _Answer(link, frame))])
 
     @property
     def is_behind(self) -> bool:
@@ -85,10 +96,12 @@ class Outlet:
             else:
                 self._release_rare(effect)
 
-    def _release_rare(self, effect: Effect) -> None:
+    def _release_rare(self, effect: Effect | _Answer) -> None:
         match effect:
             case Send(receiver, _, frame):
                 self._send(self._roster.replica(receiver), frame)
+            case _Answer(link, frame):
+                self._send(link, frame)
             case CloseLinks(client):
                 for link in tuple(self._roster.client(client)):
                     link.close(REVOKED)

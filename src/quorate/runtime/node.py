@@ -9,6 +9,7 @@ from typing import Final, Protocol
 
 from quorate.core.effects import Effect
 from quorate.core.ports import Opened
+from quorate.messages.proofs import Attest
 from quorate.messages.protocol import FetchBackup, Inspect, Status
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import Heard
@@ -23,6 +24,7 @@ from quorate.runtime.health.hearing import Hearing
 from quorate.runtime.inbox import Inbox
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
+from quorate.runtime.proof_desk import ProofDesk
 from quorate.runtime.reception import Reception
 from quorate.runtime.schedule import Colleagues
 from quorate.runtime.telemetry import Telemetry
@@ -66,6 +68,8 @@ class Core(Protocol):
 
 class Node:
     """One replica with its links and its inbox. It satisfies `net.links.LinkHandler`."""
+
+    proofs: ProofDesk | None = None
 
     def __init__(
         self,
@@ -243,6 +247,8 @@ class Node:
         effects = self._core.settle(now, wall)
         raise_if_failed()
         self._driver.perform(effects)
+        if self.proofs is not None:
+            self.proofs.end_turn(now)
         left_out = self._clock.worked()
         if left_out:
             self._core.worked(left_out)
@@ -251,7 +257,11 @@ class Node:
         self.settle_accounts()
         if self._inbox:
             self._schedule()
-        elif isinstance(self._driver, CompiledDriver) and not self._is_turn_due and self._deadline is not None:
+        elif self.proofs is None or not self.proofs.is_waiting:
+            self._begin_quick_turns()
+
+    def _begin_quick_turns(self) -> None:
+        if isinstance(self._driver, CompiledDriver) and not self._is_turn_due and self._deadline is not None:
             self._driver.begin_quick_turns(self._clock, self._deadline, self._alarm.deadline)
 
     def _take_frame(self, link: Link, frame: bytes, now: int, wall: int) -> None:
@@ -271,6 +281,9 @@ class Node:
         if isinstance(opened.message, Inspect):
             self._roster.looks_on(link)
             self._inspect(link, opened.message)
+            return
+        if isinstance(opened.message, Attest) and self.proofs is not None:
+            self.proofs.answer(link, opened.message, now)
             return
         if needs_route:
             self._roster.learn_route(link, opened.message)

@@ -8,6 +8,7 @@ from typing import Final
 from quorate.auth.authenticator import WrongSessionKey
 from quorate.core.ports import Authenticator, Opened
 from quorate.errors import AuthenticationFailed, MalformedMessage
+from quorate.messages.proofs import Attest
 from quorate.messages.protocol import (
     BackupPieces,
     Checkpoint,
@@ -99,7 +100,7 @@ def may_bring(peer: Peer, message: Message) -> bool:
     kind = type(message)  # exact types: this runs for every frame, and isinstance of a struct is slow
     if kind is Request:
         return peer.replica_id is not None or message.client == peer.public_key  # type: ignore[union-attr]
-    if kind is Inspect or kind is FetchBackup or kind is Read or kind is Await:
+    if kind is Inspect or kind is FetchBackup or kind is Read or kind is Await or kind is Attest:
         return message.client == peer.public_key  # type: ignore[union-attr]
     if kind is Reply or kind is ReadReply or kind is Inspection or kind is BackupPieces:
         return False

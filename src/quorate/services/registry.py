@@ -87,6 +87,8 @@ class Description(NamedTuple):
     fixed_at_start: tuple[str, ...] = ()
     """For `settings`: the limits that cannot be lowered below their defaults while the cluster runs. The service's
     clients agree on the size of their calls with the kernel when they start, and cannot take that back."""
+    show_operation: Callable[[bytes], str] = _as_text
+    """For `receipt verify`: an operation as it is shown in a terminal."""
 
 
 def describe(name: str) -> Description:

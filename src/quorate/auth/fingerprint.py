@@ -1,0 +1,25 @@
+"""The fingerprint of a cluster, by which backups, founders and receipts name it. Pure."""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import Final
+
+import msgspec
+
+from quorate.config import ClusterConfiguration
+
+_NO_INCARNATION: Final = "0" * 32
+
+
+def public_part(configuration: ClusterConfiguration) -> ClusterConfiguration:
+    """What a backup's file says of its cluster. Not the clients: whom it lets in stands in the access table."""
+    return msgspec.structs.replace(configuration, clients=())
+
+
+def fingerprint(configuration: ClusterConfiguration) -> str:
+    """What names a cluster, its keys and its settings in one line that can be written down; the incarnation apart."""
+    part = msgspec.structs.replace(public_part(configuration), incarnation=_NO_INCARNATION, restored=False)
+    transition = configuration.transition
+    begun = b"" if transition is None else transition.digest()  # members may have other signatures of it
+    return sha256(b"quorate cluster" + msgspec.structs.replace(part, chain=()).as_json() + begun).hexdigest()

@@ -1,0 +1,87 @@
+"""What the commands for receipts and evidence share."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Final, NamedTuple, TypeVar
+
+import click
+
+from quorate.cli.common.directory import DEFAULT_HELP, default_directory, holds_cluster
+from quorate.client.aio import AsyncClient
+from quorate.errors import ConfigurationError, NoReceipt
+from quorate.proofs.trust import Anchor, anchor_of
+from quorate.wording import printable
+
+NO_RECEIPT: Final = 6
+"""The exit code of an operation that was executed, and has no receipt."""
+_Command = TypeVar("_Command", bound=Callable[..., Any])
+
+
+def trust_options(command: _Command) -> _Command:
+    """--keys and --fingerprint."""
+    keys = f"The public keys to trust: the cluster's folder, a member's folder, or a cluster.toml.  {DEFAULT_HELP}"
+    command = click.option("--fingerprint", metavar="HEX", help="Instead of --keys: the cluster's fingerprint.")(
+        command
+    )
+    return click.option("--keys", "--dir", type=click.Path(path_type=Path), help=keys)(command)
+
+
+def chosen_anchor(keys: Path | None, fingerprint: str | None) -> tuple[Anchor, str]:
+    """What `trust_options` say, and that in words."""
+    if keys is None and fingerprint is None and holds_cluster(default_directory()):
+        keys = Path(default_directory())
+    if (keys is None) == (fingerprint is None):
+        raise ConfigurationError("say whose signatures you trust: give either --keys DIR or --fingerprint HEX")
+    return anchor_of(keys, fingerprint), f"the fingerprint {fingerprint}" if keys is None else f"the keys in {keys}"
+
+
+def _check_new_file(ctx: click.Context, param: click.Parameter, path: Path | None) -> Path | None:
+    """A receipt cannot be had again. So none is overwritten, and nothing is executed unless one can be written."""
+    if path is not None and os.path.lexists(path):
+        raise click.BadParameter(f"{path} exists: choose another name.")
+    if path is not None and not (path.parent.is_dir() and os.access(path.parent, os.W_OK | os.X_OK)):
+        raise click.BadParameter(f"{path.parent} is no folder that can be written to.")
+    return path
+
+
+receipt_option: Final = click.option(
+    "--receipt",
+    metavar="FILE",
+    type=click.Path(path_type=Path),
+    callback=_check_new_file,
+    help="Write a receipt to this new file, for `quorate receipt verify`.",
+)
+
+
+class Answered(NamedTuple):
+    """An operation was executed."""
+
+    result: bytes
+    is_receipt_missing: bool = False
+
+    def exit_if_receipt_is_missing(self) -> None:
+        """Call it after the result is printed."""
+        if self.is_receipt_missing:
+            sys.exit(NO_RECEIPT)
+
+
+async def invoke_with_receipt(client: AsyncClient, operation: bytes, timeout: float, file: Path | None) -> Answered:
+    """Execute an operation, and write its receipt if there is a *file*."""
+    if file is None:
+        return Answered(await client.invoke(operation, timeout))
+    try:
+        result, receipt = await client.with_receipt(operation, timeout=timeout)
+    except NoReceipt as error:
+        click.echo(printable(f"Error: {error}"), err=True)
+        return Answered(error.result, is_receipt_missing=True)
+    try:
+        receipt.save(file)
+    except OSError as error:
+        problem = f"the operation was executed, but {file} cannot be written: {error.strerror}. Its receipt follows."
+        click.echo(f"Error: {printable(problem)}\n{receipt.to_bytes().decode()}", err=True)
+        return Answered(result, is_receipt_missing=True)
+    return Answered(result)

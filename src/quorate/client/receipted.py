@@ -1,0 +1,46 @@
+"""What `with_receipt` takes: a call of a method, a transaction, or an operation of a service of bytes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from quorate.client.timeouts import seconds_to_send, timeout_of
+from quorate.client.waiting import Operation, bytes_of
+from quorate.errors import NoReceipt
+from quorate.proofs.receipt import Receipt
+
+if TYPE_CHECKING:
+    from quorate.client.receipts import Receipts
+    from quorate.objects.opened import Pending
+
+
+async def perform(
+    receipts: Receipts, what: Operation | Pending[Any] | Sequence[Pending[Any]], timeout: float | None
+) -> tuple[Any, Receipt]:
+    """See `AsyncClient.with_receipt`."""
+    if isinstance(what, Operation | str):
+        return await receipts.invoke(bytes_of(what), seconds_to_send(timeout))
+    from quorate.objects.opened import Pending, results_of, written  # it is large, and gateways never use it
+
+    calls = tuple(what) if isinstance(what, list | tuple) else (what,)
+    if not calls or not all(isinstance(call, Pending) for call in calls):
+        raise TypeError("pass a call that is not sent yet: `cluster.with_receipt(quorate.call(alice.deposit, 5))`")
+
+    def result_of(answer: bytes) -> Any:
+        results = results_of(calls, answer)
+        return results[0] if isinstance(what, Pending) else results
+
+    operation, _ = written(calls, has_types=calls[0].kind is not None)
+    try:
+        answer, receipt = await receipts.invoke(operation, seconds_to_send(timeout_of(calls, timeout)))
+    except NoReceipt as error:
+        error.result = result_of(error.result)
+        raise
+    try:
+        return result_of(answer), receipt
+    except Exception as error:
+        with suppress(AttributeError):  # a frozen class
+            error.quorate_receipt = receipt  # type: ignore[attr-defined]
+        raise

@@ -1,0 +1,46 @@
+"""What a replica may sign for a receipt.
+
+PROOF-1  It signs a request's digest, sequence number, agreed time and reply, as its client table has them, once the
+         batch has committed here. It signs nothing while it recovers, joins, fetches a state or doubts its own.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from quorate.core.context import Core
+from quorate.core.normal_case import send_commits
+from quorate.core.state import Mode
+from quorate.messages.digests import reply_digest
+from quorate.messages.proofs import Attest, Declined
+from quorate.messages.protocol import REQUESTS_MAX
+
+
+class Executed(NamedTuple):
+    """A request that was executed here, perhaps tentatively."""
+
+    request: bytes
+    sequence_number: int
+    time: int
+    reply: bytes
+    """The digest of its outcome and results."""
+
+
+def look_up(core: Core, question: Attest) -> Executed | int:
+    """The request that a client asks about, or why it is `Declined`. The caller signs it once `last_executed` has
+    reached its number. So a COMMIT no longer waits for another message to travel with (COM-3)."""
+    is_doubtful = core.transfer is not None or core.diverged_at is not None or bool(core.scrub.damaged)
+    if core.mode not in (Mode.NORMAL, Mode.VIEW_CHANGE) or is_doubtful:
+        return Declined.LATER
+    row = core.tables.session(question.client, question.session)
+    if row is None:
+        was_opened = question.session // REQUESTS_MAX <= core.last_executed  # SESS-1
+        return Declined.GONE if was_opened else Declined.LATER
+    if row.timestamp < question.timestamp:
+        return Declined.LATER
+    if row.timestamp > question.timestamp or not row.request:
+        return Declined.GONE
+    if row.sequence_number > core.last_executed:
+        send_commits(core)
+    reply = row.results if isinstance(row.results, bytes) else reply_digest(row.outcome, row.results)
+    return Executed(row.request, row.sequence_number, row.time, reply)

@@ -1,0 +1,104 @@
+"""`verify_receipt`: checks a receipt without a cluster, and says what it proves."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from quorate.config import ClusterConfiguration
+from quorate.core.quorum import quorums_of
+from quorate.proofs import receipt
+from quorate.proofs.files import decode_file, read_file
+from quorate.proofs.readable import describe_exchange
+from quorate.proofs.trust import Anchor, Trust, anchor_of, trust
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_LATEST: Final = (datetime.max.replace(tzinfo=UTC) - _EPOCH) // timedelta(microseconds=1)
+
+
+@dataclass(frozen=True)
+class VerifiedReceipt:
+    """What a valid receipt proves. `verify_receipt` returns it."""
+
+    call: str
+    """The operation for people, as `auction:Auction("vase").bid(amount=120)`. Control characters are escaped."""
+    result: str
+    """Its result for people."""
+    has_failed: bool
+    """Whether the result is an error: the method raised, or the service refused the operation."""
+    operation: bytes
+    """The operation as the service got it."""
+    answer: bytes
+    """The result as the service gave it."""
+    client: str
+    """The public key under which the operation was executed, in hexadecimal digits."""
+    sequence_number: int
+    """The number of its batch. Of two operations, the one with the lower number was executed first."""
+    time: datetime
+    """The replicas' agreed time, which the service saw."""
+    cluster_id: str
+    """The cluster."""
+    incarnation: str
+    """The cluster's history. A restore begins another one."""
+    configuration: int
+    """How many changes of members or settings came before the signatures."""
+    signers: tuple[str, ...]
+    """The public keys of the replicas that have signed, in hexadecimal digits."""
+    assumptions: tuple[str, ...]
+    """What the proof assumes, and what it does not show."""
+
+
+def verify_receipt(
+    file: bytes | str | os.PathLike[str],
+    *,
+    keys: str | os.PathLike[str] | None = None,
+    fingerprint: str | None = None,
+) -> VerifiedReceipt:
+    """Check a receipt, without a cluster and without the service's code. *file* is its path, or its contents as bytes.
+
+    Say whose signatures you trust. *keys* is a member's folder or `cluster.toml`, from before or after any change of
+    members. Or give a *fingerprint* that is no newer than the receipt.
+
+    Raises InvalidProof if the receipt is damaged, changed or of another cluster, and ConfigurationError if a file
+    cannot be read.
+
+    Example: `print(quorate.verify_receipt("bid.json", keys="cluster.toml").call)`"""
+    anchor = anchor_of(keys, fingerprint)
+    return verify(read_file(receipt.KIND, file), anchor)
+
+
+def verify(data: bytes, anchor: Anchor) -> VerifiedReceipt:
+    """What the receipt in *data* proves. Raises InvalidProof."""
+    signing, claim = decode_file(receipt.KIND, data, receipt.Claim)
+    trusted = trust(anchor, signing)
+    request = receipt.check(signing, claim)
+    operation = request.operations[0]  # EXEC-3: with one result, no other was executed
+    return VerifiedReceipt(
+        *describe_exchange(trusted.service, operation, claim.result),
+        operation=operation,
+        answer=claim.result,
+        client=request.client.hex(),
+        sequence_number=claim.sequence_number,
+        time=_EPOCH + timedelta(microseconds=min(claim.time, _LATEST)),
+        cluster_id=signing.cluster_id,
+        incarnation=signing.incarnation,
+        configuration=signing.number,
+        signers=tuple(signing.replicas[signed.replica].public_key for signed in claim.signatures),
+        assumptions=_assumptions(signing, trusted),
+    )
+
+
+def _assumptions(signing: ClusterConfiguration, trusted: Trust) -> tuple[str, ...]:
+    quorums = quorums_of(signing.replica_count)
+    restore = "A restore from an earlier backup may have dropped the operation since."
+    if trusted.is_same_incarnation is False:
+        restore = "The trusted keys are of another incarnation: a restore or a fresh start may have dropped it."
+    return (
+        f"At most {quorums.faults} of the {quorums.replica_count} replicas were faulty when it was executed.",
+        f"Nobody has collected {quorums.quorum} of their private keys since, nor a quorum of an earlier configuration.",
+        "The replicas vouch for the client's key. The client's own signature is not part of the receipt.",
+        "The time is as right as the replicas' clocks were.",
+        restore,
+    )

@@ -1,0 +1,177 @@
+"""What makes a receipt valid, by Quorate's verifier and by one that follows the reference page."""
+
+import json
+import tomllib
+from base64 import b64decode, b64encode
+from datetime import UTC, datetime
+
+import pytest
+from click.testing import CliRunner
+from msgspec import Raw
+from msgspec.structs import replace
+from nacl.exceptions import BadSignatureError
+
+import quorate
+from proofs import other_verifier
+from quorate.auth.fingerprint import fingerprint
+from quorate.cli.main import cli
+from quorate.folders.cluster_file import render_configuration
+from quorate.objects.calls import WITH_TYPES, Call, ReturnedWithTypes, encode_plain
+from quorate.objects.inspection import WORDS
+from quorate.objects.values import codec
+from quorate.objects.values.scopes import Scope
+from quorate.proofs import files
+from quorate.proofs.readable import describe_exchange
+from quorate.proofs.verification import verify
+from quorate.redis.tools import redis_operation
+from support.core.group import configuration_of, key_pair
+from support.proofs import receipt_of, with_members
+
+FIRST = configuration_of(4)
+SAME_MEMBERS = with_members(FIRST, 1, 2, 3, 4)
+OTHER_MEMBERS = with_members(SAME_MEMBERS, 5, 6, 7, 8)
+HISTORY = [FIRST, SAME_MEMBERS, OTHER_MEMBERS]
+STRANGERS = replace(FIRST, replicas=with_members(FIRST, 9, 10, 11, 12).replicas)
+
+
+def by_the_other(data, trusted):
+    return other_verifier.verify(json.loads(data), tomllib.loads(render_configuration(trusted)))
+
+
+def assert_refused(fields, trusted=FIRST):
+    data = json.dumps(fields).encode()
+    for anchor in (trusted, fingerprint(trusted)):
+        with pytest.raises(quorate.InvalidProof):
+            verify(data, anchor)
+    with pytest.raises((ValueError, BadSignatureError)):
+        by_the_other(data, trusted)
+
+
+@pytest.mark.parametrize("signing", range(3))
+@pytest.mark.parametrize("trusted", range(3))
+def test_keys_of_any_time_verify_and_so_does_an_earlier_fingerprint(signing, trusted):
+    data = receipt_of(HISTORY[signing])
+    proved = verify(data, HISTORY[trusted])
+    assert (proved.call, proved.result, proved.sequence_number, proved.configuration) == ("add 5", "5", 7, signing)
+    assert (proved.time, proved.client) == (datetime(2027, 1, 15, 8, tzinfo=UTC), key_pair(200).public_key.hex())
+    assert by_the_other(data, HISTORY[trusted]) == (b"add 5", b"5")
+    if trusted <= signing:
+        assert verify(data, fingerprint(HISTORY[trusted])) == proved
+    else:
+        with pytest.raises(quorate.InvalidProof, match="use an earlier one, or the keys"):
+            verify(data, fingerprint(HISTORY[trusted]))
+
+
+def changed_bytes(text):
+    data = b64decode(text)
+    for at in range(len(data)):
+        yield b64encode(data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]).decode()
+
+
+@pytest.mark.parametrize("signing", [FIRST, OTHER_MEMBERS], ids=["first", "later"])
+def test_no_signed_field_can_be_changed(signing):
+    fields = json.loads(receipt_of(signing))
+    cluster, (signed, *others) = fields["cluster"], fields["signatures"]
+    changes = [{name: text} for name in ("request", "result") for text in changed_bytes(fields[name])]
+    changes += [{name: fields[name] + 1} for name in ("sequence_number", "time", "version")]
+    changes += [{"cluster": cluster | {name: "33" * 16}} for name in ("cluster_id", "incarnation")]
+    changes += [{"cluster": cluster | {"replicas": cluster["replicas"][:3]}}]
+    changes += [{"signatures": [signed | {"replica": one}, *others]} for one in (3, 4)]
+    changes += [{"signatures": others}, {"signatures": [*others, others[0]]}, {"signatures": []}]
+    for change in changes:
+        assert_refused(fields | change)
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        receipt_of(FIRST, b"add 6"),
+        receipt_of(FIRST, sequence_number=8),
+        receipt_of(replace(FIRST, cluster_id="33" * 16)),
+        receipt_of(replace(FIRST, incarnation="33" * 16)),
+        receipt_of(SAME_MEMBERS),
+    ],
+    ids=["operation", "number", "cluster", "incarnation", "configuration"],
+)
+def test_no_signature_can_be_moved(other):
+    fields, theirs = json.loads(receipt_of(FIRST)), json.loads(other)["signatures"]
+    assert_refused(fields | {"signatures": theirs})
+    assert_refused(fields | {"signatures": [*fields["signatures"][:2], theirs[2]]})
+
+
+@pytest.mark.parametrize("trusted", HISTORY, ids=range(3))
+def test_the_keys_in_the_file_prove_nothing(trusted):
+    """Nor does a chain that strangers have signed, with the true founders beside it."""
+    forged = replace(with_members(STRANGERS, 9, 10, 11, 12), founded_with=SAME_MEMBERS.founded_with)
+    for signing in (STRANGERS, forged, replace(STRANGERS, incarnation="33" * 16)):
+        assert_refused(json.loads(receipt_of(signing)), trusted)
+
+
+def test_a_receipt_outlasts_a_restore_and_says_so():
+    restored = OTHER_MEMBERS.anew("33" * 16, restored=True)
+    assert "another incarnation" in verify(receipt_of(OTHER_MEMBERS), restored).assumptions[-1]
+    assert "another incarnation" not in verify(receipt_of(OTHER_MEMBERS), OTHER_MEMBERS).assumptions[-1]
+    with pytest.raises(quorate.InvalidProof, match="of that time"):
+        verify(receipt_of(FIRST), restored)
+
+
+@pytest.mark.parametrize(
+    ("content", "reason"),
+    [
+        (b"", "damaged, or no receipt"),
+        (receipt_of(FIRST)[:-40], "damaged, or no receipt"),
+        (b'{"a":' + b"[" * 100_000, "damaged, or no receipt"),
+        (b'{"format": "\\u001b[2J", "version": 1}', "is no receipt"),
+        (b'{"format": "quorate-receipt", "version": 2}', "has version 2"),
+    ],
+    ids=["empty", "truncated", "deep", "escape", "newer"],
+)
+def test_a_damaged_file_is_refused_clearly(content, reason):
+    with pytest.raises(quorate.InvalidProof, match=reason) as raised:
+        verify(content, FIRST)
+    assert str(raised.value).isprintable()
+
+
+def test_an_oversized_file_is_not_read(tmp_path):
+    with (tmp_path / "large").open("wb") as file:
+        file.truncate(files.FILE_BYTES_MAX << 6)
+    with pytest.raises(quorate.InvalidProof, match="more than 128 MiB"):
+        quorate.verify_receipt(tmp_path / "large", fingerprint=fingerprint(FIRST))
+
+
+def test_the_command_shows_text_as_text_and_has_exit_codes(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "cluster.toml").write_text(render_configuration(FIRST))
+    (tmp_path / "good").write_bytes(receipt_of(FIRST, b"add\x1b[2J\n  result     6"))
+    (tmp_path / "bad").write_bytes(receipt_of(FIRST, signers=(0, 1)))
+
+    def run(*words):
+        return CliRunner().invoke(cli, ["receipt", *words], catch_exceptions=False)
+
+    shown = run("verify", "good", "--keys", "cluster.toml")
+    assert (shown.exit_code, shown.stdout.splitlines()[1]) == (0, "  call       add\\x1b[2J\\n  result     6")
+    wanted = run("fingerprint", ".").stdout.strip()
+    assert json.loads(run("verify", "good", "--fingerprint", wanted, "--json").stdout)["result"] == "5"
+    refused = run("verify", "bad", "--keys", ".", "--json")
+    assert (refused.exit_code, json.loads(refused.stdout)["valid"]) == (1, False)
+    for words in (["good"], ["missing", "--keys", "."], ["good", "--keys", "gone"], ["good", "--fingerprint", "12"]):
+        assert run("verify", *words).exit_code == 2
+
+
+def calling(method, arguments):
+    call = Call("shop:Till", "a", method, Raw(codec.write_arguments(arguments, Scope())))
+    answer = encode_plain(ReturnedWithTypes([Raw(codec.write([1, "x"]))]))
+    return describe_exchange("shop", encode_plain([WITH_TYPES, call]), answer)
+
+
+def test_calls_are_readable_and_cannot_pass_for_others():
+    assert calling("pay", {"amount": 5}) == ('shop:Till("a").pay(amount=5)', '[1, "x"]', False)
+    assert calling("pay", {WORDS: [(None, "5", 5), ("to", "bob", "bob")]})[0] == 'shop:Till("a").pay(5, to="bob")'
+    assert calling("pay", {WORDS: [(None, "5", 500)]})[0] == 'shop:Till("a").pay({"text": "5", "value": 500})'
+    assert calling("pay(9); b", {})[0] == 'shop:Till("a")."pay(9); b"()'
+    assert describe_exchange("shop", b"\xc1", b"") == ("b'\\xc1'", "b''", True)
+    assert describe_exchange("redis", redis_operation([b"SET", b"a b", b"c"]), b"+OK\r\n") == (
+        "SET 'a b' c",
+        "OK",
+        False,
+    )
