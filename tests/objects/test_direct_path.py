@@ -134,8 +134,43 @@ class Ordinary(Methods):
         return self.price
 
 
+@quorate.replicated
+class Large(Methods):
+    notes: quorate.Map[int, Note] = quorate.Map()
+    history: quorate.Log[int] = quorate.Log()
+    last: Note | None = None
+
+    def note(self, amount: int) -> Note:
+        note = self.notes.setdefault(amount % 4, Note())
+        note.text = "x" * 50 * amount
+        self.history.append(amount)
+        self.last = note if amount > 8 else None
+        return note
+
+    def pay(self, amount: int) -> None:
+        self.notes.pop(amount, None)
+        self.history.append(amount)
+        if amount > 6:
+            raise ValueError(amount)
+
+    def reset(self, amount: int) -> None:
+        if amount > 8:
+            self.notes = {}
+        elif amount > 5:
+            self.history.clear()
+
+    @quorate.reads
+    def peek(self, amount: int) -> list[Note]:
+        if amount > 8:
+            self.notes.setdefault(1, Note()).text += "y"
+        return list(self.notes.values())
+
+
+CLASSES = Simple, Ordinary, Large
+
+
 def new_service():
-    service = ObjectsService({cls.__name__: kind_of(cls) for cls in (Simple, Ordinary)})
+    service = ObjectsService({cls.__name__: kind_of(cls) for cls in CLASSES})
     service.reply_bytes_max = 1000
     return service
 
@@ -149,8 +184,8 @@ def history(seed, state_format, *, is_fast, request_size):
     if not is_fast:
         service.execute = service.go_on
     with patch.object(OUTPUT, "emit", lambda line: seen.append(line[1:])), patch.object(OUTPUT, "replayed_until", 0):
-        for number in range(600):
-            cls = random.choice([Simple, Ordinary, Ordinary])
+        for number in range(900):
+            cls = random.choice(CLASSES)
             method = random.choice(sorted(kind_of(cls).methods))
             each = operation(cls.__name__, method, random.choice([*range(10), True]), random.choice("ab"))
             if number % request_size == 0:
@@ -169,16 +204,17 @@ def history(seed, state_format, *, is_fast, request_size):
 @pytest.mark.parametrize("state_format", [3, 4])
 @pytest.mark.parametrize("has_module_values", [False, True])
 def test_it_gives_what_the_general_path_gives(has_module_values, state_format, monkeypatch):
-    seed, kind = state_format + 2 * has_module_values, kind_of(Ordinary)
+    seed = state_format + 2 * has_module_values
     if not has_module_values:  # then the fast path also reports exceptions
-        monkeypatch.setattr(kind, "module_values", ModuleValues([]))
-        monkeypatch.delitem(kind.methods, "share")
+        for cls in CLASSES:
+            monkeypatch.setattr(kind_of(cls), "module_values", ModuleValues([]))
+        monkeypatch.delitem(kind_of(Ordinary).methods, "share")
     expected = history(seed, state_format, is_fast=False, request_size=1)
     assert history(seed, state_format, is_fast=True, request_size=1) == expected
     assert history(seed, state_format, is_fast=True, request_size=20) == expected
 
 
-@pytest.mark.parametrize("kind", ["Simple", "Ordinary"])
+@pytest.mark.parametrize("kind", ["Simple", "Ordinary", "Large"])
 @pytest.mark.parametrize(("method", "change", "back"), [("set_limit", 1, 0), ("set_precision", 1, 8)])
 def test_a_change_is_refused_although_the_next_call_of_the_request_would_take_it_back(kind, method, change, back):
     service, context = new_service(), Context(b"c" * 32, 1, b"", 1)
@@ -196,13 +232,14 @@ def test_a_change_of_the_decimal_context_between_requests_is_blamed_on_no_call()
             assert msgspec.msgpack.decode(answer) == [2, [number]]
 
 
-@pytest.mark.parametrize("prefixes", [(), (b"Ordinary/",)])
-def test_an_ordinary_class_takes_it(prefixes):
+@pytest.mark.parametrize("kind", ["Ordinary", "Large"])
+@pytest.mark.parametrize("prefixes", [(), (b"Ordinary/", b"Large/")])
+def test_an_ordinary_class_takes_it(kind, prefixes):
     service, context = new_service(), Context(b"c" * 32, 1, b"", 1, prefixes)
-    service.execute(operation("Ordinary", "note", 1), context)
+    service.execute(operation(kind, "note", 1), context)
     with patch.object(service, "_execute", side_effect=AssertionError):
         for method in ("note", "look", "pay"):
-            service.execute(operation("Ordinary", method, 1), context)
+            service.execute(operation(kind, method, 1), context)
 
 
 def test_a_call_that_raises_takes_it():

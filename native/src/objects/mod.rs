@@ -1,4 +1,4 @@
-//! `quorate.objects.execution`, for one call of an existing object that has a single row (`quorate.objects.direct`).
+//! `quorate.objects.execution`, for one call of an existing object (`quorate.objects.direct`).
 
 mod guard;
 mod plan;
@@ -42,6 +42,15 @@ struct Request {
     refuse_changes: Py<PyAny>,
 }
 
+/// An object that is ready for a call.
+struct Prepared<'py> {
+    /// The object comes first.
+    arguments: Bound<'py, PyTuple>,
+    fields: Bound<'py, PyDict>,
+    /// `objects.direct.Entries`, if it has containers.
+    entries: Option<Object<'py>>,
+}
+
 /// What a call has come to.
 struct Outcome {
     answer: Vec<u8>,
@@ -60,6 +69,7 @@ pub struct DirectCalls {
     begin: Py<PyAny>,
     go_on: Py<PyAny>,
     raised: Py<PyAny>,
+    commit: Py<PyAny>,
     /// `object.__new__`, which makes an object without calling the methods of its class.
     new_object: Py<PyAny>,
     /// The names of the module `objects.surroundings`.
@@ -105,6 +115,7 @@ impl DirectCalls {
         begin: Py<PyAny>,
         go_on: Py<PyAny>,
         raised: Py<PyAny>,
+        commit: Py<PyAny>,
     ) -> PyResult<Self> {
         let py = budget.py();
         Ok(DirectCalls {
@@ -114,6 +125,7 @@ impl DirectCalls {
             begin,
             go_on,
             raised,
+            commit,
             new_object: py.import("builtins")?.getattr("object")?.getattr("__new__")?.unbind(),
             names: py.import("quorate.objects.surroundings")?.dict().unbind(),
             guard: Guard::new(py)?,
@@ -141,6 +153,7 @@ impl DirectCalls {
         }
         visit.call(&self.begin)?;
         visit.call(&self.raised)?;
+        visit.call(&self.commit)?;
         visit.call(&self.go_on)
     }
 }
@@ -160,10 +173,10 @@ impl DirectCalls {
         }
         let address = self.table.borrow(py).address_of(&key);
         let Some(before) = self.row(py, address, &key) else { return Ok(None) };
-        let Some((fields, arguments)) = self.prepare(py, plan, &before, call.arguments) else { return Ok(None) };
+        let Some(prepared) = self.prepare(py, plan, &key, &before, &call) else { return Ok(None) };
 
         let outer = self.surround(request.surroundings.bind(py))?;
-        let outcome = self.run(plan, &request, &fields, arguments);
+        let outcome = self.run(plan, &request, &prepared);
         self.surround(&outer)?;
         if get!(request.host.bind(py), was_needed).is_truthy()? {
             plan.is_given_up.store(true, Ordering::Relaxed);
@@ -171,18 +184,25 @@ impl DirectCalls {
         }
 
         // The charges are those of `Execution.work`.
-        let load_work = plan.row_work + plan.byte_work * before.len() as i64;
-        let outcome = outcome.inspect_err(|_| self.budget.subtract(py, load_work))?;
+        let changed_entries = prepared.entries.as_ref().map_or(Ok(0), |entries| entries.len())? as i64;
+        let work = plan.row_work * (1 + changed_entries) + plan.byte_work * before.len() as i64;
+        let outcome = outcome.inspect_err(|_| self.budget.subtract(py, work))?;
         let Some(outcome) = outcome.filter(|one| one.answer.len() <= request.reply_bytes_max) else { return Ok(None) };
-        if let Some(row) = outcome.row.as_ref().filter(|row| **row != before) {
-            if plan.only_reads || !self.table.borrow(py).has_headroom(py, row.len()) {
+        if let Some(row) = &outcome.row {
+            let is_changed = *row != before;
+            if is_changed && (plan.only_reads || !self.table.borrow(py).has_headroom(py, row.len())) {
                 return Ok(None);
             }
-            self.table.bind(py).borrow_mut().put_bytes(py, address, &key, row)?;
-            self.note_stored(py, &key, row)?;
+            if changed_entries > 0 && !self.commit.call1(py, (&prepared.entries, row.len()))?.is_truthy(py)? {
+                return Ok(None);
+            }
+            if is_changed {
+                self.table.bind(py).borrow_mut().put_bytes(py, address, &key, row)?;
+                self.note_stored(py, &key, row)?;
+            }
         }
         let store_work = if plan.only_reads || outcome.row.is_none() { 0 } else { plan.row_work };
-        self.budget.subtract(py, load_work + store_work);
+        self.budget.subtract(py, work + store_work);
         self.replace_request(outcome.is_untouched.then_some(request));
         Ok(Some(try_bytes(py, &outcome.answer)?.into_any()))
     }
@@ -227,35 +247,25 @@ impl DirectCalls {
         Ok(before)
     }
 
-    /// The fields of an object, and the arguments of a call behind an object with these fields. None: an older version of
-    /// the class has written it, or the arguments are wrong. Python tells what is wrong.
-    fn prepare<'py>(
-        &self,
-        py: Python<'py>,
-        plan: &Plan,
-        row: &[u8],
-        written: &[u8],
-    ) -> Option<(Bound<'py, PyDict>, Vec<Object<'py>>)> {
+    /// None: an older version of the class has written the row, or the arguments are unusual.
+    fn prepare<'py>(&self, py: Python<'py>, plan: &Plan, key: &[u8], row: &[u8], call: &Call) -> Option<Prepared<'py>> {
         let target = self.new_object.bind(py).call1((&plan.cls,)).ok()?;
         // Fill its own dictionary: after `PyObject_GenericSetDict`, Python 3.13 reads the defaults of the class.
-        let own = target.getattr(intern!(py, "__dict__")).ok()?.cast_into::<PyDict>().ok()?;
-        plan.read_fields(row, &own)?;
+        let fields = target.getattr(intern!(py, "__dict__")).ok()?.cast_into::<PyDict>().ok()?;
+        plan.read_fields(row, &fields)?;
         let mut arguments = vec![target];
-        plan.read_arguments(py, written, &mut arguments)?;
-        Some((own, arguments))
+        plan.read_arguments(py, call.arguments, &mut arguments)?;
+        let attach = |attach: &Py<PyAny>| attach.bind(py).call1((&self.table, PyBytes::new(py, key), &fields));
+        let entries = plan.attach.as_ref().map(attach).transpose().ok()?;
+        Some(Prepared { arguments: PyTuple::new(py, arguments).ok()?, fields, entries })
     }
 
     /// Calls the method. None: Python has to call it again, and tell what is wrong.
-    fn run(
-        &self,
-        plan: &Plan,
-        request: &Request,
-        fields: &Bound<'_, PyDict>,
-        arguments: Vec<Object<'_>>,
-    ) -> PyResult<Option<Outcome>> {
-        let (py, mut answer) = (fields.py(), RETURNED.to_vec());
-        let result = plan.function.bind(py).call1(PyTuple::new(py, arguments)?);
-        let row = result.and_then(|result| plan.write_result(result, &mut answer)).map(|()| plan.write_fields(fields));
+    fn run(&self, plan: &Plan, request: &Request, prepared: &Prepared<'_>) -> PyResult<Option<Outcome>> {
+        let (py, mut answer) = (prepared.fields.py(), RETURNED.to_vec());
+        let row = (plan.function.bind(py).call1(&prepared.arguments))
+            .and_then(|result| plan.write_result(result, &mut answer))
+            .map(|()| plan.write_fields(&prepared.fields, prepared.entries.as_ref()));
         let is_untouched = self.guard.is_untouched(py, &request.baseline)?;
         if !is_untouched && request.refuse_changes.call0(py).is_err() {
             return Ok(None);
@@ -267,11 +277,8 @@ impl DirectCalls {
             Err(error) => {
                 // The methods of an exception are the user's code too, and run after the guard.
                 let answer = self.raised.bind(py).call1((error.into_value(py), &request.context))?;
-                Ok(Some(Outcome {
-                    answer: answer.cast::<PyBytes>()?.as_bytes().to_vec(),
-                    row: None,
-                    is_untouched: false,
-                }))
+                let answer = answer.cast::<PyBytes>().ok().map(|answer| answer.as_bytes().to_vec());
+                Ok(answer.map(|answer| Outcome { answer, row: None, is_untouched: false }))
             }
         }
     }

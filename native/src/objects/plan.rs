@@ -25,6 +25,7 @@ pub struct Plan {
     simple_fields: Option<Vec<(Py<PyString>, Py<PyAny>)>>,
     read_fields: Py<PyAny>,
     write_fields: Py<PyAny>,
+    pub attach: Option<Py<PyAny>>,
     simple_parameters: Option<Vec<Parameter>>,
     read_arguments: Py<PyAny>,
     pub function: Py<PyAny>,
@@ -62,10 +63,10 @@ impl Plan {
     }
 
     /// The row of an object. None: its fields are unusual, not all there, or not all that it has.
-    pub fn write_fields(&self, values: &Bound<'_, PyDict>) -> Option<Vec<u8>> {
+    pub fn write_fields(&self, values: &Bound<'_, PyDict>, entries: Option<&Object<'_>>) -> Option<Vec<u8>> {
         let py = values.py();
         let Some(fields) = &self.simple_fields else {
-            let written = self.write_fields.bind(py).call1((values,)).ok()?;
+            let written = self.write_fields.bind(py).call1((values, entries)).ok()?;
             return Some([self.header.as_slice(), written.cast::<PyBytes>().ok()?.as_bytes()].concat());
         };
         if values.len() != fields.len() {

@@ -1,4 +1,4 @@
-"""What the native extension needs for its fast path: one call of an existing object that has no container.
+"""What the native extension needs for its fast path: one call of an existing object.
 
 It gives the same answers, rows and charges as `objects.execution`. If anything unusual happens, it drops what it has
 done, and `objects.execution` executes the operation.
@@ -14,10 +14,12 @@ from quorate.core.ports import Context
 from quorate.nesting import call_nested
 from quorate.objects.calls import Call
 from quorate.objects.checks.class_values import Baseline
+from quorate.objects.evolution.outdated import as_one_call
 from quorate.objects.execution import BYTE_WORK, ROW_WORK
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.lock_queues import Queued
 from quorate.objects.methods import Method
+from quorate.objects.rows import ChangedRows, Rows
 from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
 from quorate.objects.surroundings import Surroundings
@@ -36,7 +38,9 @@ class Plan(NamedTuple):
     simple_fields: list[tuple[str, type]] | None
     """The extension reads and writes these by itself. None: it calls `read_fields` and `write_fields`."""
     read_fields: Callable[[bytes], Any]
-    write_fields: Callable[[dict[str, Any]], bytes | None]
+    write_fields: Callable[[dict[str, Any], Entries | None], bytes | None]
+    attach: Callable[[Rows, bytes, dict[str, Any]], Entries] | None
+    """Puts the containers among the fields. None: the class has none."""
     simple_parameters: list[tuple[str, type, Any]] | None
     """With their defaults, where these are simple too. None: it calls `read_arguments`."""
     read_arguments: Callable[[bytes], Any]
@@ -50,6 +54,20 @@ class Plan(NamedTuple):
     """Whether `objects.execution` has to repeat a call that raises, to see if it has changed a module's value."""
     is_given_up: bool = False
     """Whether the method has needed what only Python has, so that it probably will again."""
+
+
+class Entries:
+    """The containers of an object during a direct call. Its length is the number of rows that they have changed."""
+
+    __slots__ = ("containers", "rows")
+
+    def __init__(self, stored: StoredClass, table: Rows, key: bytes, fields: dict[str, Any]) -> None:
+        self.rows: Final = ChangedRows(table)
+        self.containers: Final = {name: stored.container(self.rows, key, name) for name in stored.kind.containers}
+        fields.update(self.containers)
+
+    def __len__(self) -> int:
+        return len(self.rows.changed)
 
 
 class _NeedsPython(BaseException):
@@ -115,24 +133,25 @@ def may_be_direct(served: Served, calls: Sequence[Call]) -> bool:
 
 def _is_ordinary(stored: StoredClass) -> bool:
     kind = stored.kind
-    has_more_rows = kind.containers or issubclass(kind.cls, Queued)
-    return not (has_more_rows or kind.cached_methods or kind.problem or kind.unsorted_loop)
+    return not (issubclass(kind.cls, Queued) or kind.cached_methods or kind.problem or kind.unsorted_loop)
 
 
 def _plan(served: Served, stored: StoredClass, method: Method) -> Plan:
     kind, parameters = stored.kind, _simple_parameters(method)
     is_simple = kind.has_simple_fields
     arguments, result = stored.codecs_of(method)
+    function: Callable[..., Any] = method.run if parameters is None else partial(call_nested, method.function)
     return Plan(
         cls=kind.cls,
         prefix=f"{stored.name}/",
         header=stored.header,
         simple_fields=[(name, one.hint) for name, one in kind.types.items()] if is_simple else None,
         read_fields=stored.typed_fields.read,
-        write_fields=partial(_write_fields, stored),
+        write_fields=partial(_write_fields, stored, method.only_reads),
+        attach=partial(Entries, stored) if kind.containers else None,
         simple_parameters=parameters,
         read_arguments=arguments.read,
-        function=method.run if parameters is None else partial(call_nested, method.function),
+        function=partial(as_one_call, function) if kind.containers else function,  # an entry may be outdated
         write_result=partial(
             method.write_result, write=served.write_for_any_client if stored.is_neutral else result.write_any
         ),
@@ -151,8 +170,21 @@ def _simple_parameters(method: Method) -> list[tuple[str, type, Any]] | None:
     return [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]
 
 
-def _write_fields(stored: StoredClass, fields: dict[str, Any]) -> bytes | None:
-    written = stored.typed_fields.write(fields, owners := Owners())
+def _write_fields(
+    stored: StoredClass, only_reads: bool, fields: dict[str, Any], entries: Entries | None
+) -> bytes | None:
+    """None, or any exception: the call needs `objects.execution`."""
+    owners = Owners()
+    if entries is not None:
+        if any(fields[name] is not container for name, container in entries.containers.items()):
+            return None
+        owners.claim(entries.containers.values(), stored.title_of_fields)
+        for container in entries.containers.values():
+            container.flush(None if only_reads else owners, only_changes=only_reads)
+        if only_reads and entries.rows.changes:
+            return None
+        fields = fields | dict.fromkeys(entries.containers)
+    written = stored.typed_fields.write(fields, owners)
     if stored.kind.module_values:
         stored.kind.module_values.refuse_changes(owners)
     return written

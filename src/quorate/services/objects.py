@@ -39,7 +39,7 @@ from quorate.objects.calls import (
 from quorate.objects.checks.samples import sample_call
 from quorate.objects.classes import VERSION, Kind
 from quorate.objects.code.environment import set_portable
-from quorate.objects.direct import Request, begin_request, may_be_direct, plans_of
+from quorate.objects.direct import Entries, Request, begin_request, may_be_direct, plans_of
 from quorate.objects.evolution.losses import losses_of_upgrade
 from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
 from quorate.objects.evolution.outdated import is_outdated
@@ -116,7 +116,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if native.is_used:
             from quorate_native import DirectCalls
 
-            callbacks = self._begin_direct_calls, self.execute, self._raised_directly
+            callbacks = self._begin_direct_calls, self.execute, self._raised_directly, self._commit_entries
             self._native = DirectCalls(self.table, self.stored_checksums, self.request_budget, *callbacks)
             self.execute = self._native.execute  # type: ignore[method-assign]
 
@@ -204,8 +204,16 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             return None
         return begin_request(self._served[1], context, self.token_floor, self.reply_bytes_max)
 
-    def _raised_directly(self, error: Exception, context: Context) -> bytes:
-        return call_nested(self._raised, error, 0, True, context.state_format)
+    def _commit_entries(self, entries: Entries, row_bytes: int) -> bool:
+        """False: they may not fit beside the object's own row, so nothing is written."""
+        if outgrows(self.table, entries.rows, self.disk_headroom[0] - row_bytes):
+            return False
+        self._write(entries.rows)
+        return True
+
+    def _raised_directly(self, error: Exception, context: Context) -> bytes | None:
+        """None: the method may have caught this error, and `Execution` charges what it did afterwards."""
+        return None if is_outdated(error) else call_nested(self._raised, error, 0, True, context.state_format)
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         """The result of an operation whose call with this number raised."""

@@ -198,7 +198,7 @@ class Program:
         self.seed, random = seed, Random(seed)
         types = Types(random)
         self.records, self.versions = types.source, []
-        has_containers = seed % 8 < 6  # only a class without them takes `objects.direct`
+        has_containers = seed % 8 < 6
         classes = [Class(types, "Thing", has_containers=has_containers), Class(types, "Tally", is_simple=True)]
         self.steps = [Call(cls.name, name, "count") for cls in classes for name in cls.names[:2]]
         count = random.choice((1, 1, 1, 1, 2, 2, 3, 4))

@@ -153,9 +153,15 @@ def start(versions, *, is_native):
         return ObjectsService(versions.kinds("0"), versions)
 
 
+def charged(service, operation, context):
+    """The answer, the charge, and the checksum of what was written."""
+    service.request_budget[0] = service.stored_checksums[0] = 0
+    return service.execute(operation, context), service.request_budget[0], service.stored_checksums[0]
+
+
 class Replicated:
     """A client and two replicas, one of which takes no fast path. One of them is disturbed, and the other is not.
-    They must give the same answers and digests."""
+    They must give the same answers, charges and digests."""
 
     def __init__(self, compiled):
         self._compiled, self._is_native = compiled, compiled.seed % 2 == 0
@@ -180,8 +186,8 @@ class Replicated:
                 return answers[0]
         self._number += 1
         context = Context(b"c" * 32, self._number, b"s" * 32, self._number, is_administrator=True)
-        self._log.append((operation, context, answer := self._calm.execute(operation, context)))
-        return self._agreed("answers", answer, self._disturbed.execute(operation, context))
+        self._log.append((operation, context, outcome := charged(self._calm, operation, context)))
+        return self._agreed("answers", outcome, charged(self._disturbed, operation, context))[0]
 
     def checkpoint(self):
         self._number += 1
@@ -208,8 +214,8 @@ class Replicated:
         self._disturbed.install(self._number, {path: leaf for path, leaf in leaves.items() if leaf != had.get(path)})
 
     def _replay(self):
-        for operation, context, answer in self._log:
-            self._agreed("answers of a replay", answer, self._disturbed.execute(operation, context))
+        for operation, context, outcome in self._log:
+            self._agreed("answers of a replay", outcome, charged(self._disturbed, operation, context))
 
     def _agreed(self, what, calm, disturbed):
         if calm != disturbed:
