@@ -1,5 +1,6 @@
 """A stub sends the same bytes as the general path, and gives the same results and errors."""
 
+from dataclasses import dataclass
 from decimal import Decimal
 from http import HTTPStatus
 from math import nan
@@ -14,7 +15,15 @@ from quorate.objects.opened import open_object, perform
 from quorate.objects.values import codec
 
 T = TypeVar("T")
+
+
+@dataclass
+class Line:
+    price: Decimal
+
+
 VALUES = [None, True, 1, 2, 2**64 - 1, 2**64, 1.0, -nan, "a", "\ud800", b"\xcb\xff\xf8", [1], Decimal(1), HTTPStatus.OK]
+VALUES += [[Line(Decimal(1))], [Line(Decimal(1))] * 2, [Line(1.5)], [Line("a")]]
 
 
 @quorate.replicated
@@ -24,6 +33,10 @@ class Sample:
     def anything(self, value: Any) -> Any: ...
 
     def choice(self, value: Literal[1, "a"]) -> float: ...
+
+    def price(self, value: Decimal) -> Decimal: ...
+
+    def typed(self, value: list[Line] | None, other: HTTPStatus = HTTPStatus.OK) -> list[Line]: ...
 
     @quorate.reads
     def pair(self, value: int | None, other: float = 0) -> int: ...
@@ -45,7 +58,7 @@ class Recorder:
 
 @pytest.mark.parametrize(
     ("cls", "name"),
-    [*((Sample, name) for name in ("empty", "anything", "choice", "pair")), (Box[Decimal], "swap")],
+    [*((Sample, name) for name in ("empty", "anything", "choice", "price", "typed", "pair")), (Box[Decimal], "swap")],
 )
 def test_a_stub_agrees_with_the_general_path(cls, name):
     def outcome(value, count, named, uses_stub):

@@ -35,11 +35,12 @@ from quorate.objects.exceptions import read_exception
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.lock_queues import TICKET, WAIT
 from quorate.objects.methods import Method
-from quorate.objects.stubs import NO_SCALAR, Stub
+from quorate.objects.stubs import Stub
 from quorate.objects.tracebacks import LocalAnswer, format_frames
 from quorate.objects.values import codec
 from quorate.objects.values.hints import classes_of, type_of
 from quorate.objects.values.scopes import OpenScope, Scope
+from quorate.objects.values.typed import UNHANDLED
 
 _Class = TypeVar("_Class")
 _Parameters = ParamSpec("_Parameters")
@@ -386,7 +387,7 @@ def _remote(stub: Stub) -> Callable[..., Any]:
         opened, encoded, answer = self.__dict__[_OPENED], stub.write_arguments(arguments, named), None
         if not _without_types:
             answer = await opened.cluster.ask_later(stub.operation(opened.name, encoded), method.only_reads)
-            if (result := stub.read_scalar(answer)) is not NO_SCALAR:
+            if (result := stub.read_result(answer)) is not UNHANDLED:
                 return result
         return (await perform_later((Pending(opened, method, encoded),), opened.cluster.ask_later, answer))[0]
 
@@ -394,7 +395,7 @@ def _remote(stub: Stub) -> Callable[..., Any]:
         opened, encoded, answer = self.__dict__[_OPENED], stub.write_arguments(arguments, named), None
         if not _without_types:
             answer = opened.cluster.ask(stub.operation(opened.name, encoded), method.only_reads)
-            if (result := stub.read_scalar(answer)) is not NO_SCALAR:
+            if (result := stub.read_result(answer)) is not UNHANDLED:
                 return result
         return perform((Pending(opened, method, encoded),), opened.cluster.ask, answer)[0]
 

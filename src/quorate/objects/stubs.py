@@ -1,22 +1,25 @@
-"""What a client prepares once for each method, so that a call with scalar values skips the general codec."""
+"""What a client prepares once for each method, so that a call with usual values skips the general codec."""
 
 from __future__ import annotations
 
+from functools import cached_property
 from operator import contains
 from typing import Any, Final, Literal
 
 import msgspec
 
-from quorate.objects.calls import WITH_TYPES, encode_plain
+from quorate.objects.calls import WITH_TYPES, ReturnedWithTypes, encode_plain
 from quorate.objects.methods import Method
 from quorate.objects.values.hints import ANY
 from quorate.objects.values.scopes import Scope
+from quorate.objects.values.typed import UNHANDLED, TypedCodec, compile_fields, compile_value
 
-NO_SCALAR: Final = object()
 _SCALARS: Final = frozenset({type(None), bool, int, str, bytes})
 """No `float`: the codec normalises NaN."""
 _decode_scalar: Final = msgspec.msgpack.Decoder(tuple[Literal[2], tuple[bool | int | float | str | None]]).decode
 """Decodes a `ReturnedWithTypes`. msgspec allows no `bytes` beside `str`."""
+_RETURNED: Final = encode_plain(ReturnedWithTypes([msgspec.Raw(b"\xc0")]))[:-1]
+"""What precedes the result in an answer."""
 
 
 class Stub:
@@ -30,6 +33,10 @@ class Stub:
         self._scalars = [_SCALARS if one is ANY else _SCALARS & one.exact for one in method.types.values()]
         self._count = None if method.is_decorated else len(method.types)
 
+    @cached_property
+    def _codecs(self) -> tuple[TypedCodec, TypedCodec]:
+        return compile_fields(self.method.types, self._scope), compile_value(self.method.returns, self._scope)
+
     def write_arguments(self, arguments: tuple[Any, ...], named: dict[str, Any]) -> bytes:
         """The same bytes or error as from `Method.write_arguments`."""
         method = self.method
@@ -38,15 +45,18 @@ class Stub:
                 return encode_plain(dict(zip(method.types, arguments, strict=True)) if arguments else {})
             except (OverflowError, UnicodeEncodeError):
                 pass  # the codec has forms for large numbers and lone surrogates
-        return method.write_arguments(method.bind(arguments, named), self._scope)
+        bound = method.bind(arguments, named)
+        return self._codecs[0].write(bound) or method.write_arguments(bound, self._scope)
 
     def operation(self, name: str, arguments: bytes) -> bytes:
         """The operation that calls the method on the object *name*."""
         return encode_plain((WITH_TYPES, (self._class_name, name, self.method.name, msgspec.Raw(arguments))))
 
-    def read_scalar(self, answer: bytes) -> Any:
-        """The result in an answer, or `NO_SCALAR` if it needs the general codec."""
+    def read_result(self, answer: bytes) -> Any:
+        """The result in an answer, or `UNHANDLED` if it needs the general codec."""
+        if self._is_generic or not answer.startswith(_RETURNED):
+            return UNHANDLED
         try:
-            return NO_SCALAR if self._is_generic else _decode_scalar(answer)[1][0]
+            return _decode_scalar(answer)[1][0]
         except (msgspec.DecodeError, UnicodeDecodeError):
-            return NO_SCALAR
+            return self._codecs[1].read(answer[len(_RETURNED) :])
