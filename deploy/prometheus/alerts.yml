@@ -125,6 +125,27 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The cluster's time is ahead of the clocks: check them, then run `quorate reset-time`"}
 
+      - alert: QuorateEvidence
+        # A replica may lie about this, so the alert names nobody. The command checks the evidence.
+        expr: max by (cluster_id) (quorate_evidence) > 0
+        labels: {severity: warning}
+        annotations: {summary: "A replica keeps evidence of a lie: run `quorate evidence list`"}
+
+      - alert: QuorateReplicaRefused
+        # More than f replicas have to say so.
+        expr: >-
+          count by (cluster_id, peer) (quorate_peer_refused == 1) * 3
+          > on (cluster_id) group_left max by (cluster_id) (quorate_replicas) - 1
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "Several replicas refuse the messages of replica {{ $labels.peer }}"}
+
+      - alert: QuorateReplicaOutvoted
+        expr: sum by (cluster_id, peer) (increase(quorate_gateway_outvoted_total[1h])) > 2
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "Gateways outvote the answers of replica {{ $labels.peer }}"}
+
       - alert: QuorateCertificateEnds
         expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         labels: {severity: warning}

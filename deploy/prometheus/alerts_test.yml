@@ -273,3 +273,30 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "warning", cluster_id: "a"}
             exp_annotations: {summary: "The cluster's time is ahead of the clocks: check them, then run `quorate reset-time`"}
+
+  - name: replica 3 lies, and accuses replica 0
+    interval: 1m
+    input_series:
+      - {series: 'quorate_replicas{cluster_id="a",replica="0"}', values: 4x10}
+      - {series: 'quorate_evidence{cluster_id="a",replica="0"}', values: 1x10}
+      - {series: 'quorate_peer_refused{cluster_id="a",replica="0",peer="3"}', values: 1x10}
+      - {series: 'quorate_peer_refused{cluster_id="a",replica="1",peer="3"}', values: 1x10}
+      - {series: 'quorate_peer_refused{cluster_id="a",replica="3",peer="0"}', values: 1x10}
+      - {series: 'quorate_gateway_outvoted_total{cluster_id="a",protocol="redis",peer="3"}', values: 0+5x10}
+      - {series: 'quorate_gateway_outvoted_total{cluster_id="a",protocol="redis",peer="0"}', values: 0x10}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: QuorateEvidence
+        exp_alerts:
+          - exp_labels: {severity: "warning", cluster_id: "a"}
+            exp_annotations: {summary: "A replica keeps evidence of a lie: run `quorate evidence list`"}
+      - eval_time: 6m
+        alertname: QuorateReplicaRefused
+        exp_alerts:
+          - exp_labels: {severity: "warning", cluster_id: "a", peer: "3"}
+            exp_annotations: {summary: "Several replicas refuse the messages of replica 3"}
+      - eval_time: 6m
+        alertname: QuorateReplicaOutvoted
+        exp_alerts:
+          - exp_labels: {severity: "warning", cluster_id: "a", peer: "3"}
+            exp_annotations: {summary: "Gateways outvote the answers of replica 3"}

@@ -21,7 +21,7 @@ from quorate.auth.keys import Half, KeyPair, PublicKey, session_key
 from quorate.config import ClusterConfiguration, Settings
 from quorate.errors import AuthenticationFailed, ConfigurationError, MalformedMessage, QuorateError
 from quorate.messages.codec import Envelope, decode, decode_envelope, encode, encode_envelope
-from quorate.messages.proofs import Attest
+from quorate.messages.proofs import Attest, Complaint, FetchEvidence
 from quorate.messages.protocol import (
     BackupPieces,
     Batches,
@@ -108,6 +108,8 @@ def test_every_type_has_a_scheme() -> None:
         Await,
         ReadReply,
         Attest,
+        FetchEvidence,
+        Complaint,
     }
     assert policy_of(configuration_of(4, MACS))[Request] is Scheme.VECTOR
 

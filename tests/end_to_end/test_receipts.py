@@ -8,12 +8,15 @@ import sys
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 import quorate
 from end_to_end import format_3
+from quorate.cli.main import cli
 from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
 from quorate.redis.tools import redis_operation
+from support.deadlines import scaled
 from support.members import done
 from support.old_formats import move_to_free_ports
 
@@ -71,6 +74,9 @@ def test_calls_of_methods_also_while_a_replica_is_dead(start_cluster):
         with pytest.raises(TypeError, match=r"quorate\.call"):
             client.with_receipt(till.add)
 
+    assert done("objects", "call", keys, "Till", "a", "add", "2", "--receipt", "add.json") == "10\n"
+    assert 'Till("a").add(2)\n  result     10\n' in done("receipt", "verify", "add.json", "--keys", keys)
+
     async def many():
         async with quorate.connect(keys) as client:
             call = quorate.call(client.open(till_class, "b").add, 1)
@@ -82,6 +88,17 @@ def test_calls_of_methods_also_while_a_replica_is_dead(start_cluster):
     assert [(total, proved(receipt).result) for total, receipt in answers] == [(n, str(n)) for n in range(1, 151)]
     numbers = [receipt.sequence_number for _, receipt in answers]
     assert numbers == sorted(numbers)
+
+
+def test_a_call_that_nobody_signs_for_still_has_its_result(start_cluster, monkeypatch):
+    cluster = start_cluster("--service", "objects", "--replicas", "1", with_redis=False).wait_until_up()
+    monkeypatch.setattr("quorate.client.receipts.Receipts.receive", lambda self, answer: None)  # they are lost
+    with quorate.connect_sync(cluster.directory) as client, pytest.raises(quorate.NoReceipt, match="in time") as raised:
+        client.with_receipt(quorate.call(client.open(quorate.Counter, "n").add, 5), timeout=scaled(1))
+    assert raised.value.result == 5
+    words = ["objects", "call", str(cluster.directory), "quorate.Counter", "n", "add", "1", "--receipt", "n.json"]
+    called = CliRunner().invoke(cli, [*words, "--timeout", str(scaled(1))])
+    assert (called.exit_code, called.stdout, Path("n.json").exists()) == (6, "6\n", False), called.stderr
 
 
 def test_receipts_verify_after_all_members_were_replaced(start_cluster):

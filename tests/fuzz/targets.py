@@ -31,6 +31,7 @@ TARGETS: dict[str, Callable[[bytes], object]] = {
     "replica-file": folders.replica_file,
     "key-file": folders.key_file,
     "backup": backups.backup,
+    "evidence": proofs.evidence,
     "receipt": proofs.receipt,
 }
 CORPUS = Path(__file__).parent / "corpus"

@@ -21,8 +21,9 @@ from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.messages.codec import Envelope, encode, encode_envelope
 from quorate.messages.protocol import Checkpoint, Commit
 from quorate.monitor.bundle import events_in
-from quorate.monitor.doctor import REFUSALS_USUAL, Evidence, Trial, examine
+from quorate.monitor.doctor import Evidence, Trial, examine
 from quorate.net.handshake import Peer
+from quorate.proofs.observations import REFUSALS_USUAL
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.disk.durability import storage_of
 from quorate.runtime.lifetime import hold_folder, mark_started

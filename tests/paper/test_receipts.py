@@ -8,14 +8,18 @@ from msgspec.structs import replace
 
 import quorate
 from quorate.client.receipts import Receipts
-from quorate.client.silence import Reach
 from quorate.core.state import Mode
 from quorate.messages.proofs import Attest, Attestation, Declined
-from quorate.messages.protocol import Commit, Request
+from quorate.messages.protocol import Commit, Inspection, Prepare, PrePrepare, Request
 from quorate.proofs import notary
 from quorate.proofs.verification import verify
+from support.core.compiled import BOTH_RULES
 from support.core.group import Group, key_pair
 from support.proofs import with_members
+
+
+def is_vote_in_view_0(message):
+    return isinstance(message, Prepare | Commit) and message.view == 0
 
 
 class Office:
@@ -38,25 +42,24 @@ class Office:
         question = Attest(self.client_id, nonce, session or self.session, timestamp)
         return self.notaries[replica].ask("link", question, self.group.now)
 
-    async def fetch(self, replica, question):
+    def send(self, replica, question):
         """In the place of the links."""
         answer = self.change(replica, self.notaries[replica].ask("link", question, self.group.now))
-        if answer is None:
-            await asyncio.Future()
-        return msgspec.msgpack.encode(answer)
+        if answer is not None:
+            self.receipts.receive(Inspection(question.nonce, msgspec.msgpack.encode(answer), replica))
 
-    def collect(self, operation=b"add 5", seconds=None):
+    def collect(self, operation=b"add 5", last_signers=()):
         async def run():
-            self.receipts = Receipts(self.group.configuration, None, None, self, lambda: Reach(4, 4, 3))
-            request = Request(self.client_id, self.session, 1, (operation,))
-            deadline = None if seconds is None else asyncio.get_running_loop().time() + seconds
-            return await self.receipts._collect(request, b"5", deadline)
+            self.receipts = Receipts(self.group.configuration, None, self, None)
+            self.receipts._last_signers = set(last_signers)
+            return await self.receipts.collect(Request(self.client_id, self.session, 1, (operation,)), b"5", 0)
 
         return verify(asyncio.run(run()).to_bytes(), self.group.configuration)
 
 
-def test_proof_1_a_tentative_execution_is_signed_once_it_commits():
-    office = Office(holds_commits=True)
+@BOTH_RULES
+def test_proof_1_a_tentative_execution_is_signed_once_it_commits(rules):
+    office = Office(holds_commits=True, rules=rules)
     group = office.group
     assert all(group.core(one).tentative is not None for one in range(4))
     assert [office.ask(one) for one in range(4)] == [None] * 4
@@ -73,6 +76,24 @@ def test_proof_1_what_does_not_commit_is_never_signed():
     office = Office(reaches=lambda sender, receiver, message: not isinstance(message, Commit))
     assert office.ask() is None
     assert [answer for *_, answer in office.notaries[0].settle(office.group.now + notary.PATIENCE)] == [Declined.LATER]
+
+
+@BOTH_RULES
+def test_proof_1_what_a_new_view_has_undone_is_never_signed(rules):
+    """The request prepares at replica 3 alone. The next view gives its number to another batch."""
+    office = Office(
+        reaches=lambda sender, receiver, message: isinstance(message, PrePrepare) or receiver == 3, rules=rules
+    )
+    group = office.group
+    assert office.ask(3) is None
+    group.reaches = lambda sender, receiver, message: 3 not in (sender, receiver) and not is_vote_in_view_0(message)
+    group.advance(5000)
+    group.reaches = lambda sender, receiver, message: True
+    group.advance(3000)
+    assert "tentative-undone" in [trace.event for trace in group.traces[3]]
+    assert group.replicas[3].last_executed >= 2
+    assert [answer for *_, answer in office.notaries[3].settle(group.now)] == [Declined.LATER]
+    assert office.ask(3).time == office.ask(1).time
 
 
 def test_proof_1_only_the_last_request_of_an_open_session_is_signed():
@@ -135,17 +156,16 @@ def test_proof_2_few_questions_wait(monkeypatch):
 def test_proof_3_f_liars_do_not_prevent_a_receipt(lie):
     office = Office()
     office.change = lambda replica, answer: lie(answer) if replica == 0 else answer
-    proved = office.collect()
+    proved = office.collect(last_signers=(0, 1, 2))
     assert (proved.call, proved.result) == ("add 5", "5")
     assert set(proved.signers) == {key_pair(number).public_key.hex() for number in (2, 3, 4)}
 
 
-@pytest.mark.parametrize(("answer", "why"), [(Declined.GONE, "session was closed"), (Declined.LATER, "in time")])
-def test_proof_3_without_a_quorum_the_error_has_the_result(answer, why):
+def test_proof_3_without_a_quorum_the_error_has_the_result():
     office = Office()
-    office.change = lambda replica, true: answer if replica < 2 else true
-    with pytest.raises(quorate.NoReceipt, match=f"was executed.*{why}") as raised:
-        office.collect(seconds=0.05 if answer == Declined.LATER else None)
+    office.change = lambda replica, true: Declined.GONE if replica < 2 else true
+    with pytest.raises(quorate.NoReceipt, match=r"was executed.*session was closed") as raised:
+        office.collect()
     assert raised.value.result == b"5"
 
 

@@ -55,7 +55,10 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files": {"files.protocol", "services"},
     "files.protocol": set(),
     "files.engine": {"core", "files.protocol", "services", "store"},
-    "proofs": {"auth", "config", "core", "errors", "folders", "messages", "objects", "services", "wording"},
+    "proofs": {
+        *("auth", "config", "core", "errors", "folder_sync", "folders", "messages", "objects", "services"),
+        "wording",
+    },
     "client": {
         *("auth", "config", "core", "errors", "folders", "messages", "native", "net", "objects", "proofs"),
         "service_import",
@@ -77,6 +80,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         "gateways",
         "messages",
         "net",
+        "proofs",
         "runtime",
         "storage",
     },
@@ -87,12 +91,12 @@ MAY_IMPORT: dict[str, set[str]] = {
     "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},
     "lab.sim": {
         *("auth", "client", "compiled_replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
-        *("backup", "lab.sites", "net", "services", "state", "storage", "store"),
+        *("backup", "lab.sites", "net", "proofs", "services", "state", "storage", "store"),
     },
     "lab.run_file": {"core", "errors", "lab.sim", "messages"},
     "lab.page": {
         *("config", "core", "errors", "generals", "lab.adversary", "lab.attack", "lab.run_file", "lab.sim"),
-        *("client", "local", "messages"),
+        *("client", "local", "messages", "proofs"),
     },
     "lab.small_worlds": {"config", "core", "errors", "lab.sim", "messages"},
     "lab.twins": {"auth", "config", "core", "errors", "lab.sim", "messages"},
@@ -203,7 +207,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "files.engine": CORE_PORTS,
     "client": {*CORE_PORTS, "estimates"},
     "objects": CORE_PORTS,
-    "proofs": {*CORE_PORTS, "attestation"},
+    "proofs": {*CORE_PORTS, "attestation", "new_view"},
     "admin": {*CORE_PORTS, "agreed_time"},
     "cli": CORE_PORTS,
     "monitor": {*CORE_PORTS, "agreed_time"},

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hypothesis import strategies as st
 
-from quorate.messages.proofs import Attest
+from quorate.messages.proofs import Attest, Complaint, FetchEvidence
 from quorate.messages.protocol import (
     BackupPieces,
     Batch,
@@ -78,6 +78,8 @@ OF_TYPE: dict[type, st.SearchStrategy[Message]] = {
     Batches: st.builds(Batches, replicas),
     Inspect: st.builds(Inspect, digests, naturals),
     Attest: st.builds(Attest, digests, naturals, naturals, naturals),
+    FetchEvidence: st.builds(FetchEvidence, digests, naturals, st.text("a1-", min_size=1, max_size=80), st.just(7)),
+    Complaint: st.builds(Complaint, digests, replicas),
     Inspection: st.builds(Inspection, naturals, texts, replicas),
     FetchState: st.builds(FetchState, naturals, many(paths), replicas),
     StatePieces: st.builds(StatePieces, naturals, many(paths), replicas),

@@ -1,4 +1,4 @@
-"""Receipts and chains of configurations, made with known keys and without a cluster."""
+"""Receipts, evidence and chains of configurations, made with known keys and without a cluster."""
 
 from msgspec.structs import replace
 
@@ -6,7 +6,15 @@ from quorate.auth.newcomer import authenticator_of
 from quorate.config import Member, stated_settings
 from quorate.messages.codec import encode
 from quorate.messages.members import Membership, Transition, encode_members
-from quorate.messages.protocol import NewConfiguration, Request
+from quorate.messages.protocol import (
+    CheckpointClaim,
+    NewConfiguration,
+    PreparedClaim,
+    PrePreparedClaim,
+    Request,
+    ViewChange,
+)
+from quorate.proofs.evidence import Evidence
 from quorate.proofs.receipt import Claim, Receipt, Signed, digests_of, statement
 from support.core.group import key_pair
 
@@ -36,3 +44,24 @@ def receipt_of(configuration, operation=b"add 5", result=b"5", signers=(0, 1, 2)
     said = statement(configuration.voting_domain(), request, sequence_number, TIME, reply)
     signatures = tuple(Signed(one, key_of(configuration, one).sign(said)) for one in signers)
     return Receipt(configuration, Claim(payload, result, sequence_number, TIME, signatures)).to_bytes()
+
+
+START = CheckpointClaim(0, bytes(32))
+
+
+def sealed(configuration, message, attachments=()):
+    """The frame, with the key of the replica that the message names."""
+    return authenticator_of(key_of(configuration, message.replica), configuration).seal(message, attachments)
+
+
+def view_change(replica, view=1, prepared=(), epoch=0):
+    """Each of the *prepared* numbers has a digest of its own."""
+    claims = [(number, bytes([number]) * 32, 0) for number in prepared]
+    in_p, in_q = (tuple(kind(*claim) for claim in claims) for kind in (PreparedClaim, PrePreparedClaim))
+    return ViewChange(view, 0, (START,), in_p, in_q, replica, epoch)
+
+
+def evidence_of(configuration, *messages):
+    """The file, whatever the messages prove."""
+    frames = tuple(one if isinstance(one, bytes) else sealed(configuration, one) for one in messages)
+    return Evidence(configuration, None, frames).to_bytes()

@@ -27,7 +27,7 @@ from quorate.core.ports import Opened
 from quorate.errors import AuthenticationFailed
 from quorate.messages.codec import Envelope, decode, decode_envelope, encode, encode_envelope
 from quorate.messages.digests import request_digest
-from quorate.messages.proofs import Attest
+from quorate.messages.proofs import Attest, Complaint, FetchEvidence, ForProofs
 from quorate.messages.protocol import (
     BackupPieces,
     Batches,
@@ -77,9 +77,9 @@ VERIFIED_MAX: Final = 4096
 
 Check = Callable[[Any, Envelope], bool]
 """Checks whether an envelope's authentication is that of the sender whom the message names."""
-Question = Inspect | FetchBackup | Attest
+Question = Inspect | FetchBackup | ForProofs
 """What a client sends to one replica."""
-_FROM_CLIENTS: Final = frozenset({Inspect, FetchBackup, Read, Await, Attest})
+_FROM_CLIENTS: Final = frozenset({Inspect, FetchBackup, Read, Await, Attest, FetchEvidence, Complaint})
 _TO_CLIENTS: Final = (Reply, ReadReply, BackupPieces)
 """Those that name the client whom they are for."""
 
@@ -90,6 +90,10 @@ class WrongSessionKey(AuthenticationFailed):
     def __init__(self, unverified: Message) -> None:
         super().__init__(f"{type(unverified).__name__} is not authentic")
         self.unverified = unverified
+
+
+class WrongRequestMac(AuthenticationFailed):
+    """The MAC of a request does not match. It may have matched at a replica that has passed the request on."""
 
 
 class Scheme(Enum):
@@ -134,6 +138,8 @@ def policy_of(configuration: ClusterConfiguration) -> dict[type, Scheme]:
         Await: Scheme.VECTOR,
         ReadReply: Scheme.SINGLE,
         Attest: Scheme.SINGLE,
+        FetchEvidence: Scheme.SINGLE,
+        Complaint: Scheme.SINGLE,
     }
 
 
@@ -334,7 +340,8 @@ class ReplicaAuthenticator:
         if type(message) is Request:
             digest = digest or request_digest(envelope.payload)
             if not self._is_clients_request(message, envelope, digest):
-                raise AuthenticationFailed("Request is not authentic")
+                error = AuthenticationFailed if self.is_signed_request(frame) else WrongRequestMac
+                raise error("Request is not authentic")
             return Opened(message, envelope, frame, digest, _digest_mark(envelope.authentication) is not None)
         if not self._checks[type(message)](message, envelope):
             if not self.is_signed(message) and type(message) not in _FROM_CLIENTS:
@@ -449,6 +456,7 @@ class RequestForms:
         self._has_macs = has_macs
         self.uses_digests = state_format >= features.REQUEST_DIGESTS
         self.has_lasting_sessions = state_format >= features.LASTING_SESSIONS
+        self.may_complain = state_format >= features.COMPLAINTS
         self.when_costly: Callable[[], None] | None = None
         """Called when a request would be cheaper in a newer state format."""
 

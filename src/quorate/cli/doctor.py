@@ -38,6 +38,7 @@ from quorate.monitor.doctor import Check, Evidence, Finding, Trial, examine
 from quorate.monitor.folders import look_into, stuck_calls
 from quorate.monitor.health import Health, assess
 from quorate.monitor.survey import survey
+from quorate.monitor.suspects import Gathered, gather
 from quorate.runtime.health.monitors import LEFT_OUT, without_data
 from quorate.wording import printable
 
@@ -76,7 +77,7 @@ _TIMEOUTS_TO_ORDER: Final = 4
 def doctor(
     directory: Path, backup: Path | None, bundle: Path | None, logs: tuple[Path, ...], as_json: bool, timeout: float
 ) -> None:
-    """Examine the cluster in DIRECTORY: answer twelve questions with yes, no or unknown, and say what to do.
+    """Examine the cluster in DIRECTORY: answer fourteen questions with yes, no or unknown, and say what to do.
 
     DIRECTORY is the cluster's folder or a client's. With an administrator's key, doctor tests ordering with one empty
     operation. If a replica does not answer and its folder is in DIRECTORY, it reads that folder, and changes nothing
@@ -114,7 +115,7 @@ def _gather(directory: Path, backup: Path | None, timeout: float) -> Evidence:
     restorable = _try_backup(backup, directory)
     own = key_pair.public_key.hex()
     is_administrator = any(client.administrator for client in configuration.clients if client.public_key == own)
-    configuration, answers, diverged, ordering = asyncio.run(_ask(directory, is_administrator, timeout))
+    configuration, answers, diverged, ordering, proofs = asyncio.run(_ask(directory, is_administrator, timeout))
     folders = {
         replica_id: look_into(folder, configuration, ask_passphrase)
         for replica_id, answer in enumerate(answers)
@@ -122,18 +123,19 @@ def _gather(directory: Path, backup: Path | None, timeout: float) -> Evidence:
     }
     ending = own_certificate(directory, key_pair, configuration)
     calls, stuck = [one.with_remedy(directory) for one in diverged], stuck_calls(directory, configuration, folders)
-    return Evidence(configuration, answers, ordering, restorable, folders, ending, calls, stuck)
+    return Evidence(configuration, answers, ordering, restorable, folders, ending, calls, stuck, proofs, own)
 
 
 async def _ask(
     directory: Path, is_administrator: bool, timeout: float
-) -> tuple[ClusterConfiguration, list[Answer | NoAnswer], list[Divergence], Trial]:
+) -> tuple[ClusterConfiguration, list[Answer | NoAnswer], list[Divergence], Trial, Gathered]:
     async with connect(directory, wait_seconds=0) as client:
         answers = await survey(client, timeout)
         configuration = client.configuration
         diverged = await name_calls(client, compare_answers(answers), timeout)
-    report = assess(configuration, answers)
-    return configuration, answers, diverged, await _try_if_possible(directory, report, is_administrator, timeout)
+        proofs = await gather(client, directory, answers, timeout)
+    ordering = await _try_if_possible(directory, assess(configuration, answers), is_administrator, timeout)
+    return configuration, answers, diverged, ordering, proofs
 
 
 async def _try_if_possible(directory: Path, report: Health, is_administrator: bool, timeout: float) -> Trial:

@@ -85,6 +85,7 @@ GROUPS: Final = {
         "proposal": _Command("quorate.cli.proposals:proposal", "Require approvals; list, approve and withdraw."),
         "audit": _Command("quorate.cli.proposals:audit", "Show which administrators have changed what."),
         "receipt": _Command("quorate.cli.receipt:receipt", "Check the receipt of an operation, without a cluster."),
+        "evidence": _Command("quorate.cli.evidence:evidence", "Gather and check evidence that a replica has lied."),
         "endorse": _Command("quorate.cli.founding:endorse", "Sign for the successor of a cluster that is lost."),
     },
     "Back it up": {

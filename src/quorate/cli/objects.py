@@ -17,6 +17,7 @@ from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import Seconds, json_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.proofs import Answered, invoke_with_receipt, receipt_option
 from quorate.client.aio import AsyncClient, connect
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, Returned, decode_answer, encode_plain
@@ -134,11 +135,19 @@ def show(directory: Path, kind: str, name: str, timeout: float, as_json: bool, *
 @click.argument("name")
 @click.argument("method")
 @click.argument("arguments", nargs=-1)
+@receipt_option
 @_timeout_option
 @json_option
 @passphrase_option
 def call(
-    directory: Path, kind: str, name: str, method: str, arguments: Sequence[str], timeout: float, as_json: bool
+    directory: Path,
+    kind: str,
+    name: str,
+    method: str,
+    arguments: Sequence[str],
+    receipt: Path | None,
+    timeout: float,
+    as_json: bool,
 ) -> None:
     """Call a method once, and print its result.
 
@@ -149,15 +158,17 @@ def call(
     Example:  quorate objects call shop Event concert hold 2 buyer=alice
 
     Exit codes: 0 the method returned; 1 it raised, or the request was refused or timed out; 2 an argument or DIRECTORY
-    is wrong.
+    is wrong; 6 it returned, and has no receipt.
     """
     if not name:
         raise ConfigurationError("NAME is empty: name an object")
-    result = _send(directory, timeout, as_json, _call(kind, name, method, {WORDS: list(map(_parse, arguments))}))
+    answered = _invoke(directory, timeout, _call(kind, name, method, {WORDS: list(map(_parse, arguments))}), receipt)
+    result = _result_of(answered, as_json)
     if as_json:
         print_json({"result": as_json_value(result)})
     else:
         say(as_text(result))
+    answered.exit_if_receipt_is_missing()
 
 
 def _parse(word: str) -> tuple[str | None, str, Any]:
@@ -179,18 +190,26 @@ def _call(kind: str, name: str, method: str, arguments: dict[str, Any]) -> bytes
 
 def _send(directory: Path, timeout: float, as_json: bool, operation: bytes) -> Any:
     """The result of an operation."""
+    return _result_of(_invoke(directory, timeout, operation), as_json)
+
+
+def _invoke(directory: Path, timeout: float, operation: bytes, receipt: Path | None = None) -> Answered:
     _, configuration = load_requester(directory, ask_passphrase)
     if not has_classes(configuration.service):
         raise ConfigurationError(f"{configuration.service} has no replicated classes: use `quorate invoke`")
 
-    async def invoke() -> object:
+    async def invoke() -> Answered:
         async with connect(directory, wait_seconds=timeout) as client:
-            answer = decode_answer(await client.invoke(operation, timeout))
-            if not isinstance(answer, Returned) and await _has_older_format(client, timeout):
+            answered = await invoke_with_receipt(client, operation, timeout, receipt)
+            if not isinstance(decode_answer(answered.result), Returned) and await _has_older_format(client, timeout):
                 raise RequestFailed("this command needs state format 4: run `quorate upgrade`")
-            return answer
+            return answered
 
-    answer = asyncio.run(invoke())
+    return asyncio.run(invoke())
+
+
+def _result_of(answered: Answered, as_json: bool) -> Any:
+    answer = decode_answer(answered.result)
     if isinstance(answer, RaisedWithFrames):
         _fail(answer, as_json)
     assert isinstance(answer, Returned)

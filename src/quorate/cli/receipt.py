@@ -23,7 +23,7 @@ from quorate.proofs.trust import configuration_in
 def receipt() -> None:
     """Check receipts: a quorum's signatures of an operation and its result.
 
-    `quorate invoke` writes one with --receipt FILE.
+    `quorate invoke` and `quorate objects call` write one with --receipt FILE.
 
     \b
     Example:  quorate receipt verify bid.json --keys cluster.toml

@@ -7,7 +7,6 @@ from collections import Counter
 from collections.abc import Callable
 from typing import TypeVar
 
-from quorate.client.session import Session
 from quorate.client.solo import SoloSession
 from quorate.errors import AwaitsApproval, PermissionDenied, RequestFailed
 from quorate.messages.access import (
@@ -51,9 +50,8 @@ class Administration:
 
     Where several administrators have to agree, a change raises AwaitsApproval until enough have asked for it."""
 
-    def __init__(self, make_session: Callable[[], Session], send: Callable[[int, bytes], bool]) -> None:
+    def __init__(self, make_session: Callable[[], SoloSession]) -> None:
         self._make_session = make_session
-        self._send = send
         self._solo: SoloSession | None = None
         self._turn = asyncio.Lock()
 
@@ -150,7 +148,7 @@ class Administration:
 
     async def _execute(self, operation: AccessOperation) -> AccessResult:
         async with self._turn:
-            solo = self._solo = SoloSession(self._make_session(), self._send)
+            solo = self._solo = self._make_session()
             try:
                 solo.session.administer((encode_access(operation),), microseconds_now())
                 results = (await solo.complete()).results

@@ -44,6 +44,7 @@ from quorate.errors import AuthenticationFailed, MalformedMessage, RequestRefuse
 from quorate.errors import ClusterUnreachable as ClusterUnreachable
 from quorate.folders.folder import client_folder_of, is_behind, load_client
 from quorate.messages.codec import decode, decode_envelope
+from quorate.messages.proofs import Complaint
 from quorate.messages.protocol import SEPARATE_BYTES, BackupPieces, Inspection, Reply
 from quorate.messages.reads import ADVICE_NONCE, ReadReply
 from quorate.messages.tree import Path
@@ -105,12 +106,12 @@ class AsyncClient:
         self.inspections = Inspections(self._authenticator, self._replicas)
         self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self.inspections.ask)
         self._backups = BackupQuestions(self._authenticator, self._replicas)
-        self.access: Final = Administration(self._make_session, self._replicas.send)
+        self.access: Final = Administration(self._make_solo_session)
         """The access table, for administrators. `quorate client` changes it through this."""
         self._mailbox = self._make_mailbox()
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
-        self._receipts = Receipts(configuration, self._make_session, send, self.inspections, reach)
+        self._receipts = Receipts(configuration, self._make_solo_session, self.inspections, reach)
         reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS), self._pacing)
         self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self.inspections.ask)
         self._single_reads = SingleReads(self._authenticator, send)
@@ -349,6 +350,12 @@ class AsyncClient:
         """Whether the replicas find this connection heavy beside others."""
         return self._coalescer.advice.limit(microseconds_now()) is not None
 
+    @property
+    def outvoted(self) -> dict[int, int]:
+        """By replica how often a quorum has outvoted its answer, in this configuration. Four requests a second are
+        looked at."""
+        return dict(self._coalescer.audit.counts)
+
     def bulk(self) -> AsyncClient:
         """A second connection for heavy work, so that the replicas throttle that without delaying this one. The first
         call opens it, and it closes with this client. While it reaches fewer replicas, this client is returned."""
@@ -435,8 +442,20 @@ class AsyncClient:
             self._authenticator, self.configuration, first_opening, first_timestamp, OPENING_TICKS, self._pacing
         )
 
+    def _make_solo_session(self) -> SoloSession:
+        return SoloSession(self._make_session(), self._replicas.send)
+
     def _solo_sessions(self) -> list[SoloSession]:
         return self.access.sessions + self._receipts.sessions
+
+    def _complain(self, outvoted: set[int]) -> None:
+        """Tell the replicas, so that `quorate doctor` hears of it. Those of older state formats may not understand."""
+        forms = self._authenticator.forms
+        if outvoted and not forms.may_complain and forms.when_costly is not None:
+            forms.when_costly()  # it finds out whether the cluster was upgraded
+        for accused in outvoted if forms.may_complain else ():
+            for replica_id in self.connected:
+                self.inspections.send(replica_id, Complaint(self._authenticator.client_id, accused))
 
     def _refused(self, reason: str | None) -> None:
         self._coalescer.refuse(reason)
@@ -490,6 +509,9 @@ class AsyncClient:
         envelope = decode_envelope(frame)
         message = decode(envelope.payload)
         if isinstance(message, Reply):
+            if self._coalescer.audit.awaits(message):
+                self._authenticator.open(frame)
+                self._complain(self._coalescer.audit.receive(message))
             if self._coalescer.awaits(message):
                 verified = self._authenticator.open(frame)
                 assert isinstance(verified, Reply)
@@ -506,10 +528,11 @@ class AsyncClient:
                     self._authenticator.open(frame)
                     asker.receive(message)
                     break
-        elif isinstance(message, Inspection) and self.inspections.awaits(message):
-            verified = self._authenticator.open(frame)
-            assert isinstance(verified, Inspection)
-            self.inspections.receive(verified)
+        elif isinstance(message, Inspection):
+            for inquirer in (self.inspections, self._receipts):
+                if inquirer.awaits(message):
+                    self._authenticator.open(frame)
+                    inquirer.receive(message)
         elif isinstance(message, BackupPieces) and self._backups.awaits(message):
             self._authenticator.open(frame)
             self._backups.receive(message, envelope.attachments)

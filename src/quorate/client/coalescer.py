@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from quorate.client.advice import Advice
+from quorate.client.audit import Audit
 from quorate.client.gathering import Gathering
 from quorate.client.operation_queue import append_if_it_fits, moved_to, offer, queue_of
 from quorate.client.session import Completed, Failed, SendRequest, Session
@@ -111,6 +112,7 @@ class Coalescer:
         Returns False if it is for `submit`."""
         self._dispatch_handle: asyncio.Handle | None = None
         self.advice = Advice(configuration.replica_count)
+        self.audit = Audit(configuration.replica_count, microseconds_now())
         self._gathering = Gathering()
         self._do_writes_wait = False
         self._moved_at = 0
@@ -252,6 +254,7 @@ class Coalescer:
         """Go on in a later configuration. `recall` comes before, with the keys of the earlier one."""
         self._mailbox, self._refusal = mailbox, None
         self.advice = Advice(configuration.replica_count)
+        self.audit = Audit(configuration.replica_count, microseconds_now())
         self._sessions_max = configuration.settings.sessions_per_client
         self._queue = moved_to(queue_of(configuration, self._limits), self._queue)
         self.put = self._queue.put
@@ -313,12 +316,21 @@ class Coalescer:
             self._settle(lane, now)
             return
         lane.number = loan.request[0]
+        if now >= self.audit.next_at:
+            self._begin_audit(lane.number, loan.request[1], now)
         if self.launch(*loan, lane.carried):
             self._alarm.set(lane.session.next_deadline())
         else:
             lane.take_back()
             lane.session.repeat(now)
             self._settle(lane, now)
+
+    def _begin_audit(self, session: int, timestamp: int, now: int) -> None:
+        """The mailbox leaves the replies to one request to Python. So the last one has to be over."""
+        if session and not any(lane.session.awaits(*self.audit.request) for lane in self._lanes):
+            self.audit.begin(session, timestamp, now)
+            if self._mailbox is not None:
+                self._mailbox.audit(session, timestamp)
 
     def _free_lane(self, now: int) -> _Lane | None:
         """A session that can send at once. If there is none, one that has to be opened first. Only one is opened at
@@ -347,6 +359,8 @@ class Coalescer:
         for effect in lane.session.settle(now):
             match effect:
                 case SendRequest():
+                    if now >= self.audit.next_at and now == lane.begun_at:  # no reply to it is counted yet
+                        self._begin_audit(*lane.session.awaited, now)
                     self._send_request(lane, effect, now)
                 case Completed():
                     self._finish(lane, effect)

@@ -8,11 +8,11 @@ from typing import Final
 
 import msgspec
 
-from quorate.auth.authenticator import ClientAuthenticator
+from quorate.auth.authenticator import ClientAuthenticator, Question
 from quorate.client.replicas import Replicas
 from quorate.errors import RequestFailed, RequestRefused, RequestTimeout
 from quorate.messages.batch_report import BatchReport, nonce_for_batch
-from quorate.messages.proofs import Attest
+from quorate.messages.proofs import FetchEvidence
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reasons import Code
 from quorate.messages.report import Report, read_report
@@ -78,7 +78,12 @@ class Inspections:
         report, _ = _parse(replica_id, await self.fetch(replica_id, Inspect(self.client_id, nonce)))
         return report.batch
 
-    async def fetch(self, replica_id: int, question: Inspect | Attest) -> bytes:
+    def send(self, replica_id: int, question: Question) -> None:
+        """Send a message to one replica, if it is connected."""
+        if replica_id in self._replicas.connected:
+            self._replicas.send(replica_id, self._authenticator.seal_question(question, replica_id))
+
+    async def fetch(self, replica_id: int, question: Inspect | FetchEvidence) -> bytes:
         """What a replica answers with an INSPECTION, once it is connected. It may never answer."""
         await self._replicas.until(lambda connected: replica_id in connected)
         if len(self._pending) >= _PENDING_MAX:
@@ -86,7 +91,7 @@ class Inspections:
         future: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
         self._pending[question.nonce] = (replica_id, future)
         try:
-            self._replicas.send(replica_id, self._authenticator.seal_question(question, replica_id))
+            self.send(replica_id, question)
             return await future
         finally:
             del self._pending[question.nonce]

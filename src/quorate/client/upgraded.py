@@ -55,4 +55,5 @@ class UpgradeWatch:
             self._formats[replica] = (await self._inspect(replica)).state_format or 0
         state_format = sorted(self._formats)[-self._quorums.quorum]
         self._forms.has_lasting_sessions |= state_format >= features.LASTING_SESSIONS
+        self._forms.may_complain |= state_format >= features.COMPLAINTS
         self._forms.uses_digests |= state_format >= features.REQUEST_DIGESTS

@@ -67,6 +67,18 @@ class Votes:
         """Whether all answers are the same."""
         return len({vote.said for vote in self._votes.values()}) <= 1
 
+    def outvoted(self) -> set[int]:
+        """The replicas that contradict what is agreed. A tentative reply may be undone, so it counts only if a correct
+        replica has prepared the agreed one in the same view."""
+        if (agreed := self.agreed()) is None:
+            return set()
+        views = [vote.view for vote in self._votes.values() if vote.said == agreed and vote.is_tentative]
+        return {
+            replica
+            for replica, vote in self._votes.items()
+            if vote.said != agreed and (not vote.is_tentative or views.count(vote.view) >= self._quorums.weak)
+        }
+
     def has_heard(self, replica: int) -> bool:
         """Whether this replica has answered."""
         return replica in self._votes

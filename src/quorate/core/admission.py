@@ -12,7 +12,7 @@ from quorate.core.context import Core
 from quorate.core.disk_table import OUT_OF_TURN
 from quorate.core.log import OpenBatch, Slim
 from quorate.core.members import SAID_BEFORE
-from quorate.core.new_view import refuted
+from quorate.core.new_view import impossibility, refuted
 from quorate.core.ports import Opened
 from quorate.core.quorum import primary_of
 from quorate.core.recoveries import AHEAD, OUTDATED, RECOVERED, recovery_point
@@ -32,7 +32,6 @@ from quorate.messages.protocol import (
     Prepare,
     PreparedClaim,
     PrePrepare,
-    PrePreparedClaim,
     Request,
     StatePieces,
     ViewChange,
@@ -290,18 +289,8 @@ def possible_view_change(core: Core, message: ViewChange) -> Reason:
     - its recovery epoch is its sender's, whose low watermark has passed the recovery point of that epoch.
     """
     low, window = message.low_watermark, core.log.window
-    numbers = [claim.sequence_number for claim in message.checkpoints]
-    if low not in numbers or len(set(numbers)) != len(numbers):
-        return "C lacks its low watermark, or names a checkpoint twice"
-    if any(number % core.settings.checkpoint_interval or not low <= number <= low + window for number in numbers):
-        return "a checkpoint of C is outside its window"
-    claims: list[PreparedClaim | PrePreparedClaim] = [*message.prepared, *message.pre_prepared]
-    if any(not low < claim.sequence_number <= low + window or claim.view >= message.view for claim in claims):
-        return "a claim of P or Q is outside its window or its views"
-    if len({claim.sequence_number for claim in message.prepared}) != len(message.prepared):
-        return "P names a sequence number twice"
-    if len({(claim.sequence_number, claim.digest) for claim in message.pre_prepared}) != len(message.pre_prepared):
-        return "Q names a digest twice"
+    if (reason := impossibility(message, window, core.settings.checkpoint_interval)) is not None:
+        return reason
     if len(message.pre_prepared) > (core.quorums.faults + 3) * window:
         return "Q is larger than a correct replica's"
     if core.signs_everything and not all(has_certificate(core, claim) for claim in message.prepared):

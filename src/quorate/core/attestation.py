@@ -29,8 +29,7 @@ class Executed(NamedTuple):
 def look_up(core: Core, question: Attest) -> Executed | int:
     """The request that a client asks about, or why it is `Declined`. The caller signs it once `last_executed` has
     reached its number. So a COMMIT no longer waits for another message to travel with (COM-3)."""
-    is_doubtful = core.transfer is not None or core.diverged_at is not None or bool(core.scrub.damaged)
-    if core.mode not in (Mode.NORMAL, Mode.VIEW_CHANGE) or is_doubtful:
+    if not _trusts_its_state(core):
         return Declined.LATER
     row = core.tables.session(question.client, question.session)
     if row is None:
@@ -44,3 +43,14 @@ def look_up(core: Core, question: Attest) -> Executed | int:
         send_commits(core)
     reply = row.results if isinstance(row.results, bytes) else reply_digest(row.outcome, row.results)
     return Executed(row.request, row.sequence_number, row.time, reply)
+
+
+def stands(core: Core, question: Attest, executed: Executed) -> bool:
+    """Whether the table still has a request at the same place. It has not if its tentative execution was undone."""
+    row = core.tables.session(question.client, question.session)
+    return _trusts_its_state(core) and row is not None and (row.request, row.sequence_number, row.time) == executed[:3]
+
+
+def _trusts_its_state(core: Core) -> bool:
+    is_doubtful = core.transfer is not None or core.diverged_at is not None or bool(core.scrub.damaged)
+    return core.mode in (Mode.NORMAL, Mode.VIEW_CHANGE) and not is_doubtful

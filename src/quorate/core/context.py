@@ -176,6 +176,8 @@ class Core:
         self.doubted: dict[bytes, None] = {}
         """Clients that have to sign their requests (REQ-3), in the order in which they were doubted."""
         self.incidents: Counter[str] = Counter()
+        self.refused_senders: Counter[int] = Counter()
+        """By replica the incidents of messages in its name. Another replica may have passed them on."""
         self.outbox: list[Effect] = []
         self.now = 0
         self.wall = 0
@@ -313,6 +315,8 @@ class Core:
     def refuse(self, kind: str, reason: str, sender: object) -> None:
         """Report a message that was refused, and count it as an incident."""
         self.incidents[f"{kind}: {reason}"] += 1
+        if isinstance(sender, int):
+            self.refused_senders[sender] += 1
         self.trace("refused", type=kind, reason=reason, sender=sender)
 
     def pass_over(self, kind: str, reason: str, sender: object) -> None:

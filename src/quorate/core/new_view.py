@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from quorate.core.quorum import Quorums
 from quorate.messages.digests import NULL_DIGEST
-from quorate.messages.protocol import CheckpointClaim, Chosen, NewView, PreparedClaim, ViewChange
+from quorate.messages.protocol import CheckpointClaim, Chosen, NewView, PreparedClaim, PrePreparedClaim, ViewChange
 
 
 class Choice(NamedTuple):
@@ -34,6 +34,24 @@ class Undecided(NamedTuple):
     """S does not determine a choice yet. More VIEW-CHANGEs will."""
 
     reason: str
+
+
+def impossibility(message: ViewChange, window: int, checkpoint_interval: int) -> str | None:
+    """The part of VC-3 that needs no replica: why C, P or Q cannot be a correct replica's. None: they can."""
+    low = message.low_watermark
+    numbers = [claim.sequence_number for claim in message.checkpoints]
+    if low not in numbers or len(set(numbers)) != len(numbers):
+        return "C lacks its low watermark, or names a checkpoint twice"
+    if any(number % checkpoint_interval or not low <= number <= low + window for number in numbers):
+        return "a checkpoint of C is outside its window"
+    claims: list[PreparedClaim | PrePreparedClaim] = [*message.prepared, *message.pre_prepared]
+    if any(not low < claim.sequence_number <= low + window or claim.view >= message.view for claim in claims):
+        return "a claim of P or Q is outside its window or its views"
+    if len({claim.sequence_number for claim in message.prepared}) != len(message.prepared):
+        return "P names a sequence number twice"
+    if len({(claim.sequence_number, claim.digest) for claim in message.pre_prepared}) != len(message.pre_prepared):
+        return "Q names a digest twice"
+    return None
 
 
 def compute_new_view(

@@ -194,9 +194,18 @@ class Replica:
         core.now, core.wall = now, wall
         hand_over.step_down(core)
 
+    def refusals_of(self, replica: int) -> int:
+        """How many messages in a replica's name were incidents. Asking does not interrupt the native core."""
+        return self._core.refused_senders[replica]
+
     def look_up(self, question: Attest) -> attestation.Executed | int:
         """What may be signed for a receipt (PROOF-1). Call `settle` afterwards."""
         return attestation.look_up(self._core, question)
+
+    def stands(self, question: Attest, executed: attestation.Executed) -> bool:
+        """Whether what `look_up` has found was not undone since. Only Python undoes, so asking does not interrupt the
+        native core."""
+        return attestation.stands(self._core, question, executed)
 
     def grown_on_disk(self) -> int:
         """The `Space.grown` of the next measurement. Asking does not interrupt the native core."""

@@ -1,4 +1,4 @@
-"""The messages for receipts (docs/internals/protocol.md, PROOF-*).
+"""The messages for receipts, evidence and observations (docs/internals/protocol.md, PROOF-*).
 
 The process answers them, and not the rules. An answer travels in an INSPECTION with the question's nonce.
 """
@@ -9,9 +9,14 @@ from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
-from quorate.messages.fields import ClientId, Natural
+from quorate.messages.fields import ClientId, Natural, ReplicaId
 
 Signature = Annotated[bytes, Meta(min_length=64, max_length=64)]
+NAME_PATTERN: Final = r"^[0-9a-z-]{1,80}\Z"
+EvidenceName = Annotated[str, Meta(pattern=NAME_PATTERN)]
+EVIDENCE_MAX: Final = 64
+"""A replica keeps so many pieces of evidence in one incarnation."""
+PIECE_BYTES: Final = 256 << 10
 
 
 class Attest(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=24):
@@ -39,3 +44,24 @@ class Declined:
     """It has not committed the request, doubts its own state, or the client asks too often."""
     GONE: Final = 1
     """The session is closed, or has executed a later request."""
+
+
+class FetchEvidence(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=25):
+    """FETCH-EVIDENCE: asks for `PIECE_BYTES` of a file that a replica has named in its report. A shorter answer is the
+    last."""
+
+    client: ClientId
+    nonce: Natural
+    name: EvidenceName
+    offset: Annotated[int, Meta(ge=0, lt=2**32)]
+
+
+class Complaint(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=26):
+    """COMPLAINT: a quorum has outvoted a replica's reply to this client. It has no answer, and is sent only in state
+    format 4."""
+
+    client: ClientId
+    accused: ReplicaId
+
+
+ForProofs = Attest | FetchEvidence | Complaint

@@ -20,7 +20,7 @@ from quorate.messages.fields import Digest as Digest
 from quorate.messages.fields import Half as Half
 from quorate.messages.fields import Natural as Natural
 from quorate.messages.fields import ReplicaId as ReplicaId
-from quorate.messages.proofs import Attest
+from quorate.messages.proofs import ForProofs
 from quorate.messages.reads import Await, Read, ReadReply
 
 SEPARATE_BYTES: Final = 1024
@@ -290,7 +290,7 @@ FromReplica = (
     | BackupPieces
     | ReadReply
 )
-FromClient = Request | Inspect | FetchBackup | Read | Await | Attest
+FromClient = Request | Inspect | FetchBackup | Read | Await | ForProofs
 Message = FromReplica | FromClient
 
 

@@ -28,6 +28,8 @@ class Code(StrEnum):
     CERTIFICATE_INVALID = auto()
     WRONG_SESSION_KEY = auto()
     """A replica's MAC does not match. Unlike a wrong signature, that is expected during key rotation (KEY-2)."""
+    PASSED_ON = auto()
+    """A MAC does not match in a message that another may have made. Whoever passed it on could not know."""
     STORAGE_DAMAGED = auto()
     NATIVE_CRASHED = auto()
     REPLY_TOO_LARGE = auto()

@@ -11,6 +11,7 @@ from msgspec import Meta, Struct
 from quorate.messages.batch_report import BatchReport
 from quorate.messages.fields import Natural
 from quorate.messages.legacy import legacy_code
+from quorate.messages.proofs import EVIDENCE_MAX, EvidenceName
 from quorate.messages.reasons import Code
 
 NORMAL: Final = "normal"
@@ -141,6 +142,12 @@ class Report(Struct, frozen=True, kw_only=True):
     storage_trouble: str | None = None
     votes_lost: str | None = None
     refused: list[Refused] = []
+    objections: dict[_Digits, Natural] = {}
+    """By replica how many of its own messages the rules have refused lately."""
+    complaints: dict[_Digits, dict[str, Natural]] = {}
+    """By replica and by a client's public key how often that client has lately outvoted it, as the client says."""
+    evidence: Annotated[list[EvidenceName], Meta(max_length=EVIDENCE_MAX)] = []
+    """The evidence that it claims to keep. Only the files prove something."""
     version: str | None = None
     python: str | None = None
     core: str | None = None

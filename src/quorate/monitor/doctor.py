@@ -11,7 +11,7 @@ from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.messages.reasons import Code
 from quorate.messages.report import CHANGING_VIEW, JOINING, NORMAL
-from quorate.monitor import diagnosis, disks
+from quorate.monitor import diagnosis, disks, suspects
 from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.busiest import describe_busiest
 from quorate.monitor.certificates import bad_certificates, refused_client
@@ -22,8 +22,6 @@ from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.health.readiness import hangs
 
 Urgency = Literal["now", "soon", "note"]
-REFUSALS_USUAL: Final = 100
-"""So many messages may be refused while a replica restarts, or gets new keys."""
 _LETTERS_MAX: Final = 600
 _FINDINGS_MAX: Final = 40
 """Replicas may lie, so only so many findings are kept for a question, and only so much of each."""
@@ -71,6 +69,8 @@ class Evidence(NamedTuple):
     own_certificate: list[str]
     diverged_calls: Sequence[str] = ()
     stuck_calls: Sequence[str] = ()
+    proofs: suspects.Gathered = suspects.Gathered([], [])
+    own_key: str = ""
 
 
 class _Case:
@@ -257,27 +257,31 @@ def _certificates(case: _Case) -> Trial:
 
 
 def _refusals(case: _Case) -> Trial:
-    findings, keys_change = [], _changes_keys(case)
-    for accused in case.replicas:
-        counts = {replica.id: _refused_from(replica, accused.id, keys_change) for replica in case.answering}
-        accusers = [replica_id for replica_id, count in counts.items() if count > REFUSALS_USUAL]
-        text = f"many messages of replica {accused.id} were refused by {name_replicas(accusers or [0])}"
-        if len(accusers) >= case.quorums.weak:
-            findings.append(Finding("soon", f"{text}: it is faulty or compromised; see docs/operations/trouble.md"))
-        elif accusers:
-            findings.append(Finding("note", f"{text}: either side may be at fault"))
+    findings = _observed(suspects.refused(case.replicas))
     return Trial(case.is_comparable, findings + _all("note", _incidents(case.answering)))
 
 
-def _changes_keys(case: _Case) -> bool:
-    """Whether a replica draws new session keys again and again. What is on its way then is not authentic (KEY-2)."""
-    return any(each.settings.get(name) for each in case.replicas for name in ("key_refresh_ms", "recovery_interval_ms"))
+def _answers(case: _Case) -> Trial:
+    return Trial(case.is_comparable, _observed(suspects.outvoted(case.replicas, case.evidence.own_key)))
 
 
-def _refused_from(replica: Replica, sender: int, keys_change: bool) -> int:
-    excused = Code.WRONG_SESSION_KEY if keys_change else None
-    refusals = (refusal for refusal in replica.refused if refusal.peer == f"replica {sender}")
-    return sum(refusal.count for refusal in refusals if replica.code_of(refusal.reason) is not excused)
+def _observed(observations: Iterable[suspects.Observation]) -> list[Finding]:
+    return [Finding("soon" if one.is_corroborated else "note", one.text) for one in observations]
+
+
+def _proofs(case: _Case) -> Trial:
+    configuration, (proofs, unproved) = case.evidence.configuration, case.evidence.proofs
+    findings = [
+        Finding(
+            "soon" if suspects.is_member(one, configuration) else "note",
+            f"the key of {suspects.describe_accused(one, configuration)} signed {one.charge.text}; "
+            "`quorate evidence list` says what to do",
+        )
+        for one in proofs
+    ]
+    if unproved:
+        findings.append(Finding("note", f"the evidence claimed by {name_replicas(unproved)} did not come, or is false"))
+    return Trial(bool(case.answering), findings)
 
 
 def _incidents(replicas: Sequence[Replica]) -> Iterator[str]:
@@ -314,5 +318,7 @@ QUESTIONS: Final[dict[str, tuple[str, Callable[[_Case], Trial]]]] = {
     "versions": ("Are settings and versions the same everywhere?", _sameness),
     "certificates": ("Are certificates accepted, and do they last another month?", _certificates),
     "refusals": ("Do the replicas accept each other's messages?", _refusals),
+    "answers": ("Do clients get the same answers from all replicas?", _answers),
+    "evidence": ("Are all members free of evidence that they lied?", _proofs),
     "restore": ("Could it be restored after a loss?", _restore),
 }

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from prometheus_client.metrics_core import Metric
@@ -40,6 +40,7 @@ class GatewayFacts(NamedTuple):
     certificates: Sequence[CertificateFacts] = ()
     replica_count: int | None = None
     """None: as many as at its start."""
+    outvoted: Mapping[int, int] = {}
 
 
 class GatewayMetrics:
@@ -75,6 +76,8 @@ class GatewayMetrics:
             families.gauge("gateway_connected_replicas", "Replicas that it is connected to.", len(facts.heard))
             for peer in range(self._replica_count(facts)):
                 families.gauge("gateway_link_up", "1 if it hears that replica.", peer in facts.heard, peer=str(peer))
+                text = "Sampled requests in which a quorum has outvoted that replica's answer."
+                families.counter("gateway_outvoted", text, facts.outvoted.get(peer, 0), peer=str(peer))
             families.gauge("gateway_waiting_operations", "Operations that wait to be sent.", facts.waiting_operations)
             _add_traffic(families, facts.traffic)
             for purpose, expires, is_refused in facts.certificates:

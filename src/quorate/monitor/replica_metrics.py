@@ -14,6 +14,7 @@ from quorate.core.quorum import quorums_of
 from quorate.messages.report import CHANGING_VIEW, JOINING, LOST_VOTES, NORMAL, RECOVERING, STRANGERS, Disk, Report
 from quorate.monitor.families import Families
 from quorate.monitor.pulse import Pulse
+from quorate.proofs import observations
 from quorate.runtime.health.hearing import is_silent
 from quorate.runtime.health.readiness import hangs
 
@@ -86,6 +87,7 @@ class ReplicaMetrics:
             if report.certificate_expires is not None:
                 families.certificate(report.certificate_expires, report.certificate_refused is not None)
             self._add_links(families, report)
+            _add_suspects(families, report)
         return families.all()
 
     def _add_links(self, families: Families, report: Report) -> None:
@@ -132,3 +134,12 @@ def _add_trouble(families: Families, report: Report) -> None:
         refused[senders.get(refusal.peer, "clients")] += refusal.count
     for peer, count in refused.items():
         families.counter("refused", "Messages and handshakes that it refused, by sender.", count, peer=peer)
+
+
+def _add_suspects(families: Families, report: Report) -> None:
+    families.gauge("evidence", "Pieces of evidence against replicas that it keeps.", len(report.evidence))
+    for peer in report.links:
+        refuses = observations.refuses(report, int(peer), observations.changes_keys(report))
+        families.gauge("peer_refused", "1 if it has refused many of the peer's own messages.", refuses, peer=peer)
+        clients = len(observations.complainants(report, int(peer)))
+        families.gauge("peer_outvoted", "Client keys that say that they outvote the peer.", clients, peer=peer)

@@ -18,7 +18,6 @@ QUESTIONS_BURST: Final = 200
 QUESTIONS_MAX: Final = 1024
 PATIENCE: Final = 250_000
 """A question waits so many microseconds for its batch to commit. Then the client has to ask again."""
-_COST: Final = 1_000_000 // QUESTIONS_PER_SECOND
 _CLIENTS_MAX: Final = 4096
 _Asker = TypeVar("_Asker")
 
@@ -33,9 +32,31 @@ class Table(Protocol):
     def look_up(self, question: Attest) -> Executed | int:
         """The request that a client asks about, or why it is declined."""
 
+    def stands(self, question: Attest, executed: Executed) -> bool:
+        """Whether that was not undone since."""
+
+
+class RateLimit:
+    """How often each client may ask."""
+
+    def __init__(self, per_second: int, burst: int) -> None:
+        self._cost = 1_000_000 // per_second
+        self._credit = burst * self._cost
+        self._paid_until: dict[bytes, int] = {}
+
+    def admits(self, client: bytes, now: int) -> bool:
+        """Count a question, unless it is one too many."""
+        paid_until = max(now, self._paid_until.get(client, 0)) + self._cost
+        if paid_until > now + self._credit:
+            return False
+        if len(self._paid_until) >= _CLIENTS_MAX:
+            self._paid_until = {one: until for one, until in self._paid_until.items() if until > now}
+        self._paid_until[client] = paid_until
+        return True
+
 
 class _Waiting(NamedTuple):
-    sequence_number: int
+    found: Executed
     until: int
 
 
@@ -46,7 +67,7 @@ class Notary(Generic[_Asker]):
         self._key_pair = key_pair
         self._domain = configuration.voting_domain()
         self._table = table
-        self._paid_until: dict[bytes, int] = {}
+        self._limit = RateLimit(QUESTIONS_PER_SECOND, QUESTIONS_BURST)
         self._waiting: dict[tuple[_Asker, Attest], _Waiting] = {}
 
     @property
@@ -56,35 +77,28 @@ class Notary(Generic[_Asker]):
 
     def ask(self, asker: _Asker, question: Attest, now: int) -> Attestation | int | None:
         """The answer, or why it is `Declined`. None: `settle` will have it."""
-        if not self._may_ask(question.client, now) or len(self._waiting) >= QUESTIONS_MAX:
+        if not self._limit.admits(question.client, now) or len(self._waiting) >= QUESTIONS_MAX:
             return Declined.LATER
         found = self._table.look_up(question)
-        if isinstance(found, Executed) and found.sequence_number > self._table.last_executed:
-            self._waiting[asker, question] = _Waiting(found.sequence_number, now + PATIENCE)
-            return None
-        return self._answer(found)
-
-    def settle(self, now: int) -> list[tuple[_Asker, Attest, Attestation | int]]:
-        """The answers to the questions whose wait is over. Each is looked up again, as another batch may have committed
-        in the place of the tentative one."""
-        executed = self._table.last_executed
-        over = [key for key, one in self._waiting.items() if one.sequence_number <= executed or one.until <= now]
-        for key in over:
-            del self._waiting[key]
-        return [(asker, question, self._answer(self._table.look_up(question))) for asker, question in over]
-
-    def _answer(self, found: Executed | int) -> Attestation | int:
         if not isinstance(found, Executed):
             return found
-        if found.sequence_number > self._table.last_executed:
-            return Declined.LATER
-        return Attestation(found.sequence_number, found.time, self._key_pair.sign(statement(self._domain, *found)))
+        if found.sequence_number <= self._table.last_executed:
+            return self._sign(found)
+        self._waiting[asker, question] = _Waiting(found, now + PATIENCE)
+        return None
 
-    def _may_ask(self, client: bytes, now: int) -> bool:
-        paid_until = max(now, self._paid_until.get(client, 0)) + _COST
-        if paid_until > now + QUESTIONS_BURST * _COST:
-            return False
-        if len(self._paid_until) >= _CLIENTS_MAX:
-            self._paid_until = {one: until for one, until in self._paid_until.items() if until > now}
-        self._paid_until[client] = paid_until
-        return True
+    def settle(self, now: int) -> list[tuple[_Asker, Attest, Attestation | int]]:
+        """The answers to the questions whose wait is over. Another batch may have committed in the place of the
+        tentative one."""
+        answers: list[tuple[_Asker, Attest, Attestation | int]] = []
+        last_executed = self._table.last_executed
+        for (asker, question), (found, until) in list(self._waiting.items()):
+            is_decided = found.sequence_number <= last_executed
+            if is_decided or now >= until:
+                del self._waiting[asker, question]
+                stands = is_decided and self._table.stands(question, found)
+                answers.append((asker, question, self._sign(found) if stands else Declined.LATER))
+        return answers
+
+    def _sign(self, found: Executed) -> Attestation:
+        return Attestation(found.sequence_number, found.time, self._key_pair.sign(statement(self._domain, *found)))

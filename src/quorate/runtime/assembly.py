@@ -122,12 +122,13 @@ class Assembly:
         self.disk_probe: Final = DiskProbe(storage_of(folder))
         self.space_watch: Final = SpaceWatch(folder, found, self.replica)
         self.lookout: Final = self._lookout(clock)
+        self.proofs: Final = ProofDesk(folder, self.replica, self.authenticator, driver, self.telemetry)
         parts = Parts(folder, self.replica, self.authenticator, roster, refusals, driver, clock, found, self.lookout)
         self._monitors: Final = Monitors(folder.path, clock.now, self.telemetry.say)
         meter = self.replica.core.meter
         meter.clock = microseconds_now
         self.throttle: Final = Throttle(meter, roster.origin, self.replica.parked_requests, self._advice)
-        self.inspector: Final = Inspector(parts, self._heard, self._monitors, self.throttle, self.recorder)
+        self.inspector: Final = Inspector(parts, self._heard, self._monitors, self.throttle, self.recorder, self.proofs)
         self.node: Final = self._node(fittings, refusals)
         self.handler: Final = fittings.handler_of(self)
 
@@ -232,7 +233,7 @@ class Assembly:
             self.throttle,
             self.switchboard,
         )
-        node.proofs = ProofDesk(self.folder, self.replica, self.authenticator, self.driver)
+        node.proofs = self.proofs
         return node
 
     def _advice(self, client: bytes, operations: int) -> bytes:

@@ -9,7 +9,7 @@ from typing import Final, Protocol
 
 from quorate.core.effects import Effect
 from quorate.core.ports import Opened
-from quorate.messages.proofs import Attest
+from quorate.messages.proofs import ForProofs
 from quorate.messages.protocol import FetchBackup, Inspect, Status
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import Heard
@@ -282,8 +282,8 @@ class Node:
             self._roster.looks_on(link)
             self._inspect(link, opened.message)
             return
-        if isinstance(opened.message, Attest) and self.proofs is not None:
-            self.proofs.answer(link, opened.message, now)
+        if isinstance(opened.message, ForProofs) and self.proofs is not None:
+            self.proofs.take(link, opened.message, now)
             return
         if needs_route:
             self._roster.learn_route(link, opened.message)
@@ -294,7 +294,10 @@ class Node:
         if isinstance(opened.message, Status):
             self._colleagues.hear(opened.message, now)
             self._hearing.hear(opened.message, now)
-        self._core.receive(opened, now, wall)
+        if peer.replica_id is None or self.proofs is None:
+            self._core.receive(opened, now, wall)
+        else:
+            self.proofs.watch(peer.replica_id, opened, self._core.receive, now, wall)
 
     def _tell_of_outside(self, now: int, wall: int) -> None:
         while self._timed_actions:

@@ -1,46 +1,108 @@
-"""Connects `quorate.proofs` with a running replica's links."""
+"""Connects `quorate.proofs` with a running replica's links and folder."""
 
 from __future__ import annotations
 
+import asyncio
+import logging
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
 import msgspec
+from msgspec.structs import replace
 
 from quorate.auth.authenticator import ReplicaAuthenticator
+from quorate.core.ports import Opened
 from quorate.core.replica import Replica
 from quorate.folders.folder import ReplicaFolder
-from quorate.messages.proofs import Attest, Attestation
+from quorate.messages.proofs import Attest, Attestation, Complaint, FetchEvidence, ForProofs
 from quorate.messages.protocol import Inspection
-from quorate.proofs.notary import Notary
+from quorate.messages.report import Report
+from quorate.proofs.evidence import Evidence
+from quorate.proofs.notary import Notary, RateLimit
+from quorate.proofs.observations import Observations, is_from_sender
+from quorate.proofs.shelf import Shelf
+from quorate.proofs.witness import WATCHED, Witness
 from quorate.runtime.driver import Outlet
 from quorate.runtime.ports import Link
+from quorate.runtime.telemetry import Telemetry
+
+_PER_SECOND: Final = 100
+"""So many pieces of evidence a client gets in a second, and so many of its complaints are heard."""
+_BURST: Final = 200
 
 
 class ProofDesk:
-    """Answers the questions of `messages.proofs`."""
+    """Signs receipts, and keeps evidence and observations."""
 
     def __init__(
-        self, folder: ReplicaFolder, replica: Replica, authenticator: ReplicaAuthenticator, driver: Outlet
+        self,
+        folder: ReplicaFolder,
+        replica: Replica,
+        authenticator: ReplicaAuthenticator,
+        driver: Outlet,
+        telemetry: Telemetry,
     ) -> None:
-        self._folder = folder
-        self._authenticator = authenticator
-        self._driver = driver
-        self._notary: Notary[Link] = Notary(folder.key_pair, folder.configuration, replica)
+        configuration = folder.configuration
+        self._replica_id, self._replica = folder.replica_id, replica
+        self._authenticator, self._driver, self._telemetry = authenticator, driver, telemetry
+        self._notary: Notary[Link] = Notary(folder.key_pair, configuration, replica)
         self._answers: list[tuple[Link, Attest, Attestation | int]] = []
+        self._witness = Witness(configuration)
+        self._shelf = Shelf(folder.path, configuration)
+        self._observations = Observations(configuration.replica_count)
+        self._limit = RateLimit(_PER_SECOND, _BURST)
 
     @property
     def is_waiting(self) -> bool:
         """Whether `end_turn` has to be called after the next turn too."""
         return self._notary.is_waiting
 
-    def answer(self, link: Link, question: Attest, now: int) -> None:
-        """Take a client's question."""
-        if (answer := self._notary.ask(link, question, now)) is not None:
-            self._answers.append((link, question, answer))
+    def take(self, link: Link, message: ForProofs, now: int) -> None:
+        """Take a client's message."""
+        if link.peer.replica_id is not None:
+            return
+        match message:
+            case Attest() if (answer := self._notary.ask(link, message, now)) is not None:
+                self._answers.append((link, message, answer))
+            case FetchEvidence() if self._limit.admits(message.client, now):
+                link.send(self._seal(message, self._shelf.piece(message.name, message.offset)))
+            case Complaint() if self._limit.admits(message.client, now):
+                self._observations.hear_complaint(message.client, message.accused, now)
+
+    def watch(
+        self, peer: int, opened: Opened, receive: Callable[[Opened, int, int], None], now: int, wall: int
+    ) -> None:
+        """Let the rules *receive* what came by a replica's link, and note what speaks against a replica."""
+        refusals = self._replica.refusals_of(peer)
+        receive(opened, now, wall)
+        if self._replica.refusals_of(peer) > refusals and is_from_sender(peer, opened.message):
+            self._observations.object_to(peer, now)
+        if type(opened.message) in WATCHED:
+            for evidence in self._witness.see(opened.message, opened.frame):
+                writing = asyncio.get_running_loop().run_in_executor(None, self._shelf.keep, evidence)
+                writing.add_done_callback(partial(self._log, evidence))
 
     def end_turn(self, now: int) -> None:
-        """Send the answers. They wait for the disk, since the replica's own COMMIT counts before it is written."""
+        """Send the signatures. They wait for the disk, since the replica's own COMMIT counts before it is written."""
         if self._notary.is_waiting:
             self._answers += self._notary.settle(now)
         while self._answers:
             link, question, answer = self._answers.pop()
-            inspection = Inspection(question.nonce, msgspec.msgpack.encode(answer), self._folder.replica_id)
-            self._driver.send_when_written(link, self._authenticator.seal_inspection(inspection, question.client))
+            self._driver.send_when_written(link, self._seal(question, msgspec.msgpack.encode(answer)))
+
+    def add_to(self, report: Report, now: int) -> Report:
+        """A report with the evidence and the observations."""
+        objections, complaints = self._observations.objections(now), self._observations.complaints(now)
+        return replace(report, evidence=self._shelf.names(), objections=objections, complaints=complaints)
+
+    def _seal(self, question: Attest | FetchEvidence, answer: bytes) -> bytes:
+        inspection = Inspection(question.nonce, answer, self._replica_id)
+        return self._authenticator.seal_inspection(inspection, question.client)
+
+    def _log(self, evidence: Evidence, writing: asyncio.Future[bool]) -> None:
+        fields = {"key": evidence.key, "signed": evidence.charge.text}
+        if (error := writing.exception()) is not None:
+            self._telemetry.say(logging.WARNING, "evidence-not-kept", fields | {"why": str(error)})
+        elif writing.result():
+            self._telemetry.say(logging.WARNING, "evidence-kept", fields)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from quorate.auth.authenticator import WrongSessionKey
+from quorate.auth.authenticator import WrongRequestMac, WrongSessionKey
 from quorate.core.ports import Authenticator, Opened
 from quorate.errors import AuthenticationFailed, MalformedMessage
-from quorate.messages.proofs import Attest
+from quorate.messages.proofs import Attest, Complaint, FetchEvidence
 from quorate.messages.protocol import (
     BackupPieces,
     Checkpoint,
@@ -26,11 +26,13 @@ from quorate.messages.protocol import (
 from quorate.messages.reads import Await, Read, ReadReply
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import Refused
+from quorate.proofs.observations import is_from_sender
 from quorate.runtime.ports import Link, Peer
 
 FORWARDABLE: Final = (PrePrepare, ViewChange, Checkpoint, NewView, NewKey)
 """The messages that a replica may pass on for another one, whose authentication they carry. Retransmission by any
 peer needs that."""
+_OF_CLIENTS: Final = frozenset({Inspect, FetchBackup, Read, Await, Attest, FetchEvidence, Complaint})
 REFUSALS_MAX: Final = 256
 """So many pairs of peer and reason are counted separately. Further ones are counted together."""
 OTHERS: Final = "others"
@@ -74,18 +76,23 @@ class Reception:
         except MalformedMessage:
             self.refusals.count(link.peer.name, Reason("malformed"))
             return None
-        except WrongSessionKey as error:
-            is_own = may_bring(link.peer, error.unverified)  # key rotation does not explain a false name
-            reason = Reason(str(error), Code.WRONG_SESSION_KEY) if is_own else _of_another_sender(error.unverified)
-            self.refusals.count(link.peer.name, reason)
-            return None
         except AuthenticationFailed as error:
-            self.refusals.count(link.peer.name, Reason(str(error)))
+            self.refusals.count(link.peer.name, _reason_of(link.peer, error))
             return None
         if not may_bring(link.peer, opened.message):
             self.refusals.count(link.peer.name, _of_another_sender(opened.message))
             return None
         return opened
+
+
+def _reason_of(peer: Peer, error: AuthenticationFailed) -> Reason:
+    if not isinstance(error, WrongSessionKey):
+        return Reason(str(error), Code.PASSED_ON if isinstance(error, WrongRequestMac) else Code.OTHER)
+    if not may_bring(peer, error.unverified):  # key rotation does not explain a false name
+        return _of_another_sender(error.unverified)
+    if not is_from_sender(peer.replica_id, error.unverified):
+        return Reason(f"{type(error.unverified).__name__} that it passed on is not authentic", Code.PASSED_ON)
+    return Reason(str(error), Code.WRONG_SESSION_KEY)
 
 
 def _of_another_sender(message: Message) -> Reason:
@@ -100,7 +107,7 @@ def may_bring(peer: Peer, message: Message) -> bool:
     kind = type(message)  # exact types: this runs for every frame, and isinstance of a struct is slow
     if kind is Request:
         return peer.replica_id is not None or message.client == peer.public_key  # type: ignore[union-attr]
-    if kind is Inspect or kind is FetchBackup or kind is Read or kind is Await or kind is Attest:
+    if kind in _OF_CLIENTS:
         return message.client == peer.public_key  # type: ignore[union-attr]
     if kind is Reply or kind is ReadReply or kind is Inspection or kind is BackupPieces:
         return False

@@ -15,13 +15,13 @@ from quorate.core.meter import AWAIT, REQUEST, Meter
 from quorate.errors import AuthenticationFailed, MalformedMessage
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.digests import request_digest
-from quorate.messages.proofs import Attest
+from quorate.messages.proofs import Attest, FetchEvidence
 from quorate.messages.protocol import OPERATIONS_MAX, Request
 from quorate.messages.reads import ADVICE_LASTS, Await, Read
 from quorate.runtime.accounts import DEBT_MAX, Accounts
 from quorate.runtime.ports import Link
 
-CHARGED: Final = (Request, Read, Await, Attest)
+CHARGED: Final = (Request, Read, Await, Attest, FetchEvidence)
 QUANTUM: Final = 2000
 """Microseconds of heavy work that are let in at once."""
 SLACK: Final = 1000

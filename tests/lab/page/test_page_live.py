@@ -47,6 +47,7 @@ def test_the_live_page_is_true_and_usable(running):
         do(page, primary, "It gives clients wrong answers.")
         fault = page.locator(f'.node[data-node="{primary}"] .fault')
         expect(fault).to_have_text("lies")
+        expect(page.locator("#proofs")).to_contain_text(f"Replica {primary} lied, and left no proof so far")
         do(page, primary, "Stop lying")
         expect(fault).to_have_text("has lied")
         expect(page.locator("#meter")).to_contain_text(f"1 faulty (replica {primary} lied")

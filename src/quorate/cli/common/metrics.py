@@ -79,7 +79,8 @@ def gateway_metrics(
 
         def facts() -> GatewayFacts:
             waiting, count = client.waiting_operations, client.configuration.replica_count
-            return GatewayFacts(traffic(), replicas.heard, replicas.voting, waiting, certificates(), count)
+            links = replicas.heard, replicas.voting
+            return GatewayFacts(traffic(), *links, waiting, certificates(), count, client.outvoted)
 
         metrics.pulse.start(facts)
         with serving(metrics, *address):

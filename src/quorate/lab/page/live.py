@@ -26,6 +26,7 @@ from quorate.lab.page.interventions import Interventions, decode_deed
 from quorate.lab.page.live_episodes import MARGIN, Episode, Episodes, is_of_view_change
 from quorate.lab.page.live_fates import join
 from quorate.lab.page.live_history import SETTLED, SILENT, Highest, Place, with_changes
+from quorate.lab.page.live_proofs import Proofs
 from quorate.lab.page.routes import LINES
 from quorate.lab.page.server import Answer, Route, as_json
 from quorate.lab.page.visitor import Visitor
@@ -90,6 +91,7 @@ class LiveCluster:
         self._rate = 0
         self._interventions = Interventions(laboratory.cluster.replica, self._quorums)
         self._visitor = Visitor(laboratory)
+        self._proofs = Proofs(laboratory.cluster.replicas(), laboratory.configuration)
         self._views = Highest(VIEWS_MAX)
         """The view that honest replicas have entered."""
         self._settled_views: Line | None = None
@@ -285,7 +287,7 @@ class LiveCluster:
                 event["at"] = [arrival - start for arrival in event["at"]]
         end = {"k": "end", "t": shown[-1]["t"] if shown else 0}
         more = {"until": until, "present": self._present(), "lied": self._lied_by(start), "coming": self._is_coming()}
-        return [self._header(events) | more, *shown, end]
+        return [self._header(events) | more | {"proofs": self._proofs.now()}, *shown, end]
 
     def _is_coming(self) -> bool:
         """Whether something is so recent that the replicas have not yet told all of its episode.

@@ -17,7 +17,7 @@ _LEFT_OUT: Final = frozenset(
         "replay",  # on its disk
         "decoded",  # follows from the frames of its batch
         *("now", "wall", "scrub", "status_due", "status_forced"),  # these change as time passes
-        *("incidents", "is_two_faced"),  # a message that is refused may change these
+        *("incidents", "refused_senders", "is_two_faced"),  # a message that is refused may change these
     }
 )
 """The fields that are no part of the protocol's state."""

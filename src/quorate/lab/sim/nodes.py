@@ -23,7 +23,9 @@ from quorate.lab.sim.signature_cache import Remembering
 from quorate.lab.sim.space import SpaceWatch
 from quorate.lab.sim.stored import open_on
 from quorate.lab.sim.trace import NoteKind
+from quorate.messages.protocol import Message
 from quorate.messages.records import Record, RecoveryRecord, StableRecord
+from quorate.proofs.witness import WATCHED
 from quorate.services.emptying import emptied
 
 
@@ -71,6 +73,9 @@ class Surroundings(Protocol):
     def tell_event(self, node: int, event: Trace) -> None:
         """Tell whoever reads the trace what a replica has traced."""
 
+    def see_signed(self, node: int, message: Message, frame: bytes) -> None:
+        """A correct replica has sent or received a message that may be evidence."""
+
     def count(self, trouble: str) -> None:
         """Count something that has happened to a node."""
 
@@ -112,6 +117,8 @@ class ReplicaNode:
 
     cpu_wait: Callable[[], int] | None = None
     """How long the process waits for the CPU after a turn."""
+    has_lied = False
+    """Whether a traitor has ever taken a turn here."""
 
     def __init__(
         self,
@@ -318,6 +325,7 @@ class ReplicaNode:
         now, wall = self.clock.monotonic(self._world.now), self.clock.wall(self._world.now)
         inbox, self._inbox = self._inbox, []
         honest = self.behaviour if isinstance(self.behaviour, Replica) else None
+        self.has_lied |= honest is None
         try:
             for frame, link in inbox:
                 if honest is not None and honest.take(frame, link.replica, link.client, now, wall):
@@ -327,7 +335,7 @@ class ReplicaNode:
                 except (MalformedMessage, AuthenticationFailed):
                     self.unauthentic += 1
                     continue
-                self.behaviour.receive(opened, now, wall)
+                self.receive(opened, link, now, wall)
             if honest is not None:
                 self._space_watch.measure(honest, self._world.now, now, wall)
             effects = self.behaviour.settle(now, wall)
@@ -338,6 +346,13 @@ class ReplicaNode:
             self._stop(error)
             return
         self._perform(effects, 0)
+
+    def receive(self, opened: Opened, link: Link, now: int, wall: int) -> None:
+        """Give an authentic message to the process."""
+        assert self.behaviour is not None
+        self.behaviour.receive(opened, now, wall)
+        if type(opened.message) in WATCHED and self.is_correct:
+            self._world.see_signed(self.address, opened.message, opened.frame)
 
     def report(self) -> ReplicaReport | None:
         """What the process says about itself. None: it is down."""
@@ -459,6 +474,8 @@ class ReplicaNode:
     def _broadcast(self, effect: Broadcast) -> None:
         if self.is_correct:
             self._judge.see_sent(self.address, effect.message)
+            if type(effect.message) in WATCHED:
+                self._world.see_signed(self.address, effect.message, effect.frame)
         for peer in self._world.peers_of(self.address):
             self._world.transmit(self.address, peer, effect.frame)
 

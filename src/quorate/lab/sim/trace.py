@@ -10,7 +10,7 @@ from quorate.core.effects import Trace
 from quorate.errors import MalformedMessage
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.digests import NULL_DIGEST
-from quorate.messages.proofs import Attest
+from quorate.messages.proofs import Attest, Complaint, FetchEvidence
 from quorate.messages.protocol import (
     BackupPieces,
     Batches,
@@ -62,6 +62,8 @@ PAPER_NAMES: Final[dict[type, str]] = {
     FetchBackup: "FETCH-BACKUP",
     BackupPieces: "BACKUP-PIECES",
     Attest: "ATTEST",
+    FetchEvidence: "FETCH-EVIDENCE",
+    Complaint: "COMPLAINT",
 }
 """The name of every message that there is. DATA is META-DATA too: both are nodes of a checkpoint's tree."""
 DUPLICATE: Final = -1

@@ -26,6 +26,7 @@ from quorate.lab.adversary.liar import Liar
 from quorate.lab.adversary.registry import make_liar, make_traitor
 from quorate.lab.adversary.traitor import Conspiracy, Tools
 from quorate.lab.sim.access import AccessChanges
+from quorate.lab.sim.accusations import Accusations
 from quorate.lab.sim.backups import Backups
 from quorate.lab.sim.checkers import Judge, Verdict
 from quorate.lab.sim.cluster import cluster_of
@@ -63,6 +64,7 @@ from quorate.lab.sim.takeovers import MovingAdversary
 from quorate.lab.sim.timeliness import Timeliness
 from quorate.lab.sim.trace import NoteKind
 from quorate.lab.sim.workload import ClientNode, Operations, Source, name_of_client
+from quorate.messages.protocol import Message
 from quorate.messages.records import Record
 from quorate.net.framing import frame_bytes_max_of
 from quorate.services.emptying import emptied
@@ -153,6 +155,7 @@ class World:
         self._sample = sampler_of(plan.service) if plan.service else None
         self._known_frames: dict[bytes, Opened] = {}
         self.judge = self._make_judge()
+        self.accusations = Accusations()
         self.network = Network(plan.network, plan.replicas + len(plan.clients), self._random)
         self._losses = Losses()
         self.replicas = [self._replica_node(replica) for replica in range(plan.replicas)]
@@ -221,6 +224,10 @@ class World:
         if self.recorder is not None:
             self.recorder.trace(self.now, node, event)
 
+    def see_signed(self, node: int, message: Message, frame: bytes) -> None:
+        """A correct replica has sent or received a message that may be evidence."""
+        self.accusations.see(self.configuration_of(node), message, frame)
+
     def count(self, trouble: str) -> None:
         """Something befell a node that is worth counting."""
         self.happened[trouble] += 1
@@ -236,6 +243,8 @@ class World:
         if not self.judge.verdicts:
             self.judge.check_histories()
             check_states(self.replicas, self.judge)
+            traitors = [node.authenticator.public_key.hex() for node in self.replicas if node.has_lied]
+            self.accusations.check(self.judge, traitors)
         if not self.judge.verdicts:
             self.happened["backup"] = backups.check()
         return self._outcome()

@@ -30,7 +30,7 @@ _Treatment = Callable[[Any], Any]
 _ATOMS: Final = (int, bytes, str, bool, type(None), frozenset)
 _UNSTATED: Final = frozenset(
     {"outbox", "now", "wall", "incidents", "auth", "settings", "quorums", "tracing", "replica_count", "changes"}
-    | {"configuration", "is_hindered"}
+    | {"configuration", "is_hindered", "refused_senders"}
 )
 """What does not belong to the state: what was handed out, the time, what is counted for people, and what never
 changes."""

@@ -32,6 +32,7 @@ def stop_clock(core: Core) -> None:
     core.now = 0
     core.outbox = []
     core.incidents.clear()
+    core.refused_senders.clear()
     core.views.changes = 0
     core.answered_status.clear()
     core.answered_bytes.clear()

@@ -38,6 +38,7 @@ from quorate.runtime.health.readiness import batches_behind, why_not_ready
 from quorate.runtime.moving import may_save_configuration, unwrapped
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
+from quorate.runtime.proof_desk import ProofDesk
 from quorate.runtime.reception import Refusals
 from quorate.runtime.throttle import Throttle
 from quorate.services.loading import source_of
@@ -79,7 +80,9 @@ class Inspector:
         monitors: Monitors,
         throttle: Throttle,
         recorder: Recorder,
+        proofs: ProofDesk,
     ) -> None:
+        self._proofs = proofs
         self._recorder = recorder
         self._batches_paused_until = 0
         self._throttle = throttle
@@ -184,7 +187,7 @@ class Inspector:
 
     def _with_clients(self, told: Report) -> Report:
         return replace(
-            told,
+            self._proofs.add_to(told, self._parts.clock.now()),
             client_links=self._parts.roster.client_link_count(),
             full_clients=self._full_clients(),
             outdated_clients=self._outdated_clients(),

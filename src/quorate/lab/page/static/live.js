@@ -11,6 +11,7 @@ import { notify } from "./notice.js";
 import { Numbering } from "./numbering.js";
 import { inPhases } from "./phases.js";
 import { isCalm } from "./player.js";
+import { showProofs } from "./proofs.js";
 import { Run } from "./run.js";
 import { describeUnobserved, replicas } from "./words.js";
 
@@ -41,6 +42,7 @@ export class Live {
 
   leave() {
     this.turn++;
+    $("proofs").hidden = true;
   }
 
   async follow(turn) {
@@ -63,10 +65,11 @@ export class Live {
   async look(turn) {
     const { isFree } = this;
     const lines = parseLines(await (await ask("/live", isFree ? this.after : Number.MAX_SAFE_INTEGER)).text());
-    const [{ number, rate, until, present, incarnation, coming }] = lines;
+    const [{ number, rate, until, present, incarnation, coming, proofs }] = lines;
     if (turn !== this.turn) return;
     if (isFree) this.after ??= until;
     if (!present) return;
+    showProofs(proofs, present.lied);
     // After the cluster was started empty, the picture is of one that is gone.
     if (incarnation !== this.incarnation)
       Object.assign(this, { incarnation, numbering: new Numbering(), findings: new Map(), shown: null, isWanted: true });

@@ -1,0 +1,46 @@
+"""Compares all replies to a few requests, to see whose answers are outvoted (PROOF-6). Pure.
+
+A client otherwise drops the replies that come after a quorum's, so it would never hear a slow liar.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Final
+
+from quorate.client.votes import Votes
+from quorate.core.quorum import quorums_of
+from quorate.messages.protocol import Outcome, Reply
+
+INTERVAL: Final = 250_000
+"""One request is audited in so many microseconds."""
+
+
+class Audit:
+    """The replies to the request that is audited, in one configuration."""
+
+    def __init__(self, replica_count: int, now: int) -> None:
+        self.counts: Final[Counter[int]] = Counter()
+        """By replica how often it was outvoted."""
+        self._quorums = quorums_of(replica_count)
+        self.begin(0, 0, now)
+
+    def begin(self, session: int, timestamp: int, now: int) -> None:
+        """Audit this request, in place of the one before."""
+        self.request = session, timestamp
+        self.next_at = now + INTERVAL
+        self._votes = Votes(self._quorums, has_read_only_path=True)  # so that it takes a quorum
+        self._outvoted: set[int] = set()
+
+    def awaits(self, reply: Reply) -> bool:
+        """Whether a reply, not verified yet, would be of use. A correct replica may answer with another outcome, as
+        when the session has closed meanwhile."""
+        return (reply.session, reply.timestamp) == self.request and reply.outcome == Outcome.EXECUTED
+
+    def receive(self, reply: Reply) -> set[int]:
+        """Take in a verified reply. Returns the replicas that are outvoted now, and were not before."""
+        self._votes.take(reply)
+        newly = self._votes.outvoted() - self._outvoted
+        self._outvoted |= newly
+        self.counts.update(newly)
+        return newly

@@ -1,0 +1,32 @@
+"""The evidence that the replicas of a running laboratory have kept, for the lab page."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+
+from quorate.config import ClusterConfiguration
+from quorate.lab.run_file.lines import Line
+from quorate.proofs.evidence import Evidence
+from quorate.proofs.shelf import Shelf
+
+
+class Proofs:
+    """Reads the replicas' folders. A liar's is among them, so each file is checked, once."""
+
+    def __init__(self, folders: Iterable[Path], configuration: ClusterConfiguration) -> None:
+        self._shelves = [Shelf(folder, configuration) for folder in folders]
+        self._keys = [member.public_key for member in configuration.replicas]
+        self._checked: dict[tuple[Shelf, str], Evidence | None] = {}
+
+    def now(self) -> list[Line]:
+        """For each piece against a present replica: who it is, its key, and what that has signed."""
+        files = [(shelf, name) for shelf in self._shelves for name in shelf.names()]
+        self._checked = {
+            file: self._checked[file] if file in self._checked else file[0].verified(file[1]) for file in files
+        }
+        pieces = {one.name: one for one in self._checked.values() if one is not None and one.key in self._keys}
+        return [
+            {"who": self._keys.index(one.key), "key": one.key, "signed": one.charge.text}
+            for _, one in sorted(pieces.items())
+        ]

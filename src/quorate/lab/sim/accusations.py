@@ -1,0 +1,39 @@
+"""The judge's check that evidence accuses only traitors (PROOF-4).
+
+One witness for each configuration sees all that correct replicas send and receive, and forgets no view. So it finds
+whatever any replica could, and what a traitor could put together against a correct replica.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from quorate.config import ClusterConfiguration
+from quorate.lab.sim.checkers import Judge
+from quorate.messages.protocol import Message
+from quorate.proofs.evidence import Evidence
+from quorate.proofs.witness import Witness
+
+_ALL_VIEWS: Final = 1 << 20
+
+
+class Accusations:
+    """The evidence of one world."""
+
+    def __init__(self) -> None:
+        self.evidence: Final[list[Evidence]] = []
+        self._witnesses: dict[int, Witness] = {}
+
+    def see(self, configuration: ClusterConfiguration, message: Message, frame: bytes) -> None:
+        """A correct replica has sent or received a signed message."""
+        if configuration.number not in self._witnesses:
+            self._witnesses[configuration.number] = Witness(configuration, _ALL_VIEWS)
+        self.evidence.extend(self._witnesses[configuration.number].see(message, frame))
+
+    def check(self, judge: Judge, traitors: Collection[str]) -> None:
+        """*traitors* are the keys of the replicas that have ever lied."""
+        for evidence in self.evidence:
+            if evidence.key not in traitors:
+                charge = evidence.charge
+                judge.accuse("no false evidence", f"the key of correct replica {charge.replica} signed {charge.text}")

@@ -1,0 +1,128 @@
+"""Gathers what speaks against replicas: evidence, which is checked here, and observations, which are no proof."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from quorate.client.aio import AsyncClient
+from quorate.client.inspection import new_nonce
+from quorate.config import ClusterConfiguration
+from quorate.core.quorum import quorums_of
+from quorate.errors import InvalidProof, RequestFailed
+from quorate.folders.folder import replica_folders
+from quorate.messages.proofs import PIECE_BYTES, FetchEvidence
+from quorate.monitor.answers import Answer, NoAnswer, Replica
+from quorate.proofs import observations
+from quorate.proofs.evidence import FRAME_BYTES_MAX, Evidence, verify
+from quorate.proofs.shelf import Shelf
+from quorate.runtime.health.agreement import name_replicas
+
+_FILE_BYTES_MAX: Final = 4 * FRAME_BYTES_MAX
+_TIMEOUTS_TO_FETCH: Final = 10
+"""One replica has so many timeouts for all its evidence, so that a liar cannot stall the command."""
+_KEYS_NAMED: Final = 4
+
+
+class Gathered(NamedTuple):
+    """The evidence of a cluster."""
+
+    evidence: list[Evidence]
+    unproved: list[int]
+    """The replicas that claim evidence, and have not delivered it."""
+
+
+class Observation(NamedTuple):
+    """What is said of a replica."""
+
+    replica: int
+    is_corroborated: bool
+    """Whether one liar cannot have made it up."""
+    text: str
+
+
+def on_shelves(directory: Path, configuration: ClusterConfiguration) -> dict[str, Evidence]:
+    """By name the evidence in the replicas' folders on this machine."""
+    found: dict[str, Evidence] = {}
+    for shelf in (Shelf(folder, configuration) for folder in replica_folders(directory)):
+        for name in shelf.names():
+            if name not in found and (evidence := shelf.verified(name)) is not None:
+                found[evidence.name] = evidence
+    return found
+
+
+async def gather(
+    client: AsyncClient, directory: Path, answers: Sequence[Answer | NoAnswer], timeout: float
+) -> Gathered:
+    """The evidence in *directory*, and what the replicas have named in their *answers*."""
+    found = on_shelves(directory, client.configuration)
+    claims = {replica_id: answer.evidence for replica_id, answer in enumerate(answers) if isinstance(answer, Answer)}
+
+    async def fetch_all(replica_id: int) -> None:
+        with suppress(TimeoutError, RequestFailed, InvalidProof):
+            async with asyncio.timeout(_TIMEOUTS_TO_FETCH * timeout):
+                for name in (name for name in claims[replica_id] if name not in found):
+                    evidence = verify(await _fetch(client, replica_id, name, timeout), client.configuration)
+                    found.setdefault(evidence.name, evidence)
+
+    await asyncio.gather(*map(fetch_all, claims))
+    unproved = [replica_id for replica_id, names in claims.items() if not found.keys() >= set(names)]
+    return Gathered([found[name] for name in sorted(found)], unproved)
+
+
+async def _fetch(client: AsyncClient, replica_id: int, name: str, timeout: float) -> bytes:
+    data = bytearray()
+    while len(data) < _FILE_BYTES_MAX:
+        question = FetchEvidence(client.inspections.client_id, new_nonce(), name, len(data))
+        with suppress(TimeoutError):  # the replica's rate limit may have dropped the question
+            piece = await asyncio.wait_for(client.inspections.fetch(replica_id, question), timeout)
+            data += piece
+            if len(piece) < PIECE_BYTES:
+                break
+    return bytes(data)
+
+
+def describe_accused(evidence: Evidence, present: ClusterConfiguration | None = None) -> str:
+    """Whose key it is. No signature covers the names in a file, so only the *present* configuration gives one."""
+    if present is not None and is_member(evidence, present):
+        return present.name_of(present.id_of(bytes.fromhex(evidence.key)))
+    place = f"replica {evidence.charge.replica} of configuration {evidence.configuration.number}"
+    return place if present is None else f"{place} (no member any more)"
+
+
+def is_member(evidence: Evidence, present: ClusterConfiguration) -> bool:
+    """Whether the accused key is still a replica's."""
+    return bytes.fromhex(evidence.key) in present.member_keys()
+
+
+def refused(replicas: Sequence[Replica]) -> Iterator[Observation]:
+    """The replicas whose messages others refuse."""
+    weak, keys_change = quorums_of(len(replicas)).weak, any(map(observations.changes_keys, replicas))
+    for accused in range(len(replicas)):
+        accusers = [one.id for one in replicas if observations.refuses(one, accused, keys_change)]
+        text = f"many messages of replica {accused} were refused by {name_replicas(accusers or [0])}"
+        if len(accusers) >= weak:
+            yield Observation(accused, True, f"{text}: it is faulty or compromised; see docs/operations/trouble.md")
+        elif accusers:
+            yield Observation(accused, False, f"{text}: either side may be at fault")
+
+
+def outvoted(replicas: Sequence[Replica], own_key: str) -> Iterator[Observation]:
+    """The replicas whose answers clients outvote. f + 1 replicas have to have heard a client say so. Any other client
+    than the reader may lie, and one liar may have several keys."""
+    weak = quorums_of(len(replicas)).weak
+    for accused in range(len(replicas)):
+        heard = Counter(key for one in replicas for key in observations.complainants(one, accused))
+        keys = sorted(key for key, count in heard.items() if count >= weak)
+        text = f"the answers of replica {accused} were outvoted"
+        if own_key in keys:
+            remedy = "it is faulty or compromised, or its state has diverged; see docs/operations/trouble.md"
+            yield Observation(accused, True, f"{text} by clients or gateways with this key: {remedy}")
+        elif keys:
+            named = ", ".join(key[:16] for key in keys[:_KEYS_NAMED])
+            remedy = "a client may lie, so run this with its folder, or ask its operator"
+            yield Observation(accused, False, f"{text}, say the clients with the keys {named}: {remedy}")

@@ -1,0 +1,95 @@
+"""Observations: what speaks against a replica, and proves nothing to a third party. Pure.
+
+PROOF-6  A refused message counts against a replica only if it is its own, and came by its own link. Otherwise a liar
+         could pass on a correct replica's message with something wrong beside it. A replica is named if f + 1 others
+         refuse its messages, or if the reader's own key has outvoted it.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import Final
+
+from quorate.messages.protocol import Message
+from quorate.messages.reasons import Code
+from quorate.messages.report import Report
+
+REMEMBERED: Final = 3_600_000_000
+"""A count ends after so many microseconds in which it has not grown."""
+CLIENTS_MAX: Final = 32
+"""The complaints of so many clients about one replica are counted."""
+OBJECTIONS_USUAL: Final = 10
+"""So many messages may be refused before a replica notices that its state is damaged."""
+REFUSALS_USUAL: Final = 100
+"""So many frames may be refused while a replica restarts, or gets new keys."""
+COMPLAINTS_USUAL: Final = 2
+
+
+def is_from_sender(peer: int | None, message: Message) -> bool:
+    """Whether the replica at the other end of a link is the one that a message names as its sender."""
+    return peer is not None and getattr(message, "replica", None) == peer
+
+
+class _Tally:
+    """Counts by name, of which the stale ones are forgotten."""
+
+    def __init__(self) -> None:
+        self._counts: dict[str, tuple[int, int]] = {}
+
+    def add(self, name: str, now: int) -> None:
+        if name not in self.recent(now) and len(self._counts) >= CLIENTS_MAX:
+            return
+        self._counts[name] = (self._counts.get(name, (0, 0))[0] + 1, now)
+
+    def recent(self, now: int) -> dict[str, int]:
+        self._counts = {name: entry for name, entry in self._counts.items() if now < entry[1] + REMEMBERED}
+        return {name: count for name, (count, _) in self._counts.items()}
+
+
+class Observations:
+    """What one replica has lately seen and heard of the others."""
+
+    def __init__(self, replica_count: int) -> None:
+        self._replica_count = replica_count
+        self._objections = _Tally()
+        self._complaints: defaultdict[int, _Tally] = defaultdict(_Tally)
+
+    def object_to(self, peer: int, now: int) -> None:
+        """The rules have refused a message that `is_from_sender`."""
+        self._objections.add(str(peer), now)
+
+    def hear_complaint(self, client: bytes, accused: int, now: int) -> None:
+        """A client says that it has outvoted a replica."""
+        if accused < self._replica_count:
+            self._complaints[accused].add(client.hex(), now)
+
+    def objections(self, now: int) -> dict[str, int]:
+        """`Report.objections`."""
+        return self._objections.recent(now)
+
+    def complaints(self, now: int) -> dict[str, dict[str, int]]:
+        """`Report.complaints`."""
+        return {str(peer): recent for peer, tally in self._complaints.items() if (recent := tally.recent(now))}
+
+
+def changes_keys(report: Report) -> bool:
+    """Whether a replica draws new session keys again and again. What is on its way then is not authentic (KEY-2)."""
+    return any(report.settings.get(name) for name in ("key_refresh_ms", "recovery_interval_ms"))
+
+
+def refused_frames(report: Report, peer: int, keys_change: bool) -> int:
+    """How many frames of a peer a replica could not open, besides those that a correct peer may send."""
+    excused = (Code.PASSED_ON, Code.WRONG_SESSION_KEY) if keys_change else (Code.PASSED_ON,)
+    refusals = (refusal for refusal in report.refused if refusal.peer == f"replica {peer}")
+    return sum(refusal.count for refusal in refusals if report.code_of(refusal.reason) not in excused)
+
+
+def refuses(report: Report, peer: int, keys_change: bool) -> bool:
+    """Whether a replica has refused unusually many messages of a peer."""
+    has_objected = report.objections.get(str(peer), 0) > OBJECTIONS_USUAL
+    return has_objected or refused_frames(report, peer, keys_change) > REFUSALS_USUAL
+
+
+def complainants(report: Report, peer: int) -> set[str]:
+    """The keys of the clients that have told a replica again and again that they outvote a peer."""
+    return {client for client, count in report.complaints.get(str(peer), {}).items() if count > COMPLAINTS_USUAL}
