@@ -49,11 +49,12 @@ def _turn(worker: subprocess.Popen[str]) -> float:
     return float(line)
 
 
-def measure_round(other_python: str) -> list[float]:
-    """The throughput of the three clusters. Each round starts its own: one process can be faster than another."""
+def measure_round(*clusters: tuple[str, tuple[str, ...]]) -> list[float]:
+    """The throughput of clusters, each named by its interpreter and its changes. Each round starts its own: one
+    process can be faster than another."""
     with ExitStack() as stack:
         rates: dict[subprocess.Popen[str], list[float]] = {}
-        for python, changes in ((other_python, ()), (sys.executable, ()), (sys.executable, CHANGES)):
+        for python, changes in clusters:
             command = [python, "-c", _WORKER, *changes]
             worker = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
             rates[stack.enter_context(worker)] = []
@@ -74,7 +75,7 @@ def main() -> None:
     arguments = parser.parse_args()
     rounds = []
     for _ in range(arguments.rounds):
-        rounds.append(measure_round(arguments.python))
+        rounds.append(measure_round((arguments.python, ()), (sys.executable, ()), (sys.executable, CHANGES)))
         print("other {:,.0f} a second; new {:,.0f}; changed {:,.0f}".format(*rounds[-1]), flush=True)
     for column, name in enumerate(("new", "changed"), 1):
         ratios = [rates[column] / rates[0] for rates in rounds]
