@@ -1,7 +1,7 @@
 """The compiled parts of Quorate, as Python sees them."""
 
 from array import array
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Protocol
 
 from quorate.call_log import CallLog as CallLog
@@ -402,6 +402,9 @@ class Execution:
         calls: CallLog | None = None,
     ) -> None: ...
     def execute(self, operation: bytes, context: Context) -> bytes: ...
+
+def have_types(values: Iterable[Any], types: frozenset[type]) -> bool:
+    """`quorate.objects.values.typed.have_types_in_python`."""
 
 class DirectCalls:
     """Calls methods of replicated objects for `quorate.services.objects.ObjectsService`."""

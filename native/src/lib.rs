@@ -29,7 +29,7 @@ mod votes;
 mod wire;
 
 /// Changes whenever a function or a class of this module changes. `quorate.native.INTERFACE` has to be the same.
-const INTERFACE: u32 = 55;
+const INTERFACE: u32 = 57;
 
 #[pymodule]
 fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
@@ -59,6 +59,7 @@ fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<call_log::CallLog>()?;
     module.add_class::<execution::Execution>()?;
     module.add_class::<objects::DirectCalls>()?;
+    module.add_function(wrap_pyfunction!(objects::have_types, module)?)?;
     module.add_class::<redis::Clock>()?;
     module.add_class::<redis::HotCommands>()?;
     Ok(())

@@ -12,7 +12,7 @@ use pyo3::exceptions::PyException;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::intern;
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyDict, PyTuple};
+use pyo3::types::{PyBytes, PyDict, PyFrozenSet, PyTuple};
 
 use self::guard::{Baseline, Guard};
 use self::plan::Plan;
@@ -29,6 +29,22 @@ const ONE_CALL: [u8; 8] = [0x92, 0x94, 0xa0, 0xa0, 0xa2, 0x2a, 0x33, 0x90];
 const RETURNED: [u8; 3] = [0x92, 2, 0x91];
 
 type Plans = HashMap<String, HashMap<String, Plan>>;
+
+/// `objects.values.typed.have_types_in_python`.
+#[pyfunction]
+pub fn have_types(values: Object<'_>, types: Bound<'_, PyFrozenSet>) -> PyResult<bool> {
+    let mut accepted = std::ptr::null_mut(); // `types` keeps it alive
+    for value in values.try_iter()? {
+        let value = value?;
+        if value.get_type_ptr() != accepted {
+            if !types.contains(value.get_type())? {
+                return Ok(false);
+            }
+            accepted = value.get_type_ptr();
+        }
+    }
+    Ok(true)
+}
 
 /// `objects.direct.Request`.
 #[derive(FromPyObject)]

@@ -16,6 +16,7 @@ import quorate
 from quorate.objects.values import codec, typed
 from quorate.objects.values.hints import type_of
 from quorate.objects.values.scopes import Scope
+from support.needs import needs_native
 from support.objects.replica import Replica
 
 
@@ -191,3 +192,12 @@ def test_a_read_accepts_a_row_that_would_be_written_otherwise():
     shop.add("x", Item(Decimal("1E+30")))
     table.put(b"Shop/a", table.get(b"Shop/a").replace(b"1E+30", b"1e+30"))
     assert shop.look("y", Item()) is None
+
+
+@needs_native
+def test_the_native_check_of_types_agrees_with_python():
+    random, values = Random(1), [1, True, "a", None, 1.0, IntEnum("Number", "ONE").ONE, [1]]
+    for _ in range(500):
+        types = frozenset(map(type, random.sample(values, random.randrange(len(values)))))
+        some = random.choices(values, k=random.randrange(5))
+        assert typed.have_types(iter(some), types) == typed.have_types_in_python(some, types)

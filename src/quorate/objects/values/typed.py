@@ -6,7 +6,7 @@ They handle only values of exactly the declared types, for which they give the s
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import is_dataclass
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
@@ -17,6 +17,7 @@ from uuid import UUID
 
 import msgspec
 
+from quorate import native
 from quorate.objects.rows import encode
 from quorate.objects.values.codec import ATOMS, KEYS, NEGATIVE_NAN, TAGS, Owners, write
 from quorate.objects.values.forms import FORMS, INSTANCE
@@ -35,6 +36,16 @@ _decode: Final = msgspec.msgpack.Decoder().decode
 
 _Mutables = dict[int, Any]
 """The mutable parts of a value by their ids, in the order in which the general codec finds them."""
+
+
+def have_types_in_python(values: Iterable[Any], types: frozenset[type]) -> bool:
+    """Whether the exact type of each value is one of these. In Python this takes a quarter of a call on a large `dict`."""
+    return types.issuperset(map(type, values))
+
+
+have_types: Callable[[Iterable[Any], frozenset[type]], bool] = have_types_in_python
+if native.is_used:
+    from quorate_native import have_types
 
 
 class _Unsupported(ValueError):
@@ -197,12 +208,12 @@ def _flat_form(cls: type, atoms: frozenset[type]) -> _Converter:
     tag = TAGS[form.tag]
 
     def lower(value: Any, _: _Mutables) -> Any:
-        if type(value) is not cls or not ATOMS.issuperset(map(type, parts := form.parts(value))):
+        if type(value) is not cls or not have_types(parts := form.parts(value), ATOMS):
             raise _Unsupported
         return [tag, *parts]
 
     def lift(node: Any) -> Any:
-        if type(node) is not list or node[0] != tag or not ATOMS.issuperset(map(type, parts := node[1:])):
+        if type(node) is not list or node[0] != tag or not have_types(parts := node[1:], ATOMS):
             raise _Unsupported
         try:
             return form.make(*parts)
@@ -243,7 +254,7 @@ def _sequence(cls: type, item: _Converter) -> _Converter:
         items = value
         if type(value) is not cls:
             raise _Unsupported
-        if not atoms.issuperset(map(type, items)):
+        if not have_types(items, atoms):
             items = [one if type(one) in atoms else item.lower(one, mutables) for one in items]
         if cls is tuple:
             return [*head, *items]
@@ -254,7 +265,7 @@ def _sequence(cls: type, item: _Converter) -> _Converter:
         if type(node) is not list or node[: len(head)] != head:
             raise _Unsupported
         del node[: len(head)]
-        if not atoms.issuperset(map(type, node)):
+        if not have_types(node, atoms):
             node = [one if type(one) in atoms else item.lift(one) for one in node]
         return tuple(node) if cls is tuple else node
 
@@ -266,14 +277,14 @@ def _set(cls: Any, element: _Converter) -> _Converter:
     atoms, tag = _key_types(element), TAGS[FORMS[cls].tag]
 
     def lower(value: Any, mutables: _Mutables) -> Any:
-        if type(value) is not cls or not atoms.issuperset(map(type, value)):
+        if type(value) is not cls or not have_types(value, atoms):
             raise _Unsupported
         if cls is set:
             _note_mutable(value, mutables)
         return [tag, *sorted(value, key=encode)]
 
     def lift(node: Any) -> Any:
-        if type(node) is not list or node[0] != tag or not atoms.issuperset(map(type, elements := node[1:])):
+        if type(node) is not list or node[0] != tag or not have_types(elements := node[1:], atoms):
             raise _Unsupported
         if len(value := cls(elements)) < len(elements):
             raise _Unsupported
@@ -286,18 +297,18 @@ def _dictionary(key: _Converter, item: _Converter) -> _Converter:
     keys, atoms = _key_types(key), item.atoms
 
     def lower(value: Any, mutables: _Mutables) -> Any:
-        if type(value) is not dict or not keys.issuperset(map(type, value)):
+        if type(value) is not dict or not have_types(value, keys):
             raise _Unsupported
         node = value
-        if not atoms.issuperset(map(type, value.values())):
+        if not have_types(value.values(), atoms):
             node = {name: one if type(one) in atoms else item.lower(one, mutables) for name, one in value.items()}
         _note_mutable(value, mutables)
         return node
 
     def lift(node: Any) -> Any:
-        if type(node) is not dict or not keys.issuperset(map(type, node)):
+        if type(node) is not dict or not have_types(node, keys):
             raise _Unsupported
-        if atoms.issuperset(map(type, node.values())):
+        if have_types(node.values(), atoms):
             return node
         return {name: one if type(one) in atoms else item.lift(one) for name, one in node.items()}
 
