@@ -36,7 +36,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "folder_sync": set(),
     "own_command": set(),
     "service_import": set(),
-    "objects": {"core", "errors", "folder_sync", "messages", "nesting", "service_import"},
+    "objects": {"core", "errors", "folder_sync", "messages", "native", "nesting", "service_import"},
     # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
     "auth": {"config", "core", "errors", "folder_sync", "messages", "native"},
     "folders": {"auth", "config", "errors", "folder_sync", "messages"},

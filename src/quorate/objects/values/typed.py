@@ -39,7 +39,7 @@ _Mutables = dict[int, Any]
 
 
 def have_types_in_python(values: Iterable[Any], types: frozenset[type]) -> bool:
-    """Whether the exact type of each value is one of these. In Python this takes a quarter of a call on a large `dict`."""
+    """Whether the exact type of each value is one of these. It is a quarter of the cost of a large `dict`."""
     return types.issuperset(map(type, values))
 
 
