@@ -56,6 +56,11 @@ def processor_seconds(pid: int) -> float:
     return (int(fields[11]) + int(fields[12])) / _TICKS_A_SECOND
 
 
+def thread_seconds(pid: int) -> float:
+    """The same for the threads that it has now, in nanoseconds: ticks are too coarse for an idle process."""
+    return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e9
+
+
 def written_bytes(pid: int) -> int:
     """What a process has written to disks, in whole pages; 0 when it is gone, or the kernel does not tell."""
     try:

@@ -1,4 +1,4 @@
-"""The load of etcd: gRPC puts over one HTTP/2 connection, written for the purpose.
+"""The load of etcd: gRPC puts and gets over one HTTP/2 connection, written for the purpose.
 
 gRPC's own client for Python takes some 110 microseconds of processor time an operation, ten times this one's, and on
 two cores it would take them from etcd. Each put is a stream of its own, as gRPC has it. All answers are checked: a put
@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from typing import cast
 
 import uvloop
+from msgspec.structs import replace
 
 from benchmarks.load.closed_loop import Done, Submit
 from benchmarks.load.operations import VALUE, keys, refuse_others
@@ -26,7 +27,7 @@ _DATA, _HEADERS, _RESET, _SETTINGS, _PING, _GO_AWAY, _WINDOW_UPDATE = 0, 1, 3, 4
 _END_STREAM = _ACKNOWLEDGED = 0x1
 _END_HEADERS = 0x4
 _FRAME_HEADER = 9
-PUT, TRANSACTION = b"/etcdserverpb.KV/Put", b"/etcdserverpb.KV/Txn"
+PUT, RANGE, TRANSACTION = b"/etcdserverpb.KV/Put", b"/etcdserverpb.KV/Range", b"/etcdserverpb.KV/Txn"
 _WINDOW = 65_535
 _LARGEST_WINDOW = (1 << 31) - 1
 UNDER_WAY = 2
@@ -49,10 +50,15 @@ def put(key: bytes, value: bytes) -> bytes:
     return b"\x0a%c%b\x12%c%b" % (len(key), key, len(value), value)
 
 
-def operation_of_transaction(request: bytes) -> bytes:
-    """A put as the RequestOp of a TxnRequest: field 2 of the former (a RequestOp), which is field 2 of the latter
-    (`success`: what is done if all of the transaction's conditions hold, of which there are none)."""
-    inner = b"\x12%c%b" % (len(request), request)
+def get(key: bytes) -> bytes:
+    """A RangeRequest for one key, which is field 1. It is linearizable, as it does not say otherwise."""
+    return b"\x0a%c%b" % (len(key), key)
+
+
+def operation_of_transaction(request: bytes, method: bytes = PUT) -> bytes:
+    """A request as the RequestOp of a TxnRequest: field 1 of the former for a get and 2 for a put, which is field 2 of
+    the latter (`success`: what is done if all of the transaction's conditions hold, of which there are none)."""
+    inner = b"%c%c%b" % (0x12 if method == PUT else 0x0A, len(request), request)
     return b"\x12%c%b" % (len(inner), inner)
 
 
@@ -80,6 +86,8 @@ def first_headers(method: bytes = PUT) -> bytes:
 
 LATER_HEADERS = bytes((0x83, 0x86, 0x80 | 65, 0x80 | 64, 0x80 | 63, 0x80 | 62))
 """The header block of all other requests: the same fields, by their places in the tables."""
+RANGE_HEADERS = LATER_HEADERS[:2] + b"\x04" + _text(RANGE) + LATER_HEADERS[3:]
+"""The same with another :path, which stays out of the table. So a get cannot be the first request."""
 
 
 class Client(asyncio.Protocol):
@@ -87,8 +95,8 @@ class Client(asyncio.Protocol):
     puts that have gathered."""
 
     def __init__(self, together: int) -> None:
-        self._puts = [put(key, VALUE) for key in keys()]
         self._together = together
+        self._use(PUT)
         self._headers = first_headers(PUT if together == 1 else TRANSACTION)
         self._stream = 1
         self._window = _WINDOW
@@ -108,9 +116,16 @@ class Client(asyncio.Protocol):
         self._transport.write(_PREFACE + frame(_SETTINGS, 0, 0) + frame(_WINDOW_UPDATE, 0, 0, grant))
 
     def submit_for(self, operations: Operations) -> Submit:
-        """What sends the default operations."""
-        refuse_others(operations)
+        """What sends the default operations, or gets of their keys."""
+        refuse_others(replace(operations, is_read=False, is_ordered=True))
+        self._use(RANGE if operations.is_read else PUT)
         return self.submit
+
+    def _use(self, method: bytes) -> None:
+        requests = [put(key, VALUE) if method == PUT else get(key) for key in keys()]
+        is_alone = self._together == 1
+        self._operations = requests if is_alone else [operation_of_transaction(one, method) for one in requests]
+        self._is_range = is_alone and method == RANGE
 
     def submit(self, number: int, done: Done) -> None:
         """Send a put at the end of this turn, or when the server can take it."""
@@ -131,8 +146,7 @@ class Client(asyncio.Protocol):
             if len(chosen) < self._together and len(self._waiting) + len(self._held) >= UNDER_WAY:
                 self._submitted = chosen
                 break
-            puts = [self._puts[number % len(self._puts)] for number, _ in chosen]
-            whole = puts[0] if self._together == 1 else b"".join(map(operation_of_transaction, puts))
+            whole = b"".join([self._operations[number % len(self._operations)] for number, _ in chosen])
             self._held.append((message_of(whole), [done for _, done in chosen]))
         self._release()
 
@@ -144,7 +158,7 @@ class Client(asyncio.Protocol):
         self._window -= len(message)
         self._waiting[self._stream] = dones
         self._queue(
-            frame(_HEADERS, _END_HEADERS, self._stream, self._headers)
+            frame(_HEADERS, _END_HEADERS, self._stream, RANGE_HEADERS if self._is_range else self._headers)
             + frame(_DATA, _END_STREAM, self._stream, message)
         )
         self._stream += 2

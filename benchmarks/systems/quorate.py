@@ -25,7 +25,7 @@ from benchmarks.plan import IDENTITIES, Load
 from benchmarks.processes import LOOPBACK, ROOT, Processes, free_ports, is_listening, python_module
 from benchmarks.systems.system import AS_IT_IS, Running, Setting
 from quorate.client.aio import connect
-from quorate.config import ClientEntry, Settings
+from quorate.config import ClientEntry, Settings, for_new_cluster
 from quorate.folders.folder import (
     CLUSTER_FILE,
     ClusterFolder,
@@ -69,7 +69,8 @@ class Quorate:
         same key, and each would be sent the replies to the other too."""
         place = open_place(processes, self.links, self.replicas + 1)
         identities = IDENTITIES if load is Load.IDENTITIES else 1
-        cluster = make_cluster(processes, Settings(**self.changes), self.replicas, place, identities, self.service)
+        settings = msgspec.structs.replace(for_new_cluster(Settings(**self.changes)), **self.changes)
+        cluster = make_cluster(processes, settings, self.replicas, place, identities, self.service)
         environment = None if self.is_compiled else {**os.environ, "QUORATE_NATIVE": "0"}
         if self.traitors is not None:
             make_laboratory(cluster)
@@ -96,8 +97,15 @@ def start_replicas(processes: Processes, settings: Settings) -> Path:
 
 
 @contextmanager
-def cluster_of(service: str, *options: str, python: str = sys.executable) -> Iterator[Running]:
-    """Four replicas of the Quorate that *python* has installed, without a load. *options* are for `quorate init`."""
+def cluster_of(
+    service: str,
+    *options: str,
+    python: str = sys.executable,
+    environment: Mapping[str, str] | None = None,
+    has_load: bool = False,
+) -> Iterator[Running]:
+    """Four replicas of the Quorate that *python* has installed. *options* are for `quorate init`, and the *environment*
+    is for the replicas."""
     with (
         tempfile.TemporaryDirectory(prefix="quorate-benchmark-", dir="/var/tmp") as temporary,
         Processes(Path(temporary)) as processes,
@@ -109,10 +117,12 @@ def cluster_of(service: str, *options: str, python: str = sys.executable) -> Ite
         )
         _command([*command, "init", str(folder), "--service", service, "--port-base", str(free_ports(4)), *options])
         for name in names:
-            processes.start(name, [*command, "replica", str(folder / name)])
-        processes.wait_until(lambda: _is_healthy(folder, Place()), _START_SECONDS, "starting the replicas")
+            processes.start(name, [*command, "replica", str(folder / name)], environment)
+        processes.wait_until(lambda: is_healthy(folder), _START_SECONDS, "starting the replicas")
         reason = partial(view_change_reason, list(map(processes.log_of, names)))
-        yield Running(roles_of(folder), cluster=folder, view=partial(_view, folder, Place()), view_change_reason=reason)
+        load = LoadProcess(processes, "quorate", {"folders": [str(folder / "client")]}) if has_load else None
+        view = partial(_view, folder, Place())
+        yield Running(roles_of(folder), load, cluster=folder, view=view, view_change_reason=reason)
 
 
 def make_cluster(
@@ -142,7 +152,7 @@ def _start(
     for replica, folder in enumerate(cluster.replicas()):
         command = "lab-replica" if replica in traitors else "replica"
         processes.start(folder.name, place.module(replica, "quorate", command, str(folder)), environment)
-    processes.wait_until(lambda: _is_healthy(cluster.path, place), _START_SECONDS, "starting the replicas")
+    processes.wait_until(lambda: is_healthy(cluster.path, place), _START_SECONDS, "starting the replicas")
 
 
 def _add_identities(cluster: ClusterFolder, identities: int) -> None:
@@ -205,7 +215,8 @@ def view_change_reason(logs: list[Path]) -> str:
     return "; ".join(f"replica {replica}: {reason}" for _, replica, reason in last)
 
 
-def _is_healthy(folder: Path, place: Place) -> bool:
+def is_healthy(folder: Path, place: Place | None = None) -> bool:
+    """Whether the cluster answers, and `quorate status` finds nothing wrong."""
     try:
         return bool(status_of(folder, place)["healthy"])
     except MeasurementFailed:

@@ -13,11 +13,14 @@ from benchmarks.latencies import count
 from benchmarks.load.closed_loop import CLIENT, ClosedLoop, Done
 from benchmarks.load.etcd_client import (
     LATER_HEADERS,
+    RANGE,
+    RANGE_HEADERS,
     TRANSACTION,
     UNDER_WAY,
     Client,
     first_headers,
     frame,
+    get,
     message_of,
     operation_of_transaction,
     put,
@@ -141,6 +144,13 @@ def test_a_put_in_a_transaction():
     # TxnRequest.success (2) holds RequestOp, whose request_put (2) holds the PutRequest.
     assert operation_of_transaction(request) == b"\x12\x0e\x12\x0c" + request
     assert b"\x44\x14/etcdserverpb.KV/Txn" in first_headers(TRANSACTION)
+
+
+def test_a_get_alone_and_in_a_transaction():
+    assert get(b"key") == b"\x0a\x03key"
+    # RequestOp.request_range is field 1.
+    assert operation_of_transaction(get(b"key"), RANGE) == b"\x12\x07\x0a\x05" + get(b"key")
+    assert b"\x83\x86\x04\x16/etcdserverpb.KV/Range" + LATER_HEADERS[3:] == RANGE_HEADERS
 
 
 def test_later_header_blocks_name_the_fields_of_the_first_by_their_places():
