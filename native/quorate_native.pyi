@@ -102,9 +102,9 @@ class Turns:
     def written(self) -> None:
         """The disk has news. The event loop calls it."""
 
-    def perform(self, records: list[bytes], effects: list[Any]) -> None:
+    def perform(self, proposal: Any | None, records: list[bytes], effects: list[Any]) -> None:
         """Carry out the effects of a turn of Python, after its records are written and the effects of all earlier turns
-        are carried out."""
+        are carried out. The *proposal* with which it begins does not wait for its records."""
 
     def records(self) -> list[bytes]:
         """The records that are kept in memory, as there is no *writer*."""

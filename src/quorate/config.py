@@ -115,6 +115,9 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
     checkpoint_bytes: Annotated[int, Meta(ge=1024)] = CHECKPOINT_BYTES
     """The primary brings the next checkpoint forward when it has proposed so many bytes since the last (CP-6). Replicas
     hold requests until a checkpoint is stable, so this bounds their memory."""
+    early_proposals: bool = False
+    """Whether the primary sends PRE-PREPARE before its sync, and votes with a PREPARE after it (EARLY-1). New clusters
+    have it on (`for_new_cluster`). A `cluster.toml` without this line means the paper's form."""
 
     @property
     def window(self) -> int:
@@ -154,6 +157,7 @@ SETTING_COMMENTS: Final = {
     "transport": '"tcp", or "tls": TLS 1.3, every member with a certificate; docs/operations/security.md',
     "operation_work_ms": "counted work of one Redis command, script or transaction; a request ends at a tenth",
     "checkpoint_bytes": "a checkpoint also after so many bytes of requests; bounds the memory that they take",
+    "early_proposals": "the primary proposes before its sync: a write waits for two syncs in a row, not three",
 }
 """What `cluster.toml` says beside each setting."""
 
@@ -190,6 +194,7 @@ SETTING_CLASSES: Final[dict[str, SettingClass]] = {
     "transport": "restart",
     "operation_work_ms": "fixed",
     "checkpoint_bytes": "local",
+    "early_proposals": "fixed",
 }
 """How each setting can be changed. `local`: at one replica after the other. `restart`: at all members, while they are
 stopped. `fixed`: stored votes or their execution depend on it, so a replica takes a change only if it holds none that
@@ -200,7 +205,18 @@ def stated_settings(settings: Settings) -> dict[str, object]:
     """The settings as files and fingerprints have them. One that older versions do not know is left out while it has
     its default, so that they can read the file, and a cluster keeps its fingerprint."""
     newer = {"operation_work_ms": OPERATION_WORK_MS, "checkpoint_bytes": CHECKPOINT_BYTES}
-    return {name: value for name, value in structs.asdict(settings).items() if newer.get(name) != value}
+    return {name: value for name, value in shared_settings(settings).items() if newer.get(name) != value}
+
+
+def shared_settings(settings: Settings) -> dict[str, bool | int | str]:
+    """The settings as memberships have them. Versions with state format 3 do not know `early_proposals`, so it is left
+    out while it is off."""
+    return {name: value for name, value in structs.asdict(settings).items() if name != "early_proposals" or value}
+
+
+def for_new_cluster(settings: Settings) -> Settings:
+    """These settings, with what only a new cluster gets by default. Early proposals pay where votes wait for syncs."""
+    return structs.replace(settings, early_proposals=settings.durability == "sync")
 
 
 def check_settings(settings: Settings) -> None:
@@ -231,12 +247,16 @@ NEVER_LIVE: Final = ("durability", "transport")
 """The settings that a new configuration leaves as they are. They need other files in a member's folder."""
 
 
-def settings_in(membership: Membership) -> Settings:
-    """The settings of a configuration. Raises ConfigurationError, with the same words at all replicas."""
+def settings_in(membership: Membership, state_format: int = STATE_FORMAT) -> Settings:
+    """The settings of a configuration. Raises ConfigurationError, with the same words at all replicas that can run this
+    format of the state."""
+    unknown = ConfigurationError("a setting is unknown, or has a wrong value")
+    if "early_proposals" in membership.settings and state_format < features.EARLY_PROPOSALS:
+        raise unknown
     try:
         settings = convert(membership.settings, Settings)
     except ValidationError as error:
-        raise ConfigurationError("a setting is unknown, or has a wrong value") from error
+        raise unknown from error
     check_settings(settings)
     return settings
 
@@ -433,7 +453,9 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
             new if at in membership.moved else structs.replace(known.get(new.public_key, new), name=new.name)
             for at, new in enumerate(membership.replicas)
         )
-        first = self.founded_with or (b"" if self.chain else json.encode((self.replicas, self.settings)))
+        first = self.founded_with or (
+            b"" if self.chain else json.encode((self.replicas, shared_settings(self.settings)))
+        )
         return structs.replace(
             self, format=NEWEST_FORMAT, replicas=replicas, settings=settings, chain=tuple(chain), founded_with=first
         )

@@ -53,6 +53,7 @@ INTEGER_WRAPAROUND: Final = 3
 TIME_RESET: Final = 4
 RECEIPTS: Final = 4  # a session remembers which request it executed, where in the order, and when
 COMPLAINTS: Final = 4  # a replica that can read this format hears whom clients outvote
+EARLY_PROPOSALS: Final = 4  # a running cluster can turn that setting on
 APPROVED_CHANGES_WIN: Final = 4  # over an ordinary client with the same key or name
 PROOFS_TO_FORMER_MEMBERS: Final = 4  # a replica that can read this format proves its key to one that has left
 LASTING_SESSIONS: Final = 4  # sessions of one key open independently, and need no new opening after a rest

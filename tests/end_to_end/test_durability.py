@@ -12,7 +12,7 @@ import pytest
 
 from end_to_end.calling import Caller, assert_linearizable, await_progress
 from quorate.client.sync import connect_sync
-from quorate.config import Settings
+from quorate.config import Settings, for_new_cluster
 from quorate.folders.folder import create_cluster, load_replica
 from quorate.local.addresses import free_ports
 from quorate.redis.tools import redis_operation
@@ -22,7 +22,7 @@ from support.crashes import flip, kill, start
 
 pytestmark = pytest.mark.processes
 
-SETTINGS = Settings(durability="sync", checkpoint_interval=8)
+SETTINGS = for_new_cluster(Settings(durability="sync", checkpoint_interval=8))
 """Checkpoints every now and then, so that the tests see many."""
 
 

@@ -300,4 +300,25 @@ OF_LIVENESS = [
         "defects",
         rule="GUARD-7",
     ),
+    liveness(
+        "an early PRE-PREPARE still counts",
+        "core.log:MessageLog.is_prepared",
+        "matching >= self.quorums.quorum",
+        "len(slot.prepared_by(digest) | {0}) >= self.quorums.quorum",
+        "EARLY-2",
+    ),
+    liveness(
+        "the primary's PREPARE vouches for its own proposal",
+        "core.normal_case:reconsider",
+        "{core.primary}",
+        "set()",
+        "EARLY-1",
+    ),
+    liveness(
+        "a primary that crashed goes on with early proposals",
+        "core.restart:restore",
+        "core.hand_overs.crashed = core.view",
+        "pass",
+        "EARLY-3",
+    ),
 ]

@@ -19,7 +19,8 @@ from core import (
 )
 from mutants.mutation import mutated
 from mutants.of_liveness import OF_LIVENESS
-from paper import test_4_6_time_and_seed, test_state_transfer
+from paper import test_4_6_time_and_seed, test_early_proposals, test_state_transfer
+from quorate.core.replica import Replica
 
 OWN_TESTS: dict[str, Callable[[], None]] = {
     "any number of the largest batches is held": test_small_causes.test_pp_6_large_batches_far_ahead_are_not_held,
@@ -94,6 +95,15 @@ OWN_TESTS: dict[str, Callable[[], None]] = {
         test_4_6_time_and_seed.test_time_3_a_primary_cannot_pretend_that_the_clocks_were_set_back
     ),
     "a deadly batch is executed again": test_guard.test_guard_4_a_deadly_batch_is_not_executed_until_it_is_skipped,
+    "an early PRE-PREPARE still counts": partial(
+        test_early_proposals.test_early_2_a_power_cut_of_all_and_a_liar_that_falls_silent_stop_no_view, Replica
+    ),
+    "the primary's PREPARE vouches for its own proposal": partial(
+        test_early_proposals.test_early_1_the_primarys_prepare_vouches_for_nothing, Replica
+    ),
+    "a primary that crashed goes on with early proposals": partial(
+        test_early_proposals.test_early_3_a_primary_that_crashed_proposes_no_more_in_its_view, Replica
+    ),
 }
 
 

@@ -26,6 +26,7 @@ from quorate.messages.protocol import Checkpoint, Commit, NewConfiguration, Repl
 from quorate.messages.reads import Read, ReadReply
 from support.core.group import configuration_of, key_pair
 from support.core.scene import Scene
+from support.plans import in_papers_form
 from support.samples import long_except
 
 FIRST = configuration_of(4)
@@ -105,7 +106,7 @@ GOOD = next_step(FIRST, FIRST.settings, Wish((KEYS[3],), (stranger(9),)), KEYS)
 def test_member_3_a_change_is_refused(fields, reason):
     """CCF 1852: a new node led first."""
     table, clients = Members(FIRST), {grant.public_key for grant in FIRST.grants()}
-    result = table.begin(encode_members(replace(GOOD, **fields)), 5, clients.__contains__)
+    result = table.begin(encode_members(replace(GOOD, **fields)), 5, clients.__contains__, 4)
     assert isinstance(result, Refused)
     assert reason in result.reason
     assert table.encode() == b""
@@ -113,9 +114,9 @@ def test_member_3_a_change_is_refused(fields, reason):
 
 def test_member_3_there_is_one_change_at_a_time_and_a_fixed_border_stays():
     table, settled = Members(FIRST), encode_members(replace(GOOD, replicas=FIRST.replicas[:1] + GOOD.replicas[1:3]))
-    assert [table.begin(encode_members(GOOD), at, lambda key: False) for at in (5, 6)] == [Accepted(5)] * 2
-    assert isinstance(table.begin(settled, 7, lambda key: False), Refused)
-    assert (table.cancel(5, 8), table.begin(settled, 9, lambda key: False)) == (Accepted(8), Accepted(9))
+    assert [table.begin(encode_members(GOOD), at, lambda key: False, 4) for at in (5, 6)] == [Accepted(5)] * 2
+    assert isinstance(table.begin(settled, 7, lambda key: False, 4), Refused)
+    assert (table.cancel(5, 8), table.begin(settled, 9, lambda key: False, 4)) == (Accepted(8), Accepted(9))
     assert isinstance(table.cancel(9, 10), Refused)
 
 
@@ -408,7 +409,7 @@ def test_changes_beside_traitors_crashes_and_lost_disks_break_no_rule(world):
 
 def test_a_large_result_is_not_lost_with_the_replicas_that_executed_it():
     """The client had the result, lacked a quorum for it, and dropped it at the border."""
-    assert list(world_of(draw_plan(58300294, "members"), events_max=300_000).run().verdicts) == []
+    assert list(world_of(in_papers_form(draw_plan(58300294, "members")), events_max=300_000).run().verdicts) == []
 
 
 def test_member_12_a_newcomer_that_has_slept_through_its_whole_membership_leaves(tmp_path):
@@ -424,4 +425,4 @@ def test_member_12_a_newcomer_that_has_slept_through_its_whole_membership_leaves
 
 
 def test_a_world_ends_in_which_a_newcomer_is_removed_before_it_has_joined():
-    assert list(world_of(draw_plan(61000084, "members")).run().verdicts) == []
+    assert list(world_of(in_papers_form(draw_plan(61000084, "members"))).run().verdicts) == []

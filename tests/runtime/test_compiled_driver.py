@@ -13,8 +13,8 @@ from quorate import native
 from quorate.config import Settings
 from quorate.core.effects import Broadcast, Persist
 from quorate.folders.folder import create_cluster, load_replica
-from quorate.messages.protocol import Prepare
-from quorate.messages.records import DecidedRecord
+from quorate.messages.protocol import Prepare, PrePrepare
+from quorate.messages.records import CheckpointRecord, DecidedRecord
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.disk.compiled_writer import CompiledKeeper
@@ -96,6 +96,32 @@ def test_what_is_said_finds_the_records_of_all_earlier_turns_on_disk(bench: Benc
     bench.play(script)
     assert bench.link.sent == [b"one", b"two", b"three"]
     assert all(set(kept) >= needed for kept, needed in zip(seen, [{1, 2}, {1, 2, 3}, {1, 2, 3, 4}], strict=True))
+
+
+def test_early_4_a_proposal_leaves_before_the_records_of_its_turn_and_after_earlier_messages(bench: Bench) -> None:
+    seen: dict[bytes, list[int]] = {}
+    send = bench.link.send
+    bench.link.send = lambda frame: seen.update({frame: bench.kept()}) or send(frame)
+
+    def propose(number: int) -> None:
+        proposal = Broadcast(PrePrepare(0, number, A, 0), b"proposal %d" % number)
+        vote = Broadcast(Prepare(0, number, A, 0), b"vote %d" % number)
+        bench.driver.perform([proposal, Persist(DecidedRecord(number, A)), vote])
+
+    async def script() -> None:
+        bench.keeper.writer.announce_state()  # nothing is written until that state is
+        bench.driver.perform([Persist(CheckpointRecord(1, A, A, b""))])
+        bench.perform([], b"checkpoint")
+        propose(1)
+        assert bench.link.sent == []
+        bench.keeper.writer.state_written()
+        await eventually(lambda: len(bench.link.sent) == 3)
+        propose(2)
+        await eventually(lambda: len(bench.link.sent) == 5)
+
+    bench.play(script)
+    assert bench.link.sent == [b"checkpoint", b"proposal 1", b"vote 1", b"proposal 2", b"vote 2"]
+    assert (seen[b"vote 1"], seen[b"proposal 2"], seen[b"vote 2"]) == ([1], [1], [1, 2])
 
 
 def test_a_turn_that_says_nothing_is_written_soon(bench: Bench) -> None:

@@ -24,6 +24,7 @@ from quorate.messages.records import (
     KeyRecord,
     PreparedRecord,
     PrePreparedRecord,
+    ProposingRecord,
     Record,
     RecoveryRecord,
     StableRecord,
@@ -57,6 +58,7 @@ RECORDS = st.one_of(
     st.builds(CheckpointRecord, NUMBERS, DIGESTS, DIGESTS, SOME_BYTES),
     st.builds(StableRecord, NUMBERS, DIGESTS, st.tuples(SOME_BYTES)),
     st.builds(KeyRecord, NUMBERS),
+    st.builds(ProposingRecord, NUMBERS, st.booleans()),
     st.builds(RecoveryRecord, st.booleans()),
     st.builds(Forget, NUMBERS),
 )
@@ -201,7 +203,7 @@ def test_what_gathers_is_written_together(journal_in: Any, tmp_path: Path, owner
 
 def test_what_is_no_record_is_refused(journal_in: Any, tmp_path: Path) -> None:
     journal = journal_in(tmp_path)
-    for data in (b"", b"\x90", b"\x91\x0b", b"\xc0", b"\x92\x08\xff", b"\x93\x04\x01\xc4\x05short"):
+    for data in (b"", b"\x90", b"\x91\x0c", b"\xc0", b"\x92\x08\xff", b"\x93\x04\x01\xc4\x05short"):
         with pytest.raises(ValueError, match="this is no record"):
             journal.writer.commit([data])
 

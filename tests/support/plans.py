@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from quorate.config import Settings
 from quorate.lab.sim.plan import ClientPlan, NetworkPlan, Plan
+from quorate.lab.sim.switches import without
 
 PLAN = Plan(
     seed=1,
@@ -21,3 +22,8 @@ PLAN = Plan(
     safety=500_000,
     liveness=3_000_000,
 )
+
+
+def in_papers_form(plan: Plan) -> Plan:
+    """The world that a seed gave when it found a defect, before there were early proposals."""
+    return without(plan, ["early-proposals"])

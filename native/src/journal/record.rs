@@ -12,6 +12,7 @@ const STABLE: u64 = 7;
 const FORGET: u64 = 8;
 const KEY: u64 = 9;
 const RECOVERY: u64 = 10;
+const PROPOSING: u64 = 11;
 
 const FIELDS_MAX: usize = 8;
 const NO_DIGEST: Digest = [0; DIGEST_BYTES];
@@ -72,7 +73,7 @@ impl Record {
                 let number = u64::from(reader.flag()?);
                 Meaning::Keep { key: Key { tag, number, digest: NO_DIGEST }, until: NEVER }
             }
-            STABLE | KEY | RECOVERY => {
+            STABLE | KEY | RECOVERY | PROPOSING => {
                 stable = if tag == STABLE { reader.natural()? } else { 0 };
                 Meaning::Keep { key: Key { tag, number: 0, digest: NO_DIGEST }, until: NEVER }
             }

@@ -27,8 +27,9 @@ impl Replica {
             return self.leave(py); // a NEW-VIEW chose it
         }
         let quorum = self.python.settings.quorum;
+        let prepares = if self.python.settings.early_proposals { quorum } else { quorum - 1 }; // EARLY-2
         let slot = self.known_slot(number);
-        if slot.phase == Phase::PrePrepared && count(&slot.prepares, &digest) >= quorum - 1 {
+        if slot.phase == Phase::PrePrepared && count(&slot.prepares, &digest) >= prepares {
             self.become_prepared(number, digest);
         }
         let slot = self.known_slot(number);
@@ -107,12 +108,17 @@ impl Replica {
             self.state.waiting.mark_ordered(request);
         }
         self.state.waiting_is_changed = true;
-        let prepare = self.seal(PREPARE, number, &batch.digest, &[]);
+        self.send_prepare(number, batch.digest);
+        Ok(())
+    }
+
+    /// `normal_case.send_prepare`.
+    pub fn send_prepare(&mut self, number: u64, digest: Digest) {
+        let prepare = self.seal(PREPARE, number, &digest, &[]);
         self.effects.push(Effect::Broadcast(prepare));
         self.send_commits();
-        let vote = (self.python.settings.replica, batch.digest);
+        let vote = (self.python.settings.replica, digest);
         self.known_slot(number).prepares.push(vote);
-        Ok(())
     }
 
     /// `normal_case.record_pre_prepare`.

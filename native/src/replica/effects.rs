@@ -6,7 +6,7 @@ use bytes::Bytes;
 use pyo3::prelude::*;
 
 use super::batch::Batch;
-use crate::wire::{Digest, Writer};
+use crate::wire::{Digest, Envelope, Vote, Writer, PRE_PREPARE};
 
 pub enum Effect {
     Persist(Record),
@@ -32,6 +32,13 @@ pub enum Trace {
     Step { event: &'static str, view: u64, number: u64, digest: Digest },
     /// A batch was executed for good. Of each request: client, session, timestamp, and the outcome if it was new.
     Executed { number: u64, digest: Digest, requests: Vec<(Digest, u64, u64, i64)> },
+}
+
+/// Takes the first effect of a turn out if it is a PRE-PREPARE: `effects.begins_with_proposal`.
+pub fn take_proposal(effects: &mut Vec<Effect>) -> Option<Effect> {
+    let Effect::Broadcast(frame) = effects.first()? else { return None };
+    let kind = Vote::read(Envelope::read(frame)?.payload)?.kind;
+    (kind == PRE_PREPARE).then(|| effects.remove(0))
 }
 
 impl Record {

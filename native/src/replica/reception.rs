@@ -8,7 +8,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use super::batch::{request_digest, Batch, Entry, Proposal};
-use super::state::{count, Parked, Phase};
+use super::state::{Parked, Phase};
 use super::{Replica, Stop, Turn};
 use crate::python::get;
 use crate::wire::{in_place_of_request, is_authentic, Digest, Envelope, Read, Request, Vote};
@@ -290,7 +290,8 @@ impl Replica {
     fn on_vote(&mut self, py: Python<'_>, vote: &Vote<'_>) -> Turn<bool> {
         let number = vote.sequence_number;
         let is_of_primary = vote.kind == PREPARE && vote.replica == self.primary_of(vote.view);
-        if is_of_primary || vote.view != self.state.view || !self.is_in_window(number) {
+        let is_refused = is_of_primary && !self.python.settings.early_proposals;
+        if is_refused || vote.view != self.state.view || !self.is_in_window(number) {
             return Ok(false);
         }
         let slot = self.slot(py, number)?;
@@ -311,6 +312,7 @@ impl Replica {
     fn voted(&mut self, number: u64, digest: &Digest) {
         let (faults, is_primary, own) =
             (self.python.settings.faults, self.is_primary(), 1 << self.python.settings.replica);
+        let primary = self.primary();
         let (state, weak) = (&mut self.state, self.python.settings.weak);
         let slot = &state.log.slots[&number];
         if slot.digest.as_ref() == Some(digest)
@@ -321,7 +323,7 @@ impl Replica {
         {
             return;
         }
-        let voters = slot.prepares.iter().filter(|(_, voted)| voted == digest);
+        let voters = slot.prepares.iter().filter(|(sender, voted)| voted == digest && *sender != primary);
         let others = voters.fold(state.leavers, |others, (sender, _)| others | 1 << sender) & !own;
         if (others.count_ones() as usize) < weak {
             return;
@@ -384,11 +386,12 @@ impl Replica {
         self.patience() + self.state.network.carrying(size)
     }
 
-    /// How many replicas vouch for a parked proposal by their PREPAREs, or all if it is decided.
+    /// Whether f backups vouch for a parked proposal by their PREPAREs, or it is decided.
     pub fn is_vouched(&self, number: u64, digest: &Digest) -> bool {
         let slot = &self.state.log.slots[&number];
         let faults = self.python.settings.faults;
-        slot.decided.as_ref() == Some(digest) || faults > 0 && count(&slot.prepares, digest) >= faults
+        let vouchers = slot.prepares.iter().filter(|(sender, voted)| voted == digest && *sender != self.primary());
+        slot.decided.as_ref() == Some(digest) || faults > 0 && vouchers.count() >= faults
     }
 
     /// Whether a slot has come at least so far.

@@ -148,7 +148,10 @@ impl Replica {
     pub fn propose(&mut self, py: Python<'_>) -> Turn<()> {
         while self.is_primary() && !self.state.waiting.ready.is_empty() && self.has_room() {
             let number = self.state.next_sequence_number;
-            if self.is_unreached_waiting(py)? || self.find_slot(py, number)? && self.known_slot(number).digest.is_some()
+            let is_first = self.python.settings.early_proposals && self.state.proposing != Some(self.state.view);
+            if is_first // EARLY-3
+                || self.is_unreached_waiting(py)?
+                || self.find_slot(py, number)? && self.known_slot(number).digest.is_some()
             {
                 return self.ask(py, |known| &known.propose).map(|_| ());
             }
@@ -179,9 +182,15 @@ impl Replica {
         });
         let beside = wire::Batch { time, requests: entries.collect() }.write();
         let frame = self.seal(PRE_PREPARE, number, &digest, &[&beside]);
-        self.record_pre_prepare(py, number, &batch, frame.clone())?;
-        self.effects.push(Effect::Broadcast(frame));
-        self.send_commits();
+        if self.python.settings.early_proposals {
+            self.effects.push(Effect::Broadcast(frame.clone())); // EARLY-1
+            self.record_pre_prepare(py, number, &batch, frame)?;
+            self.send_prepare(number, digest);
+        } else {
+            self.record_pre_prepare(py, number, &batch, frame.clone())?;
+            self.effects.push(Effect::Broadcast(frame));
+            self.send_commits();
+        }
         self.count_bytes(number, batch.size as u64);
         Ok(())
     }

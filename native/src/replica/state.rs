@@ -247,6 +247,8 @@ pub struct State {
     pub takes_digests: bool,
     pub disk_alarm: bool,
     pub checkpoint_bytes: u64,
+    /// `HandOvers.proposing`.
+    pub proposing: Option<u64>,
     pub interval: Interval,
     pub answered: Ordered<Session, Answered>,
     /// By session its last large results, with their digest.

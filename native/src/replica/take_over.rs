@@ -84,6 +84,7 @@ impl Replica {
         let (core, guard) = (self.python.objects.core.bind(py), self.python.objects.guard.bind(py));
         Ok(get!(core, mode).is(&self.python.members.normal)
             && !get!(core, is_changing_members).is_truthy()?
+            && !get!(core, may_have_lost_proposals).is_truthy()? // EARLY-3
             && get!(core, transfer).is_none()
             && get!(core, diverged_at).is_none()
             && dict!(core, missing).is_empty()
@@ -116,6 +117,7 @@ impl Replica {
             takes_digests: read!(core, takes_digests),
             disk_alarm: read!(get!(tables, disks), alarm),
             checkpoint_bytes: read!(core, checkpoint_bytes),
+            proposing: read!(get!(core, hand_overs), proposing),
             promised: read!(reads, promised),
             attempts: Attempts::read(&self.python, py)?,
             replay: Replay::read(&core)?,

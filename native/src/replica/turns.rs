@@ -10,7 +10,7 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use super::effects::Effect;
+use super::effects::{take_proposal, Effect};
 use super::{LeftOver, NormalCase};
 use crate::clocks;
 use crate::failure::raise_if_failed;
@@ -137,11 +137,17 @@ impl Turns {
     }
 
     /// Carries out the effects of a turn of Python, after its records are written and the effects of all earlier turns are
-    /// carried out.
-    fn perform(&self, py: Python<'_>, records: Vec<Vec<u8>>, effects: Vec<Py<PyAny>>) -> PyResult<()> {
+    /// carried out. The `proposal` with which it begins does not wait for its records.
+    fn perform(
+        &self,
+        py: Python<'_>,
+        proposal: Option<Py<PyAny>>,
+        records: Vec<Vec<u8>>,
+        effects: Vec<Py<PyAny>>,
+    ) -> PyResult<()> {
         let records = records.into_iter().map(read_record).collect::<PyResult<_>>()?;
         self.count(false);
-        self.carry_out(py, records, effects.into_iter().map(Effect::Python).collect())
+        self.carry_out(py, proposal.map(Effect::Python), records, effects.into_iter().map(Effect::Python).collect())
     }
 
     /// The records that are kept in memory.
@@ -238,7 +244,7 @@ impl Turns {
         if !has_come && !is_due {
             return Ok(None);
         }
-        let (effects, deadline) = {
+        let (mut effects, deadline) = {
             let mut replica = rules.replica()?;
             if !replica.settle(py, now, wall)? {
                 return Ok(Some(Left::default()));
@@ -247,8 +253,9 @@ impl Turns {
             let effects = std::mem::take(&mut replica.effects);
             (effects, replica.next_deadline(py)?)
         };
+        let proposal = take_proposal(&mut effects);
         let (records, effects) = self.split(py, effects)?;
-        self.carry_out(py, records, effects)?;
+        self.carry_out(py, proposal, records, effects)?;
         match deadline {
             Some(deadline) if clocks::monotonic() - began < LONG_TURN => {
                 self.rest(py, calm, now, deadline).map(|()| None)
@@ -290,8 +297,17 @@ impl Turns {
     }
 
     /// `Outlet.perform`.
-    fn carry_out(&self, py: Python<'_>, mut records: Vec<Record>, effects: Vec<Effect>) -> PyResult<()> {
+    fn carry_out(
+        &self,
+        py: Python<'_>,
+        proposal: Option<Effect>,
+        mut records: Vec<Record>,
+        effects: Vec<Effect>,
+    ) -> PyResult<()> {
         raise_if_failed()?;
+        if let Some(proposal) = proposal {
+            self.send_ahead(py, proposal)?;
+        }
         if records.is_empty() && effects.is_empty() {
             return Ok(());
         }
@@ -309,6 +325,17 @@ impl Turns {
             return self.release(py, effects);
         }
         self.desk().waiting.push_back((number, effects));
+        Ok(())
+    }
+
+    /// EARLY-4: a proposal waits for the effects of earlier turns, and for no record besides theirs.
+    fn send_ahead(&self, py: Python<'_>, proposal: Effect) -> PyResult<()> {
+        if let Some((_, effects)) = self.desk().waiting.back_mut() {
+            effects.push(proposal);
+            return Ok(());
+        }
+        self.release(py, vec![proposal])?;
+        self.sockets.try_borrow_mut(py)?.flush(); // this thread may be about to wait for the disk
         Ok(())
     }
 

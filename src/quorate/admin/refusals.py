@@ -40,6 +40,7 @@ async def refuse_harm(standing: Standing, step: Membership, ignore_old_clients: 
     """Raise an error if a step would stop running clients, or needs replicas, links or addresses that it lacks."""
     refuse_outdated_clients(standing, ignore_old_clients)
     _refuse_lower_limits(standing, settings_in(step))
+    _refuse_newer_setting(standing, settings_in(step))
     _refuse_end_of_recovery(standing, step)
     refuse_dead_links(standing, step)
     await refuse_taken_addresses(step)
@@ -91,6 +92,15 @@ def refuse_dead_links(standing: Standing, step: Membership) -> None:
     ]
     if not can_form_quorums(group, standing.report.dead_links, quorums_of(len(step.replicas)).quorum):
         raise ConfigurationError(f"the cluster would stop: first repair the links that `{own_name()} status` names")
+
+
+def _refuse_newer_setting(standing: Standing, wanted: Settings) -> None:
+    """Raise RequestFailed for a setting that some replicas may not know yet."""
+    if wanted.early_proposals and (state_format := standing.report.state_format or 0) < features.EARLY_PROPOSALS:
+        raise RequestFailed(
+            f"nothing was changed: the state has format {state_format}, and early_proposals needs 4. Install this "
+            f"version at all replicas and clients, and run `{own_name()} upgrade`"
+        )
 
 
 def _refuse_lower_limits(standing: Standing, wanted: Settings) -> None:

@@ -35,7 +35,7 @@ from quorate.cli.common.options import log_level_option
 from quorate.cli.common.output import say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.following import write_down
-from quorate.config import ClusterConfiguration, Settings
+from quorate.config import ClusterConfiguration, Settings, for_new_cluster
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import (
@@ -244,7 +244,8 @@ def _make_cluster(directory: Path, wanted: Wanted, emit: Emit) -> ClusterFolder:
     load_service(service)
     addresses = [(LOOPBACK, port) for port in free_ports(replicas)]
     settings = Settings(durability=wanted.durability or DEFAULT_DURABILITY, transport="tls" if wanted.tls else "tcp")
-    cluster = create_cluster(directory, addresses, service, settings)
+    # A laboratory shows the protocol as the paper has it.
+    cluster = create_cluster(directory, addresses, service, settings if wanted.lab else for_new_cluster(settings))
     emit("notice", f"made {directory}: keys and addresses of {replicas} replicas and a client")
     if not quorums_of(replicas).faults:
         emit("notice", f"it has {describe_group(replicas)}")

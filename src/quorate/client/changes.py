@@ -11,7 +11,15 @@ from typing import Final
 from msgspec import Struct, structs
 
 from quorate.auth.keys import exchange_form
-from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings, recovery_interval_min_ms, settings_in
+from quorate.config import (
+    NEVER_LIVE,
+    ClusterConfiguration,
+    Member,
+    Settings,
+    recovery_interval_min_ms,
+    settings_in,
+    shared_settings,
+)
 from quorate.core.quorum import leavers_max, quorums_of
 from quorate.errors import AuthenticationFailed, ConfigurationError
 from quorate.messages.members import Membership, Transition, encode_members
@@ -104,7 +112,7 @@ def next_step(
     number, view = configuration.number + 1, _first_primary(configuration, replicas, moved, working)
     membership = Membership(number, configuration.identity(), tuple(replicas), wanted, view, moved)
     preview(configuration, membership)
-    return membership
+    return structs.replace(membership, settings=shared_settings(settings_in(membership)))
 
 
 def is_same_step(one: Membership, other: Membership) -> bool:

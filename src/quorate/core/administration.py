@@ -172,7 +172,7 @@ def overrides_clients(tables: Tables) -> bool:
 def _change_members(tables: Tables, membership: bytes, sequence_number: int) -> AccessResult:
     access, members = tables.access, tables.members
     is_taken = access.knows_administrator if overrides_clients(tables) else access.knows
-    result = members.begin(membership, sequence_number, is_taken)
+    result = members.begin(membership, sequence_number, is_taken, tables.state_format)
     if members.change is not None:
         access.revoke_conflicts({row.key for row in members.change.newcomers}, None, sequence_number)
     return result

@@ -235,11 +235,12 @@ def accept_vote(core: Core, message: Prepare | Commit) -> Reason:
 
     - h < n <= H;
     - it is for the view that this replica is in (one for a higher view is kept as EARLY);
-    - a PREPARE is not from the primary of its view, which sends none (B4).
+    - a PREPARE is not from the primary of its view, which sends none (B4), unless its proposals are no votes (EARLY-1).
     """
     if not core.log.in_window(message.sequence_number):
         return _outside_window(core, message.sequence_number)
-    if type(message) is Prepare and message.replica == primary_of(message.view, core.replica_count):
+    is_of_primary = type(message) is Prepare and message.replica == primary_of(message.view, core.replica_count)
+    if is_of_primary and not core.settings.early_proposals:
         return "a PREPARE in the name of the primary"
     if message.view != core.view or core.mode is not Mode.NORMAL:
         return _not_in_view(core, message.view)
@@ -302,7 +303,7 @@ def possible_view_change(core: Core, message: ViewChange) -> Reason:
 
 def has_certificate(core: Core, claim: PreparedClaim) -> bool:
     """VC-4: the certificate of an element (n, d, v) of P: a PRE-PREPARE(v, n, d) of v's primary and quorum - 1
-    PREPARE(v, n, d) of distinct backups, all signed, and nothing else."""
+    PREPARE(v, n, d) of distinct backups, all signed, and nothing else. With early proposals, a quorum of PREPAREs."""
     if len(claim.certificate) != core.quorums.quorum:
         return False
     primary = primary_of(claim.view, core.replica_count)
@@ -322,8 +323,10 @@ def has_certificate(core: Core, claim: PreparedClaim) -> bool:
             return False
         if isinstance(message, PrePrepare):
             is_proposed = is_proposed or message.replica == primary
-        elif message.replica != primary:
+        elif message.replica != primary or core.settings.early_proposals:
             senders.add(message.replica)
+    if core.settings.early_proposals:
+        return len(senders) >= core.quorums.quorum
     return is_proposed and len(senders) >= core.quorums.quorum - 1
 
 

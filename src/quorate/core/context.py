@@ -104,7 +104,7 @@ class Core:
             access, sessions, recoveries, configuration.state_format, members, needed, headroom_of(service)
         )
         self.succession = Succession(Target(*configuration.first_checkpoint))
-        self.log = MessageLog(self.settings.window, self.quorums)
+        self.log = MessageLog(self.settings.window, self.quorums, self.settings.early_proposals)
         room = (
             self.settings.waiting_requests_max,
             waiting_max(self.settings),
@@ -201,6 +201,11 @@ class Core:
     def is_primary(self) -> bool:
         """Whether this replica leads the view that it is in."""
         return self.mode is Mode.NORMAL and self.primary == self.replica_id
+
+    @property
+    def may_have_lost_proposals(self) -> bool:
+        """Whether this primary may have sent proposals in its view that are not on its disk (EARLY-3)."""
+        return self.hand_overs.crashed == self.views.view and self.is_primary
 
     @property
     def takes_digests(self) -> bool:

@@ -3,10 +3,11 @@ disk before the bytes of a later `Send` leave."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from quorate.config import ClusterConfiguration
-from quorate.messages.protocol import BackupPieces, Message, Reply
+from quorate.messages.protocol import BackupPieces, Message, PrePrepare, Reply
 from quorate.messages.reads import ReadReply
 from quorate.messages.records import Record
 
@@ -59,3 +60,9 @@ class Trace(NamedTuple):
 
 
 Effect = Persist | Broadcast | Send | SendReply | CloseLinks | Move | Trace
+
+
+def begins_with_proposal(effects: Sequence[Effect]) -> bool:
+    """EARLY-4: whether the first effect of a turn is a PRE-PREPARE. Drivers write a turn's records together before they
+    send anything of it, but this one depends on none of them and does not wait."""
+    return bool(effects) and isinstance(effects[0], Broadcast) and isinstance(effects[0].message, PrePrepare)

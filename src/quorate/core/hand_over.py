@@ -10,8 +10,10 @@ from typing import Final
 
 from quorate.core import view_change
 from quorate.core.context import Core
+from quorate.core.effects import Effect, Persist
 from quorate.core.suspicion.unequal_primary import leavers
 from quorate.messages.protocol import Status
+from quorate.messages.records import ProposingRecord
 
 TIMEOUTS: Final = 4
 """A replica waits alone for so many first timeouts. If it was right, the others' timers ring meanwhile."""
@@ -37,6 +39,23 @@ def step_down(core: Core) -> None:
     """VC-9: this replica is about to stop. If it is the primary, the others need not find that out by their timers."""
     if core.is_primary:
         hand_over(core, "the primary is asked to stop")
+
+
+def after_crash(core: Core) -> bool:
+    """EARLY-3: a primary that may have forgotten a proposal cannot know which number is free. So it hands over. Returns
+    whether it did.
+
+    It first replays its log. Else its VIEW-CHANGE would lack checkpoints that only it and one other replica have."""
+    if not core.may_have_lost_proposals or core.checkpoints.hashing is not None:
+        return False
+    hand_over(core, "the primary did not stop cleanly")
+    return True
+
+
+def stop_cleanly(core: Core) -> list[Effect]:
+    """EARLY-3: this record follows those of all proposals. So whoever finds it has them all, and may go on."""
+    view, core.hand_overs.proposing = core.hand_overs.proposing, None
+    return [Persist(ProposingRecord(core.view, True))] if view == core.view else []
 
 
 def hand_over(core: Core, reason: str) -> None:

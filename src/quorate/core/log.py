@@ -160,6 +160,10 @@ class Slot:
         """The same, if this replica concluded it. Every later view keeps it."""
         self.claims: dict[int, bytes] = {}
 
+    def prepared_by(self, digest: bytes) -> set[int]:
+        """The replicas whose PREPARE names this digest."""
+        return {sender for sender, vote in self.prepares.items() if vote.digest == digest}
+
     def enter_view(self, view: int) -> None:
         """Forget the votes of the old view, and count those that came early for *view*."""
         self.digest = None
@@ -206,9 +210,10 @@ class PastBatch(NamedTuple):
 class MessageLog:
     """The slots between the watermarks, the sets P and Q with the batches that they name, and some history below."""
 
-    def __init__(self, window: int, quorums: Quorums) -> None:
+    def __init__(self, window: int, quorums: Quorums, early_proposals: bool = False) -> None:
         self.window = window
         self.quorums = quorums
+        self.early_proposals = early_proposals
         self.low_watermark = 0
         self.border: int | None = None
         """The last sequence number of this configuration (MEMBER-4); None: its end is not fixed."""
@@ -323,9 +328,13 @@ class MessageLog:
         return self._history_bytes == sum(past.size for past in self.history.values()) <= HISTORY_BYTES_MAX
 
     def is_prepared(self, slot: Slot) -> bool:
-        """prepared(m, v, n, i): the PRE-PREPARE and quorum - 1 matching PREPAREs of distinct backups (PREP-1)."""
+        """prepared(m, v, n, i): the PRE-PREPARE and quorum - 1 matching PREPAREs of distinct backups (PREP-1).
+
+        EARLY-2: an early proposal is no vote, so it takes a quorum of PREPAREs. The primary's may be one of them."""
         digest = slot.digest
         matching = sum(1 for vote in slot.prepares.values() if vote.digest == digest)
+        if self.early_proposals:
+            return matching >= self.quorums.quorum
         return matching >= self.quorums.quorum - 1
 
     def unprepared_requests(self) -> list[tuple[Request, bytes]]:

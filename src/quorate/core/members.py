@@ -97,7 +97,9 @@ class Members:
         """Whether a key is, was or will be a replica's."""
         return key in self.keys or key in self._rows.former or self.readiness(key) is not None
 
-    def begin(self, encoded: bytes, sequence_number: int, is_client: Callable[[bytes], bool]) -> AccessResult:
+    def begin(
+        self, encoded: bytes, sequence_number: int, is_client: Callable[[bytes], bool], state_format: int
+    ) -> AccessResult:
         """MEMBER-3: accept a change. Its border is fixed as soon as all newcomers are ready."""
         present = self._rows.change
         if present is not None:
@@ -105,7 +107,7 @@ class Members:
             return Accepted(present.since) if present.membership == encoded else under_way
         try:
             membership = decode_members(encoded, Membership)
-            reason = self._doubt_members(membership, is_client) or self._doubt_settings(membership)
+            reason = self._doubt_members(membership, is_client) or self._doubt_settings(membership, state_format)
         except (MalformedMessage, ConfigurationError) as error:
             reason = str(error)
         if reason is not None:
@@ -129,8 +131,8 @@ class Members:
             return "its first primary has to be a replica that stays"
         return None
 
-    def _doubt_settings(self, membership: Membership) -> str | None:
-        intervals = self._interval, settings_in(membership).checkpoint_interval
+    def _doubt_settings(self, membership: Membership, state_format: int) -> str | None:
+        intervals = self._interval, settings_in(membership, state_format).checkpoint_interval
         if lcm(*intervals) > INTERVALS_MAX * max(intervals):
             return "checkpoint_interval has too few factors in common with the present one: double or halve it"
         return None

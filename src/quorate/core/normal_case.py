@@ -29,7 +29,7 @@ from quorate.messages.protocol import (
     PrePrepare,
     Request,
 )
-from quorate.messages.records import DecidedRecord, PreparedRecord, PrePreparedRecord
+from quorate.messages.records import DecidedRecord, PreparedRecord, PrePreparedRecord, ProposingRecord
 
 FILL_MAX: Final = 128
 """So many empty batches are proposed at once, so that their votes fit into the queues of links (CP-6)."""
@@ -96,13 +96,18 @@ def fill_interval(core: Core) -> None:
 def has_room(core: Core) -> bool:
     """Whether the primary may propose another batch: its number is in the window, and few batches are in progress.
     Those of `fill_interval` do not count: backups would take the wait for a slow primary (TIMER-5)."""
+    if core.may_have_lost_proposals:
+        return False
     filling = max(0, core.interval.filled_until - max(core.interval.filled_after, core.last_executed))
     in_flight = core.next_sequence_number - 1 - core.last_executed - filling
     return core.log.in_window(core.next_sequence_number) and in_flight < core.settings.batches_in_flight
 
 
 def propose_batch(core: Core, requests: list[Waiting]) -> None:
-    """PRE-PREPARE for the next sequence number. A batch without requests is a tick: it advances the agreed time."""
+    """PRE-PREPARE for the next sequence number. A batch without requests is a tick: it advances the agreed time.
+
+    EARLY-1: an early proposal stands before its records, so the backups sync while the primary does. The primary's vote
+    is a PREPARE, which stands behind them."""
     sequence_number = core.next_sequence_number
     core.next_sequence_number += 1
     frames = tuple(waiting.frame for waiting in requests)
@@ -114,10 +119,23 @@ def propose_batch(core: Core, requests: list[Waiting]) -> None:
     require(slot.digest is None, "a primary gives a sequence number once in a view")
     message = PrePrepare(core.view, sequence_number, digest, core.replica_id)
     frame = core.auth.seal(message, (large_requests.beside_proposal(core, requests),))
-    record_pre_prepare(core, slot, batch, frame)
-    core.broadcast_frame(message, frame)
-    send_commits(core)
+    if core.settings.early_proposals:
+        note_proposing(core)
+        core.broadcast_frame(message, frame)
+        record_pre_prepare(core, slot, batch, frame)
+        send_prepare(core, slot)
+    else:
+        record_pre_prepare(core, slot, batch, frame)
+        core.broadcast_frame(message, frame)
+        send_commits(core)
     count_bytes(core, sequence_number, size)
+
+
+def note_proposing(core: Core) -> None:
+    """EARLY-3: before the first early proposal, write down that a crash may lose one."""
+    if core.hand_overs.proposing != core.view:
+        core.hand_overs.proposing = core.view
+        core.persist(ProposingRecord(core.view, False))
 
 
 def count_bytes(core: Core, sequence_number: int, size: int) -> None:
@@ -179,14 +197,14 @@ def on_pre_prepare(core: Core, opened: Opened) -> None:
 
 def reconsider(core: Core, slot: Slot) -> None:
     """PP-4: accept a parked PRE-PREPARE if its requests are authentic here and its time is not too far ahead. Also
-    accept it if f matching PREPAREs vouch for it: with the primary that is f + 1 replicas, so a correct one accepted
-    it. The same holds if its digest is decided.
+    accept it if f matching PREPAREs of backups vouch for it: with the primary that is f + 1 replicas, so a correct one
+    accepted it. The same holds if its digest is decided.
     """
     batch = large_requests.complete(core, slot)
     parked = slot.parked
     if batch is None or parked is None:
         return
-    vouchers = sum(1 for vote in slot.prepares.values() if vote.digest == parked.digest)
+    vouchers = len(slot.prepared_by(parked.digest) - {core.primary})
     is_vouched = slot.decided == parked.digest or vouchers >= core.quorums.faults > 0
     if not is_vouched:
         skew = core.settings.clock_skew_ms * MILLISECOND
@@ -215,16 +233,21 @@ def reconsider(core: Core, slot: Slot) -> None:
 
 
 def accept(core: Core, slot: Slot, batch: OpenBatch, frame: bytes) -> None:
-    """PP-5: the slot is pre-prepared. A backup sends PREPARE. The primary sends none."""
+    """PP-5: the slot is pre-prepared. A backup sends PREPARE. The primary sends none, unless its proposals are no
+    votes (EARLY-1)."""
     record_pre_prepare(core, slot, batch, frame)
     for request in batch.requests:
         core.waiting.mark_ordered(request)
-    if core.is_primary:
-        return
-    prepare = Prepare(core.view, slot.sequence_number, batch.digest, core.replica_id)
-    sealed = core.broadcast(prepare)
+    if core.settings.early_proposals or not core.is_primary:
+        send_prepare(core, slot)
+
+
+def send_prepare(core: Core, slot: Slot) -> None:
+    """Vote for the digest that is pre-prepared. The COMMITs that were held back travel along (COM-3)."""
+    assert slot.digest is not None
+    sealed = core.broadcast(Prepare(core.view, slot.sequence_number, slot.digest, core.replica_id))
     send_commits(core)
-    slot.prepares[core.replica_id] = Vote(core.view, batch.digest, sealed if core.signs_everything else b"")
+    slot.prepares[core.replica_id] = Vote(core.view, slot.digest, sealed if core.signs_everything else b"")
 
 
 def wait_for_execution(core: Core, batch: OpenBatch) -> None:
@@ -371,6 +394,8 @@ def prepared_certificate(core: Core, slot: Slot) -> tuple[bytes, ...]:
     if not core.signs_everything:
         return ()
     matching = [vote.frame for _, vote in sorted(slot.prepares.items()) if vote.digest == slot.digest]
+    if core.settings.early_proposals:
+        return tuple(matching[: core.quorums.quorum])
     return (slot.proposal, *matching[: core.quorums.quorum - 1])
 
 

@@ -194,6 +194,10 @@ class Replica:
         core.now, core.wall = now, wall
         hand_over.step_down(core)
 
+    def stop(self) -> list[Effect]:
+        """The last turn is over. Returns what is to be written, so that the next start knows that (EARLY-3)."""
+        return hand_over.stop_cleanly(self.core)
+
     def refusals_of(self, replica: int) -> int:
         """How many messages in a replica's name were incidents. Asking does not interrupt the native core."""
         return self._core.refused_senders[replica]
@@ -283,6 +287,8 @@ def take_part(core: Core) -> None:
     if order_tick(core):
         conclude(core)
     if checkpoints.hash_some(core):
+        conclude(core)
+    if hand_over.after_crash(core):
         conclude(core)
     large_requests.settle(core)
     scrub.settle(core)

@@ -28,6 +28,7 @@ from quorate.messages.records import (
     KeyRecord,
     PreparedRecord,
     PrePreparedRecord,
+    ProposingRecord,
     Record,
     RecoveryRecord,
     StableRecord,
@@ -52,6 +53,8 @@ def restore(core: Core, records: Iterable[Record], lost_votes: bool = False) -> 
         restore_view(core, kept)
         restore_log(core, kept)
         restore_promise(core, kept)
+        if ProposingRecord(core.view, False) in kept.get(ProposingRecord, ()):
+            core.hand_overs.crashed = core.view
 
 
 def succeed(core: Core, old: Core) -> None:
@@ -203,9 +206,9 @@ def restore_log(core: Core, kept: dict[type, list[Record]]) -> None:
             slot = log.slot(record.sequence_number)
             slot.digest, slot.phase, slot.proposal = record.digest, Phase.PRE_PREPARED, record.frame
             log.highest_proposed = max(log.highest_proposed, record.sequence_number)
-            if core.primary != core.replica_id:
+            if core.primary != core.replica_id or core.settings.early_proposals:
                 slot.prepares[core.replica_id] = own_prepare(core, slot)
-            else:
+            if core.primary == core.replica_id:
                 slot.frame = own_pre_prepare(core, slot)
             core.touched.add(record.sequence_number)
     core.touched.update(log.admit_chosen())

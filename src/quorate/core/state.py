@@ -125,6 +125,10 @@ class HandOvers:
         """How many views were ended for such a replica since the start."""
         self.paused_until = 0
         """No other is ended for that before this time."""
+        self.proposing: int | None = None
+        """The view for which this process has written down that it sends early proposals (EARLY-3)."""
+        self.crashed: int | None = None
+        """The view in which an earlier process did so, and did not stop cleanly."""
 
 
 class SessionKeys:

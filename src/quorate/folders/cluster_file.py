@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import base64
+from collections.abc import Mapping
 
 import msgspec
 import tomli_w
 
 from quorate import features
-from quorate.config import SETTING_COMMENTS, ClusterConfiguration, stated_settings
+from quorate.config import SETTING_COMMENTS, ClusterConfiguration, shared_settings, stated_settings
 
 
 def render_configuration(configuration: ClusterConfiguration) -> str:
@@ -28,8 +29,7 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         "\n# One value for the whole cluster. docs/reference/settings.md says how each can be changed.",
         "[settings]\n",
     ]
-    is_new = configuration.state_format >= features.ALL_SETTINGS_IN_FILE  # no older version opens such a cluster
-    for name, value in (msgspec.structs.asdict if is_new else stated_settings)(configuration.settings).items():
+    for name, value in _settings_in_file(configuration).items():
         comment = f"  # {SETTING_COMMENTS[name]}" if name in SETTING_COMMENTS else ""
         lines.append(tomli_w.dumps({name: value}).rstrip() + comment)
     for replica_id, member in enumerate(configuration.replicas):
@@ -43,6 +43,14 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         lines.append(tomli_w.dumps({"beginning": msgspec.to_builtins(configuration.beginning)}))
         lines.append("\n" + tomli_w.dumps({"endorsements": configuration.endorsements}))
     return "".join(line if line.endswith("\n") else line + "\n" for line in lines)
+
+
+def _settings_in_file(configuration: ClusterConfiguration) -> Mapping[str, object]:
+    """A default is left out if a version that can open this cluster does not know its setting."""
+    if configuration.state_format >= features.EARLY_PROPOSALS:
+        return msgspec.structs.asdict(configuration.settings)
+    is_new = configuration.state_format >= features.ALL_SETTINGS_IN_FILE
+    return (shared_settings if is_new else stated_settings)(configuration.settings)
 
 
 def _render_state_format(configuration: ClusterConfiguration) -> list[str]:

@@ -123,6 +123,18 @@ class RecoveryRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields
         return ("recovery",)
 
 
+class ProposingRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=11):
+    """The replica sends early proposals in this view, so some may be missing from its disk (EARLY-3). That is over when
+    it has stopped cleanly."""
+
+    view: Natural
+    is_over: bool
+
+    def key(self) -> tuple[object, ...]:
+        """Only one."""
+        return ("proposing",)
+
+
 class Forget(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=8):
     """Remove what belongs to sequence numbers up to this one, and checkpoints below it."""
 
@@ -143,6 +155,7 @@ Record = (
     | StableRecord
     | KeyRecord
     | RecoveryRecord
+    | ProposingRecord
     | Forget
 )
 

@@ -186,6 +186,7 @@ async def _work(
         await _first_of(end, moved)
         if end.done():
             end.result()  # it has the error, if a part of the replica has failed
+            assembly.driver.perform(assembly.replica.stop())
         return None if end.done() else moved.result()
     finally:
         for task in tasks:

@@ -16,7 +16,7 @@ import msgspec
 
 from quorate import native
 from quorate.compiled_replica import CompiledReplica
-from quorate.core.effects import Effect, Persist, Trace
+from quorate.core.effects import Effect, Persist, Trace, begins_with_proposal
 from quorate.messages.records import Record
 from quorate.net.switchboard import Switchboard
 from quorate.runtime.awake_clock import AwakeClock
@@ -91,7 +91,8 @@ class CompiledDriver(Outlet):
     def perform(self, effects: Sequence[Effect]) -> None:
         """Carry out the effects of a turn, once its records are written."""
         records = [_encode(record) for record in records_of(effects)]
-        self.turns.perform(records, [effect for effect in effects if not isinstance(effect, Persist)])
+        others = [effect for effect in effects if not isinstance(effect, Persist)]
+        self.turns.perform(others.pop(0) if begins_with_proposal(effects) else None, records, others)
 
     def records(self) -> list[Record]:
         """The records that are kept in memory in place of a disk."""

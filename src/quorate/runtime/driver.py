@@ -7,7 +7,17 @@ from functools import partial
 from typing import Final, NamedTuple, cast
 
 from quorate.config import ClusterConfiguration
-from quorate.core.effects import Broadcast, CloseLinks, Effect, Move, Persist, Send, SendReply, Trace
+from quorate.core.effects import (
+    Broadcast,
+    CloseLinks,
+    Effect,
+    Move,
+    Persist,
+    Send,
+    SendReply,
+    Trace,
+    begins_with_proposal,
+)
 from quorate.messages.protocol import BackupPieces
 from quorate.messages.records import Record
 from quorate.runtime.disk.disk_writer import Keeper
@@ -164,6 +174,10 @@ class PatientDriver(Outlet):
 
     def perform(self, effects: Sequence[Effect]) -> None:
         """Carry out the effects of a turn, once its records are written."""
+        if begins_with_proposal(effects):
+            self._waiting.append(effects[:1])
+            self._commit()
+            effects = effects[1:]
         if effects:
             self._waiting.append(effects)
         self._commit()

@@ -8,6 +8,7 @@ from quorate.messages.records import (
     CheckpointRecord,
     Forget,
     KeyRecord,
+    ProposingRecord,
     Record,
     RecoveryRecord,
     StableRecord,
@@ -42,8 +43,8 @@ class MemoryJournal:
 
 
 def _is_forgotten(record: Record, sequence_number: int) -> bool:
-    """View, stable checkpoint, keys and recovery are of no one sequence number; the stable checkpoint is kept."""
-    if isinstance(record, ViewRecord | StableRecord | KeyRecord | RecoveryRecord):
+    """Some records are of no one sequence number. The stable checkpoint is kept."""
+    if isinstance(record, ViewRecord | StableRecord | KeyRecord | RecoveryRecord | ProposingRecord):
         return False
     if isinstance(record, CheckpointRecord):
         return record.sequence_number < sequence_number

@@ -9,6 +9,7 @@ from quorate.lab.sim.changes import within_bounds
 from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.plan import ClientPlan, MemberChange, NetworkPlan, TraitorPlan
 from quorate.lab.sim.profiles import draw_plan
+from support.plans import in_papers_form
 
 
 def test_a_group_has_4_to_10_replicas_and_at_most_f_faulty_ones():
@@ -35,4 +36,4 @@ def test_the_traitors_rise_and_fall_with_f_and_lie_at_each_border():
 
 
 def test_a_leaver_stays_correct_while_only_traitors_have_the_transition():
-    assert world_of(draw_plan(63000839, "members")).run().verdicts == ()
+    assert world_of(in_papers_form(draw_plan(63000839, "members"))).run().verdicts == ()

@@ -18,6 +18,7 @@ from quorate.messages.records import (
     StableRecord,
     ViewRecord,
 )
+from support.plans import in_papers_form
 
 A, B = b"a" * 32, b"b" * 32
 CLIENT = b"c" * 32
@@ -229,4 +230,4 @@ def test_a_replica_that_stops_by_itself_is_a_verdict(judge: Judge) -> None:
 
 def test_a_replica_that_crashed_right_after_its_view_change_counts_as_in_that_view():
     """It sent the message, and had not yet told the judge. The one that followed it seemed to run ahead."""
-    assert list(world_of(draw_plan(84100084, "mixed")).run().verdicts) == []
+    assert list(world_of(in_papers_form(draw_plan(84100084, "mixed"))).run().verdicts) == []

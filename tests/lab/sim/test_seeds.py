@@ -60,7 +60,9 @@ def test_fresh_seeds(turn: int) -> None:
 
 @pytest.mark.parametrize("world_of", [lambda seed: Campaign(), Selection().world_of], ids=["sim", "campaign"])
 def test_at_least_half_of_all_worlds_have_the_default_settings(world_of) -> None:
-    assert sum(world_of(seed).plan(seed).settings == Settings() for seed in range(2000)) >= 1000
+    """Those of a new cluster, or of one that was upgraded."""
+    usual = Settings(early_proposals=True), Settings()
+    assert sum(world_of(seed).plan(seed).settings in usual for seed in range(2000)) >= 1000
 
 
 def test_every_network_and_every_trouble_is_drawn() -> None:

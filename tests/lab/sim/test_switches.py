@@ -25,7 +25,7 @@ def test_a_switch_is_off_in_all_worlds(name: str) -> None:
 @pytest.mark.parametrize("name", sorted(set(OFF) - {"request-macs", "batching"}))
 def test_no_setting_is_off_as_it_comes(name: str) -> None:
     """Else there would be nothing to switch off."""
-    defaults = Settings(request_authentication="mac")
+    defaults = Settings(request_authentication="mac", early_proposals=True)
     assert all(getattr(defaults, setting) != off for setting, off in OFF[name].items())
 
 

@@ -26,6 +26,23 @@ def test_one_view_holds(traitor: int) -> None:
     assert report.verdict is None
 
 
+@pytest.mark.parametrize("is_early", [False, True])
+def test_power_cuts_break_nothing_to_a_depth(is_early: bool) -> None:
+    report = explored(Bounds(traitors=(2,), early_proposals=is_early, power_cuts=True), Limits(depth=5))
+
+    assert report.depth == 5
+    assert report.verdict is None
+
+
+@pytest.mark.slow
+@pytest.mark.long
+def test_early_proposals_and_power_cuts_break_nothing_beside_a_lying_backup() -> None:
+    report = explored(Bounds(traitors=(2,), early_proposals=True, power_cuts=True))
+
+    assert report.is_complete
+    assert report.verdict is None
+
+
 @pytest.mark.long
 def test_a_request_is_executed_in_either_view_somewhere() -> None:
     """The worlds are no empty ones: what is proposed commits, in both views, and NEW-VIEWs choose what they can."""

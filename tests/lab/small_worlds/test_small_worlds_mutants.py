@@ -19,16 +19,20 @@ BROKEN = {
     "no-prepared-set": {"survival", "agreement", "the core's own invariants"},
     "trusted-new-view": {"survival", "agreement", "the core's own invariants", "prepared uniqueness"},
     "one-decided": {"agreement"},
+    "proposal-counts": {"decidability"},
 }
 """Each weakened rule, and which rules may break then."""
 
 
-@pytest.mark.parametrize("name", long_except(WEAKENED, ["2f-quorums", "second-proposal", "one-decided"]))
+@pytest.mark.parametrize(
+    "name", long_except(WEAKENED, ["2f-quorums", "second-proposal", "one-decided", "proposal-counts"])
+)
 def test_a_weakened_rule_is_found(name: str) -> None:
     weakened = WEAKENED[name]
+    is_early = weakened.is_of_early_proposals
 
     with weakened.applied():
-        story = tell(Bounds(traitors=(weakened.traitor,)), LIMITS)
+        story = tell(Bounds(traitors=(weakened.traitor,), early_proposals=is_early, power_cuts=is_early), LIMITS)
 
     assert story is not None
     print_story(story)

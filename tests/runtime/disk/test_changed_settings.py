@@ -37,6 +37,7 @@ OTHER = {
     "reply_bytes_max": 1024,
     "operation_work_ms": 500,
     "checkpoint_bytes": 1024,
+    "early_proposals": True,
     "waiting_requests_max": 16,
     "waiting_bytes_per_client_max": 2 << 20,
     "client_requests_per_second": 10,

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from quorate.core.effects import Broadcast, Persist
-from quorate.messages.protocol import Prepare
+from quorate.messages.protocol import Prepare, PrePrepare
 from quorate.messages.records import DecidedRecord, StableRecord
 from quorate.runtime import driver as drivers
 from quorate.runtime.disk import disk_writer as keepers
@@ -136,6 +136,21 @@ def test_what_depends_on_a_record_leaves_after_it_is_in_the_file(
     play(bench, script())
     assert link.sent == [b"0", b"1", b"2", b"3", b"4", b"5"]
     assert seen == ([1, 2, 6, 6, 6, 6] if is_patient else [1, 2, 3, 4, 5, 6])
+
+
+def test_early_4_a_proposal_waits_for_earlier_turns_and_not_for_its_own(tmp_path: Path, links: Any) -> None:
+    link = links.replica(1)
+    bench = Bench(tmp_path, link)
+
+    async def script() -> None:
+        for number in (1, 2):
+            proposal = Broadcast(PrePrepare(0, number, A, 0), b"proposal")
+            bench.driver.perform([proposal, Persist(DecidedRecord(number, A)), Broadcast(PREPARE, b"vote")])
+        assert link.sent == [b"proposal"]
+        await eventually(lambda: len(link.sent) == 4)
+
+    play(bench, script())
+    assert link.sent == [b"proposal", b"vote"] * 2
 
 
 def test_turns_that_gather_make_one_commit_and_keep_their_order(

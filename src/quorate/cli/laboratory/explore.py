@@ -33,6 +33,8 @@ from quorate.lab.small_worlds.weakened import WEAKENED
 @click.option(
     "--powers", metavar="TYPE,...", help=f"What the traitors may send, of {', '.join(POWERS)}.  [default: all]"
 )
+@click.option("--early-proposals", is_flag=True, help="A proposal is no vote, as in new clusters.")
+@click.option("--power-cuts", is_flag=True, help="Correct replicas may lose their power at any time, also all at once.")
 @click.option("--weaken", type=click.Choice(list(WEAKENED)), help="Make a rule weaker, to see what it is needed for.")
 @click.option("--json", "as_json", is_flag=True, help="One JSON document instead of text.")
 def explore(
@@ -42,6 +44,8 @@ def explore(
     states: int | None,
     traitors: str | None,
     powers: str | None,
+    early_proposals: bool,
+    power_cuts: bool,
     weaken: str | None,
     as_json: bool,
 ) -> None:
@@ -64,7 +68,10 @@ def explore(
     """
     weakened = None if weaken is None else WEAKENED[weaken]
     groups = [(weakened.traitor,)] if weakened is not None and traitors is None else _groups(traitors, views)
-    worlds = [Bounds(requests, views, group, powers=_types(powers)) for group in groups]
+    if weakened is not None and weakened.is_of_early_proposals:
+        early_proposals = power_cuts = True
+    usual = Bounds(requests, views, powers=_types(powers), early_proposals=early_proposals, power_cuts=power_cuts)
+    worlds = [usual._replace(traitors=group) for group in groups]
     for bounds in worlds:
         bounds.check()
     if weakened is not None and not as_json:
@@ -134,7 +141,8 @@ def _title(bounds: Bounds) -> str:
     traitors = f"traitor{'s' if len(bounds.traitors) > 1 else ''} {' and '.join(map(str, bounds.traitors))}"
     numbers = "one request" if bounds.requests == 1 else f"{bounds.requests} requests"
     last = bounds.views - 1
-    return f"{numbers}, view{'s 0 to ' + str(last) if last else ' 0'}, {traitors}"
+    more = ", early proposals" * bounds.early_proposals + ", power cuts" * bounds.power_cuts
+    return f"{numbers}, view{'s 0 to ' + str(last) if last else ' 0'}, {traitors}{more}"
 
 
 def _print(report: Report, story: Story | None) -> None:
@@ -167,6 +175,8 @@ def _document(report: Report, story: Story | None) -> dict[str, object]:
         "views": report.bounds.views,
         "traitors": list(report.bounds.traitors),
         "powers": None if powers is None else [name for name, kind in POWERS.items() if kind in powers],
+        "early_proposals": report.bounds.early_proposals,
+        "power_cuts": report.bounds.power_cuts,
         "is_complete": report.is_complete,
         "depth": report.depth,
         "states": report.states,

@@ -67,8 +67,8 @@ def told(slot: Slot | None) -> set[bytes]:
 
 
 def others_for(core: Core, slot: Slot, digest: bytes) -> set[int]:
-    """The other replicas that accepted this digest or have left the view."""
-    voters = {sender for sender, vote in slot.prepares.items() if vote.digest == digest}
+    """The other backups that accepted this digest, and the other replicas that have left the view."""
+    voters = slot.prepared_by(digest) - {core.primary}
     return (voters | leavers(core)) - {core.replica_id}
 
 

@@ -9,10 +9,12 @@ from typing import Final
 
 import msgspec
 
-from quorate.config import ClientEntry, Settings
+from quorate.config import ClientEntry, Settings, for_new_cluster
 from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, create_client, create_cluster, render_configuration
 
-SETTINGS: Final = Settings(durability="sync", checkpoint_interval=32, key_refresh_ms=5000, recovery_pause_ms=1000)
+SETTINGS: Final = for_new_cluster(
+    Settings(durability="sync", checkpoint_interval=32, key_refresh_ms=5000, recovery_pause_ms=1000)
+)
 """All replicas may be killed at once, so what is acknowledged has to be on disk. Checkpoints, new session keys and
 recoveries come often, so that a run sees many of them."""
 GATEWAYS: Final = ("gateway-0", "gateway-1")

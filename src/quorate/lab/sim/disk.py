@@ -31,6 +31,7 @@ from quorate.messages.records import (
     CheckpointRecord,
     Forget,
     KeyRecord,
+    ProposingRecord,
     Record,
     RecoveryRecord,
     StableRecord,
@@ -230,7 +231,7 @@ def _intact(log: bytes) -> list[tuple[Stored, bytes]]:
 def _forgotten_by(record: Record) -> int:
     """The sequence number from which on a `Forget` drops this record. View, stable checkpoint, keys and recovery belong
     to no sequence number, and are kept."""
-    if isinstance(record, ViewRecord | StableRecord | KeyRecord | RecoveryRecord):
+    if isinstance(record, ViewRecord | StableRecord | KeyRecord | RecoveryRecord | ProposingRecord):
         return _NEVER
     return record.sequence_number + 1 if isinstance(record, CheckpointRecord) else record.sequence_number
 

@@ -58,6 +58,7 @@ from quorate.lab.sim.plots import (
 from quorate.lab.sim.reads import with_reads
 from quorate.lab.sim.rot import draw_rots
 from quorate.lab.sim.space import draw_rooms
+from quorate.lab.sim.switches import EARLY_SHARE, with_early_proposals
 from quorate.lab.sites import SHAPES
 
 SECOND: Final = 1_000_000
@@ -264,10 +265,14 @@ def draw_plan(
             plan = with_changes(plan, Random(f"{world} changes"), strategies)
         if known.space:
             plan = replace(plan, rooms=draw_rooms(Random(f"{world} space")))
+    early = Random(f"{world} early")
+    is_early = early.random() < EARLY_SHARE if defaults is None else defaults
     if defaults is None:
         defaults = apart.random() < default_settings.SHARE and not known.needs_own_settings and reads is not False
     if defaults:
         plan, reads = default_settings.with_default_settings(plan, apart), reads is not False
+    if is_early:
+        plan = with_early_proposals(plan, early)
     if known.plot is not None:
         return with_reads(plan, random, bool(reads), may_lie=False)
     return with_reads(plan, Random(f"{world} reads"), reads, not strategies)

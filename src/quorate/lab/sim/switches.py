@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from random import Random
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -10,11 +11,15 @@ from msgspec.structs import replace
 from quorate.errors import ConfigurationError
 from quorate.lab.sim.plan import Plan
 
+EARLY_SHARE: Final = 0.7
+"""In this share of the worlds proposals are early. The others follow the paper, as older clusters do."""
+
 OFF: Final[Mapping[str, Mapping[str, Any]]] = {
     "tentative-execution": {"tentative_execution": False},
     "piggybacked-commits": {"commit_delay_ms": 0},
     "digest-replies": {"digest_replies": False},
     "separate-transmission": {"separate_requests": False},
+    "early-proposals": {"early_proposals": False},
     "read-only-path": {"read_only_path": False},
     "pace-of-primary": {"slow_primary_factor": 0},
     "batching": {"batch_requests_max": 1},
@@ -31,7 +36,20 @@ def check_switches(names: Sequence[str]) -> None:
             raise ConfigurationError(f"--without {name}: there is no such switch; there are {', '.join(OFF)}")
 
 
+def with_early_proposals(plan: Plan, random: Random) -> Plan:
+    """The plan with early proposals, which its changes of settings may turn off and on again."""
+    changes = tuple(
+        replace(change, settings=change.settings | {"early_proposals": random.random() < 0.5})
+        for change in plan.changes
+    )
+    return replace(plan, settings=replace(plan.settings, early_proposals=True), changes=changes)
+
+
 def without(plan: Plan, names: Sequence[str]) -> Plan:
-    """The plan with these switches off."""
-    changes = {setting: value for name in names for setting, value in OFF[name].items()}
-    return replace(plan, settings=replace(plan.settings, **changes))
+    """The plan with these switches off. Its changes of settings leave them so."""
+    off = {setting: value for name in names for setting, value in OFF[name].items()}
+    changes = tuple(
+        replace(change, settings={name: value for name, value in change.settings.items() if name not in off})
+        for change in plan.changes
+    )
+    return replace(plan, settings=replace(plan.settings, **off), changes=changes)

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from quorate.messages.digests import NULL_DIGEST
 from quorate.messages.protocol import Checkpoint, Commit, Message, NewView, Prepare, PrePrepare, ViewChange
-from quorate.messages.records import Record, RecoveryRecord
+from quorate.messages.records import ProposingRecord, Record, RecoveryRecord
 
 Accuse = Callable[[str, str], None]
 Proposed: Final = PrePrepare | Prepare
@@ -56,6 +56,8 @@ class Votes:
     def _is_durable(self, replica: int, message: Message) -> bool:
         written = self._written
         match message:
+            case PrePrepare() if written.get((replica, ("proposing",))) == ProposingRecord(message.view, False):
+                return True  # it is no vote (EARLY-1)
             case PrePrepare() | Prepare():
                 record = written.get((replica, ("pre-prepared", message.sequence_number, message.digest)))
                 has_body = message.digest == NULL_DIGEST or (replica, ("batch", message.digest)) in written

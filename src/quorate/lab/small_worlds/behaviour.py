@@ -7,11 +7,12 @@ see whether a delivery has changed anything. Every state is explored once, whate
 
 from __future__ import annotations
 
+from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 from quorate.core.admission import accept_vote
 from quorate.core.context import Core
-from quorate.core.effects import Broadcast, Effect, Send, Trace
+from quorate.core.effects import Broadcast, Effect, Persist, Send, Trace
 from quorate.core.new_view import Choice, compute_new_view
 from quorate.core.ports import Opened
 from quorate.core.quorum import primary_of
@@ -20,16 +21,19 @@ from quorate.core.state import Mode
 from quorate.errors import InvariantViolation
 from quorate.lab.small_worlds.alphabet import Alphabet, each
 from quorate.lab.small_worlds.bounds import REPLICAS, Bounds
-from quorate.lab.small_worlds.cluster import SymbolicAuthenticator, opened_of, replica_of
+from quorate.lab.small_worlds.cluster import Disk, SymbolicAuthenticator, first_life, opened_of, replica_of, written
 from quorate.lab.small_worlds.copying import copy_of, state_of
-from quorate.lab.small_worlds.forgetting import forget, let_time_pass, stop_clock
+from quorate.lab.small_worlds.forgetting import forget, forget_restarts, let_time_pass, stop_clock
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import Commit, NewView, Prepare, Status, ViewChange
+from quorate.messages.records import Record, ViewRecord
 
 BUNDLE: Final = 3
 """With four replicas no conclusion needs more than three messages of others."""
 TIME: Final = -1
 """Stands for the timer in a bundle."""
+POWER_CUT: Final = -2
+"""Stands for a power cut between two turns, and the start after it."""
 
 BROKEN: Final = "broken"
 """The fact that a replica has stopped at an invariant."""
@@ -57,12 +61,14 @@ class Transition(NamedTuple):
     needs: int
     target: int
     bundle: tuple[int, ...]
+    cut: int | None = None
+    """The power fails after so many effects of the last turn, and the replica starts again. None: it does not."""
 
 
 class State:
     """A state of one replica, with everything that it has sent and concluded on the way there."""
 
-    __slots__ = ("facts", "number", "offered", "replica", "sent", "transitions", "value")
+    __slots__ = ("disk", "facts", "number", "offered", "replica", "sent", "transitions", "value", "view_change")
 
     def __init__(self, number: int, replica: Replica, value: object, sent: int, facts: frozenset[Fact]) -> None:
         self.number = number
@@ -70,6 +76,12 @@ class State:
         self.value = value
         self.sent = sent
         self.facts = facts
+        core = replica.core
+        own = core.views.view_changes.get(core.replica_id) if core.mode is Mode.VIEW_CHANGE else None
+        self.view_change = None if own is None else own[0]
+        """Its VIEW-CHANGE, while it waits for a view."""
+        self.disk: Disk = ()
+        """Its records, in worlds with power cuts."""
         self.offered = 0
         """The messages that were tried in this state."""
         self.transitions: list[Transition] = []
@@ -95,8 +107,8 @@ class Behaviour:
         self._choices: dict[object, Choice | None] = {}
         self._claims: dict[object, int] = {}
         """What a replica in each state tells those who ask: see `_told`."""
-        first = self._reduced(replica_of(owner))
-        self.initial = self._intern(first, state_of(first), 0, frozenset())
+        first, disk = first_life(owner, bounds)
+        self.initial = self._intern(self._reduced(first), state_of(first), 0, frozenset(), disk)
 
     def transitions(self, state: State, under_way: int) -> list[Transition]:
         """What can happen in a state: at least all transitions that the messages on their way allow."""
@@ -108,6 +120,8 @@ class Behaviour:
     def _offer(self, state: State, fresh: int) -> None:
         if not state.offered:
             self._expire(state)
+            if self._bounds.power_cuts:
+                self._cut_power(state, (POWER_CUT,), [], None)
         state.offered |= fresh
         channels: dict[object, list[int]] = {}
         for at in each(state.offered):
@@ -216,7 +230,7 @@ class Behaviour:
         With *goes_on* more is delivered to the same replica if nothing has changed. Otherwise it is used up here.
         """
         self.steps += 1
-        sent, facts = state.sent, state.facts
+        sent, facts, disk = state.sent, state.facts, state.disk
         try:
             effects = run(after, opened, self._bounds.wall_of(self.owner))
         except InvariantViolation as violation:
@@ -224,32 +238,58 @@ class Behaviour:
         else:
             sent |= self._sent_by(effects)
             facts |= facts_of(after.core, effects)
+            if self._bounds.power_cuts:
+                disk = written(disk, effects)
+                for cut in cuts_in(effects):
+                    self._cut_power(state, bundle, effects[:cut], cut, facts_of(after.core, effects[:cut]))
         is_silent = sent == state.sent and facts == state.facts
         reduced = self._reduced(copy_of(after) if goes_on and is_silent else after)
         value = state_of(reduced)
         if is_silent and value == state.value:
             return False
-        self._add(state, bundle, self._intern(reduced, value, sent, facts))
+        self._add(state, bundle, self._intern(reduced, value, sent, facts, disk))
         return True
+
+    def _cut_power(
+        self,
+        state: State,
+        bundle: tuple[int, ...],
+        done: list[Effect],
+        cut: int | None,
+        concluded: frozenset[Fact] = frozenset(),
+    ) -> None:
+        """The power fails when these effects of a turn are *done*. The replica starts again from its disk."""
+        self.steps += 1
+        disk = written(state.disk, done)
+        after = replica_of(self.owner, self._bounds, disk)
+        effects = run(after, None, self._bounds.wall_of(self.owner))
+        sent = state.sent | self._sent_by([*done, *effects])
+        facts = state.facts | concluded | facts_of(after.core, effects)
+        target = self._intern(self._reduced(after), state_of(after), sent, facts, written(disk, effects))
+        if target is not state:
+            self._add(state, bundle, target, cut)
 
     def _reduced(self, replica: Replica) -> Replica:
         """The replica itself, brought into the form in which states are kept."""
         if self._bounds.is_reduced:
+            if self._bounds.power_cuts:
+                forget_restarts(replica.core)
             forget(replica.core)
         else:
             stop_clock(replica.core)
         return replica
 
-    def _intern(self, reduced: Replica, value: object, sent: int, facts: frozenset[Fact]) -> State:
+    def _intern(self, reduced: Replica, value: object, sent: int, facts: frozenset[Fact], disk: Disk) -> State:
         """The state of a reduced replica with this *value*: the one that is known, or a new one."""
         if reduced.core.last_executed > 0 and not any(fact.what == BROKEN for fact in facts):
             if value not in self._claims:
                 self._claims[value] = self._told(reduced)
             sent |= self._claims[value]
-        key = (value, sent, facts)
+        key = (value, sent, facts, frozenset(map(_without_frame, disk)))
         known = self._known.get(key)
         if known is None:
             known = self._known[key] = State(len(self.states), reduced, value, sent, facts)
+            known.disk = disk
             self.states.append(known)
         return known
 
@@ -273,14 +313,27 @@ class Behaviour:
                 bits |= self._alphabet.bits(opened_of(effect.frame))
         return bits & ~self._at_will
 
-    def _add(self, state: State, bundle: tuple[int, ...], target: State) -> None:
-        needs = sum(1 << at for at in bundle if at != TIME) & ~self._at_will
+    def _add(self, state: State, bundle: tuple[int, ...], target: State, cut: int | None = None) -> None:
+        needs = sum(1 << at for at in bundle if at >= 0) & ~self._at_will
         same = [entry for entry in state.transitions if entry.target == target.number]
         if any(entry.needs & needs == entry.needs for entry in same):
             return
         superseded = [entry for entry in same if entry.needs & needs == needs]
         state.transitions = [entry for entry in state.transitions if entry not in superseded]
-        state.transitions.append(Transition(needs, target.number, bundle))
+        state.transitions.append(Transition(needs, target.number, bundle, cut))
+
+
+def cuts_in(effects: list[Effect]) -> list[int]:
+    """The places in a turn at which a message has left and the next record is not written. A power cut anywhere else is
+    like one before or after the turn, with some messages lost."""
+    steps = [(at, effect) for at, effect in enumerate(effects) if not isinstance(effect, Trace)]
+    pairs = pairwise(steps)
+    return [at for (_, last), (at, effect) in pairs if isinstance(effect, Persist) and not isinstance(last, Persist)]
+
+
+def _without_frame(record: Record) -> object:
+    """NEW-VIEWs with the same choice count as one, and the replica's state has the choice."""
+    return (record.view, record.is_changing_view) if isinstance(record, ViewRecord) else record
 
 
 def run(replica: Replica, opened: Opened | None, wall: int) -> list[Effect]:

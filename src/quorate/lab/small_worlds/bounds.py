@@ -36,6 +36,9 @@ class Bounds(NamedTuple):
 
     powers: frozenset[str] | None = None
     """The types of messages that the traitors use. None: all types."""
+    early_proposals: bool = False
+    power_cuts: bool = False
+    """Whether correct replicas may lose their power: any of them, as often as the adversary likes, also in a turn."""
 
     @property
     def correct(self) -> tuple[int, ...]:

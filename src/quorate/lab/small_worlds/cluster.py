@@ -8,12 +8,16 @@ deliveries away from the adversary, who here may show any sealed message to anyb
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from functools import cache
 from hashlib import sha256
 from typing import Final
 
+from msgspec.structs import replace
+
 from quorate.config import ClientEntry, ClusterConfiguration, Member
+from quorate.core.effects import Effect, Persist
+from quorate.core.normal_case import note_proposing
 from quorate.core.ports import Context, Opened
 from quorate.core.replica import Replica
 from quorate.errors import AuthenticationFailed
@@ -21,6 +25,7 @@ from quorate.lab.small_worlds.bounds import REPLICAS, REQUESTS_MAX, SETTINGS, Bo
 from quorate.messages.codec import Envelope, decode, decode_envelope, encode, encode_batch, encode_envelope
 from quorate.messages.digests import NULL_BATCH, batch_digest, request_digest
 from quorate.messages.protocol import Batch, FromClient, Message, Request
+from quorate.messages.records import Record
 from quorate.messages.tree import Path
 
 CONFIGURATION: Final = ClusterConfiguration(
@@ -31,6 +36,10 @@ CONFIGURATION: Final = ClusterConfiguration(
     clients=tuple(ClientEntry(f"client-{at}", f"{100 + at:064x}") for at in range(REQUESTS_MAX)),
     settings=SETTINGS,
 )
+_EARLY: Final = replace(CONFIGURATION, settings=replace(SETTINGS, early_proposals=True))
+_USUAL: Final = Bounds()
+
+Disk = tuple[Record, ...]
 
 
 class SymbolicAuthenticator:
@@ -133,9 +142,25 @@ class Ledger:
         return None
 
 
-def replica_of(number: int) -> Replica:
-    """A fresh replica."""
-    return Replica(number, CONFIGURATION, Ledger(), SymbolicAuthenticator(number))
+def replica_of(number: int, bounds: Bounds = _USUAL, disk: Disk = ()) -> Replica:
+    """A replica that starts from its disk."""
+    configuration = _EARLY if bounds.early_proposals else CONFIGURATION
+    return Replica(number, configuration, Ledger(), SymbolicAuthenticator(number), disk)
+
+
+def first_life(number: int, bounds: Bounds) -> tuple[Replica, Disk]:
+    """A replica at the beginning, and its disk. The first primary has proposed before, as far as EARLY-3 goes. Else the
+    only proposal of a small world would wait for that record, and could not be lost."""
+    replica = replica_of(number, bounds)
+    if bounds.early_proposals and replica.core.is_primary:
+        note_proposing(replica.core)
+    return replica, written((), replica.core.outbox)
+
+
+def written(disk: Disk, effects: Sequence[Effect]) -> Disk:
+    """The disk after these effects. No checkpoint becomes stable here, so no record is forgotten."""
+    records = [effect.record for effect in effects if isinstance(effect, Persist)]
+    return tuple({record.key(): record for record in (*disk, *records)}.values()) if records else disk
 
 
 def request_of(number: int) -> Opened:

@@ -17,7 +17,7 @@ from typing import Final
 from quorate.core.context import Core
 from quorate.core.log import Phase, Slot
 from quorate.core.sessions import waiting_max
-from quorate.core.state import Mode, Timers
+from quorate.core.state import HandOvers, Interval, Mode, Timers
 from quorate.core.vouchers import Target, Vouchers
 from quorate.core.waiting import WaitingRequests
 
@@ -69,6 +69,20 @@ def forget(core: Core) -> None:
     core.missing = dict.fromkeys(core.missing, 1)
     core.peer_marks.clear()
     core.pins.clear()
+
+
+def forget_restarts(core: Core) -> None:
+    """Remove what tells only whether the replica has restarted: no rule reads it again, or only to repeat a message."""
+    core.reads.promised = 0  # nobody reads
+    if core.is_primary:
+        return
+    core.hand_overs = HandOvers()
+    core.next_sequence_number, core.interval = 0, Interval()  # `view_change.enter` sets them
+    for slot in core.log.slots.values():
+        slot.frame = b""
+        if core.mode is Mode.VIEW_CHANGE:
+            slot.enter_view(core.view)
+            core.log.highest_proposed = 0
 
 
 def _only(replica: int, vouchers: Vouchers) -> Vouchers:

@@ -14,11 +14,18 @@ from quorate.core.replica import Replica
 from quorate.errors import InvariantViolation
 from quorate.lab.sim.trace import PAPER_NAMES
 from quorate.lab.small_worlds.alphabet import Label, label_of, parts_of
-from quorate.lab.small_worlds.behaviour import BROKEN, TIME, Fact, State, facts_of, run
+from quorate.lab.small_worlds.behaviour import BROKEN, POWER_CUT, TIME, Fact, State, facts_of, run
 from quorate.lab.small_worlds.bounds import Bounds
-from quorate.lab.small_worlds.cluster import SymbolicAuthenticator, batches_of, opened_of, replica_of
+from quorate.lab.small_worlds.cluster import (
+    SymbolicAuthenticator,
+    batches_of,
+    first_life,
+    opened_of,
+    replica_of,
+    written,
+)
 from quorate.lab.small_worlds.forgetting import let_time_pass, stop_clock
-from quorate.lab.small_worlds.properties import Verdict, conflict, describe
+from quorate.lab.small_worlds.properties import Verdict, conflict, deadlock, describe
 from quorate.lab.small_worlds.search import Limits, Place, Step, World, search
 from quorate.lab.small_worlds.traitor import new_views_of
 from quorate.messages.codec import decode, decode_envelope
@@ -66,7 +73,9 @@ class Rerun:
     def __init__(self, world: World) -> None:
         self._world = world
         self._names = {digest: name for digest, (name, _) in batches_of(world.bounds).items()}
-        self._replicas = {number: replica_of(number) for number in world.bounds.correct}
+        lives = {number: first_life(number, world.bounds) for number in world.bounds.correct}
+        self._replicas = {number: replica for number, (replica, _) in lives.items()}
+        self._disks = {number: disk for number, (_, disk) in lives.items()}
         self._facts: dict[int, frozenset[Fact]] = dict.fromkeys(self._replicas, frozenset())
         self._sent: dict[Label, Opened] = {}
         self._lines: list[str] = []
@@ -75,11 +84,17 @@ class Rerun:
     def tell(self, steps: list[Step]) -> Story:
         """Run the steps again, and say what happens."""
         for step in steps:
-            for at in step.transition.bundle:
-                if at == TIME:
-                    self._act(step.replica, None, "its timer expires")
-                else:
-                    self._deliver(step.replica, at)
+            *first, last = step.transition.bundle
+            for at in first:
+                self._deliver(step.replica, at)
+            cut = step.transition.cut
+            if last == TIME:
+                self._act(step.replica, TIME, "its timer expires", cut)
+            elif last != POWER_CUT:
+                self._deliver(step.replica, last, cut)
+            if last == POWER_CUT or cut is not None:
+                self._replicas[step.replica] = replica_of(step.replica, self._world.bounds, self._disks[step.replica])
+                self._act(step.replica, POWER_CUT, "loses its power, and starts from its disk")
         verdict = self._verdict()
         wanted = self._world.states[steps[-1].transition.target].facts
         self._is_real = self._is_real and verdict is not None
@@ -87,7 +102,7 @@ class Rerun:
         named = verdict or text
         return Story(Verdict(named.rule, self._readable(named.text)), tuple(self._lines), self._is_real)
 
-    def _deliver(self, replica: int, at: int) -> None:
+    def _deliver(self, replica: int, at: int, cut: int | None = None) -> None:
         letter = self._world.alphabet.letters[at]
         opened = self._really_sent(letter.label, letter.opened)
         if opened is None:
@@ -97,7 +112,7 @@ class Rerun:
         sender = letter.label.sender
         traitor = ", the traitor" if sender in self._world.bounds.traitors else ""
         author = "a client" if isinstance(opened.message, Request) else f"replica {sender}{traitor}"
-        self._act(replica, opened, f"gets {self._describe(opened.message)} of {author}")
+        self._act(replica, opened, f"gets {self._describe(opened.message)} of {author}", cut)
 
     def _really_sent(self, label: Label, opened: Opened) -> Opened | None:
         """The real message. A traitor's NEW-VIEW is made again from the VIEW-CHANGEs that were really sent."""
@@ -119,18 +134,20 @@ class Rerun:
                 return opened_of(SymbolicAuthenticator(label.sender).seal(message))
         return None
 
-    def _act(self, number: int, opened: Opened | None, what: str) -> None:
-        replica = self._replicas[number]
+    def _act(self, number: int, event: Opened | int, what: str, cut: int | None = None) -> None:
+        """Take a turn, after a message, TIME or POWER_CUT. Only the effects before the *cut* happen."""
+        replica, opened = self._replicas[number], None if isinstance(event, int) else event
         stop_clock(replica.core)
-        if opened is None:
+        if event == TIME:
             let_time_pass(replica.core)
         before = self._facts[number]
         try:
-            effects = run(replica, opened, self._world.bounds.wall_of(number))
+            effects = run(replica, opened, self._world.bounds.wall_of(number))[:cut]
         except InvariantViolation as violation:
             self._facts[number] = before | {Fact(BROKEN, text=str(violation))}
             self._lines.append(f"replica {number} {what}: it stops, for '{violation}' does not hold")
             return
+        self._disks[number] = written(self._disks[number], effects)
         new = facts_of(replica.core, effects) - before
         self._facts[number] = before | new
         said = self._remember(effects)
@@ -174,7 +191,7 @@ class Rerun:
                 found = conflict(one, other)
                 if found is not None:
                     return found
-        return None
+        return deadlock(states)
 
     def _list(self, facts: frozenset[Fact]) -> str:
         return self._readable("; ".join(sorted(describe(fact) for fact in facts)))

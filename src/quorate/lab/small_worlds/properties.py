@@ -1,10 +1,16 @@
-"""What must be true for any two correct replicas, by what they have concluded. Each rule compares two facts."""
+"""What must be true for the correct replicas, by what they have concluded. Most rules compare two facts."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
+from quorate.core.new_view import Choice, compute_new_view
+from quorate.core.quorum import quorums_of
 from quorate.lab.small_worlds.behaviour import BROKEN, NO_VIEW, Fact, State
+from quorate.lab.small_worlds.bounds import REPLICAS, SETTINGS
 from quorate.messages.digests import NULL_DIGEST
 
 
@@ -15,6 +21,7 @@ class Verdict(NamedTuple):
     text: str
 
 
+_QUORUMS: Final = quorums_of(REPLICAS)
 FINAL: Final = frozenset({"committed", "decided", "executed"})
 """Conclusions about a sequence number that never change."""
 
@@ -30,6 +37,18 @@ def conflict(one: State, other: State) -> Verdict | None:
             if rule is not None:
                 return Verdict(rule, f"{describe(fact)}; {describe(against)}")
     return None
+
+
+def deadlock(states: Sequence[State]) -> Verdict | None:
+    """Decidability: once a quorum of correct replicas wants a view, their VIEW-CHANGEs determine its choice. Else a
+    traitor could stop the group for good by falling silent."""
+    messages = [state.view_change for state in states if state.view_change is not None]
+    if len(messages) < _QUORUMS.quorum or len({message.view for message in messages}) > 1:
+        return None
+    distinct = [replace(message, replica=at) for at, message in enumerate(messages)]  # twins have one name
+    if isinstance(compute_new_view(distinct, _QUORUMS, SETTINGS.window), Choice):
+        return None
+    return Verdict("decidability", f"the VIEW-CHANGEs of all correct replicas determine no view {messages[0].view}")
 
 
 def broken_by(fact: Fact, against: Fact) -> str | None:

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from quorate.lab.small_worlds.alphabet import Alphabet
 from quorate.lab.small_worlds.behaviour import Behaviour, State, Transition
 from quorate.lab.small_worlds.bounds import Bounds
-from quorate.lab.small_worlds.properties import Verdict, conflict
+from quorate.lab.small_worlds.properties import Verdict, conflict, deadlock
 from quorate.lab.small_worlds.traitor import Repertoire
 
 Place = tuple[int, ...]
@@ -135,7 +135,7 @@ class World:
                 found = self._verdicts[pair]
                 if found is not None:
                     return found
-        return None
+        return deadlock([self.states[number] for number in place])
 
 
 class Search:

@@ -18,7 +18,8 @@ from quorate.core import admission, context, view_change
 from quorate.core.context import Core
 from quorate.core.log import MessageLog, Phase, Slot
 from quorate.core.new_view import Choice
-from quorate.core.quorum import Quorums
+from quorate.core.quorum import Quorums, primary_of
+from quorate.lab.small_worlds.bounds import REPLICAS
 from quorate.messages.protocol import NewView, PrePrepare, ViewChange
 
 
@@ -40,6 +41,8 @@ class Weakened(NamedTuple):
     traitor: int
     """The traitor who needs the fewest steps to make use of it."""
     replacement: Replacement
+    is_of_early_proposals: bool = False
+    """Whether it shows only with early proposals and power cuts."""
 
     @contextmanager
     def applied(self) -> Iterator[None]:
@@ -73,6 +76,13 @@ def _believe_new_view(core: Core, message: NewView) -> Choice:
 
 def _is_prepared_by_any_digest(log: MessageLog, slot: Slot) -> bool:
     return len(slot.prepares) >= log.quorums.quorum - 1
+
+
+def _is_prepared_with_proposal(log: MessageLog, slot: Slot) -> bool:
+    if slot.digest is None:
+        return False
+    primary = primary_of(log.pre_prepared_claims[slot.sequence_number][slot.digest], REPLICAS)
+    return len(slot.prepared_by(slot.digest) | {primary}) >= log.quorums.quorum
 
 
 def _is_committed_by_few(log: MessageLog, slot: Slot) -> bool:
@@ -135,6 +145,14 @@ WEAKENED: Final = {
         "Of f + 1 replicas one is correct. A single one may be the liar.",
         2,
         Replacement(context, "quorums_of", _smaller_weak_certificates),
+    ),
+    "proposal-counts": Weakened(
+        "an early PRE-PREPARE still counts as the primary's vote",
+        "A power cut may erase an early proposal. What prepared with it and a liar's PREPARE is then in the Q of one "
+        "correct replica only: the next view can neither choose it nor drop it.",
+        2,
+        Replacement(MessageLog, "is_prepared", _is_prepared_with_proposal),
+        is_of_early_proposals=True,
     ),
 }
 """The weakened rules by name."""

@@ -94,6 +94,7 @@ def _begins_empty(stored: Stored) -> bool:
 DEPENDS_ON: Final[dict[str, Callable[[Stored], bool]]] = {
     "checkpoint_interval": lambda stored: _has_votes(stored) or stored.has_recoveries,
     "replica_authentication": _has_votes,
+    "early_proposals": _has_votes,
     "batch_requests_max": _has_log,
     "batch_bytes_max": _has_log,
     "request_bytes_max": _has_log,
@@ -141,8 +142,8 @@ def refuse_unsafe_changes(folder: ReplicaFolder, before: Mapping[str, str], stor
     transition = folder.configuration.transition
     if transition is not None and (stored.stable < transition.border or (before and stored_number < number)):
         return  # it has cast no vote in this configuration
-    if before:  # versions that did not record this setting had no other value
-        before = {"operation_work_ms": str(OPERATION_WORK_MS), **before}
+    if before:  # versions that did not record these settings had no other values
+        before = {"operation_work_ms": str(OPERATION_WORK_MS), "early_proposals": "false", **before}
     if folder.configuration.settings.durability == "memory" and not stored.is_empty:
         old = before.get("durability", '"sync" or "async"')
         raise _refusal(folder, "durability", old, "and what it holds would be lost", _TO_MEMORY)

@@ -63,7 +63,7 @@ class Collude(BatchForger):
         effects = tools.send_each(side, message, frame)
         vote = (message.view, message.sequence_number, message.digest)
         for replica, authenticator in sorted(self._voices().items()):
-            if replica != tools.replica_id:
+            if replica != tools.replica_id or tools.settings.early_proposals:
                 prepare = Prepare(*vote, replica)
                 effects += tools.send_each(side, prepare, authenticator.seal(prepare))
             commit = Commit(*vote, replica)

@@ -49,5 +49,8 @@ class Equivocate(BatchForger):
         self._others[message.view, message.sequence_number] = second.digest
         here, there = self.tools.halves()
         both = [*self.tools.send_each(here, message, effect.frame), *self.tools.send_each(there, second, frame)]
+        if self.tools.settings.early_proposals:
+            vote = Prepare(message.view, message.sequence_number, second.digest, self.tools.replica_id)
+            both += self.tools.send_each(there, vote, self.tools.authenticator.seal(vote))
         random.shuffle(both)
         return both

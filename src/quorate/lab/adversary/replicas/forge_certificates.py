@@ -55,7 +55,7 @@ class ForgeCertificates(Strategy):
         return PreparedClaim(vote.sequence_number, digest, view, self._certificate(view, vote.sequence_number, digest))
 
     def _certificate(self, view: int, number: int, digest: bytes) -> tuple[bytes, ...]:
-        primary = primary_of(view, self.tools.quorums.replica_count)
+        primary = None if self.tools.settings.early_proposals else primary_of(view, self.tools.quorums.replica_count)
         forged = [
             authenticator.seal((PrePrepare if replica == primary else Prepare)(view, number, digest, replica))
             for replica, authenticator in sorted(self.tools.conspiracy.authenticators.items())
