@@ -432,7 +432,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
             replicas, settings = json.decode(self.founded_with, type=tuple[tuple[Member, ...], Settings])
             first = structs.replace(self, replicas=replicas, settings=settings, chain=(), founded_with=b"")
             first.__post_init__()
-        except (DecodeError, ConfigurationError):
+        except (DecodeError, UnicodeDecodeError, ConfigurationError):
             return None
         return first
 

@@ -17,6 +17,7 @@ from quorate.folders.folder import create_cluster, load_replica
 from quorate.lab.sim.profiles import draw_plan
 from quorate.lab.sim.world import World
 from quorate.messages.codec import decode_envelope, encode_envelope
+from quorate.messages.proofs import PIECE_BYTES
 from quorate.messages.protocol import Checkpoint, NewConfiguration, NewView, Outcome, PrePrepare, Reply, Request
 from quorate.messages.report import Disk
 from quorate.monitor import suspects
@@ -135,7 +136,7 @@ def test_proof_5_false_claims_of_evidence_count_for_nothing(tmp_path):
     names = {0: verify(files[0], FIRST).name, 3: "made-up"}
 
     async def fetch(replica, question):
-        return files[replica][question.offset :]
+        return files[replica].ljust(PIECE_BYTES + 1)[question.offset :][:PIECE_BYTES]
 
     client = SimpleNamespace(configuration=FIRST, inspections=SimpleNamespace(client_id=A, fetch=fetch))
     answers = [Replica(id=at, name="", evidence=[names[at]] if at in names else []) for at in range(4)]

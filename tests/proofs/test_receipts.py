@@ -132,6 +132,12 @@ def test_a_damaged_file_is_refused_clearly(content, reason):
     assert str(raised.value).isprintable()
 
 
+def test_founders_that_are_no_text_vouch_for_nothing():
+    signing = replace(SAME_MEMBERS, founded_with=SAME_MEMBERS.founded_with.replace(b"127", b"\xff"))
+    with pytest.raises(quorate.InvalidProof):
+        verify(receipt_of(signing), fingerprint(FIRST))
+
+
 def test_an_oversized_file_is_not_read(tmp_path):
     with (tmp_path / "large").open("wb") as file:
         file.truncate(files.FILE_BYTES_MAX << 6)

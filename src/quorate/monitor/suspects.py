@@ -62,28 +62,30 @@ async def gather(
     found = on_shelves(directory, client.configuration)
     claims = {replica_id: answer.evidence for replica_id, answer in enumerate(answers) if isinstance(answer, Answer)}
 
-    async def fetch_all(replica_id: int) -> None:
-        with suppress(TimeoutError, RequestFailed, InvalidProof):
-            async with asyncio.timeout(_TIMEOUTS_TO_FETCH * timeout):
-                for name in (name for name in claims[replica_id] if name not in found):
-                    evidence = verify(await _fetch(client, replica_id, name, timeout), client.configuration)
-                    found.setdefault(evidence.name, evidence)
-
-    await asyncio.gather(*map(fetch_all, claims))
+    await asyncio.gather(*(_fetch_all(client, *claim, found, timeout) for claim in claims.items()))
     unproved = [replica_id for replica_id, names in claims.items() if not found.keys() >= set(names)]
     return Gathered([found[name] for name in sorted(found)], unproved)
 
 
-async def _fetch(client: AsyncClient, replica_id: int, name: str, timeout: float) -> bytes:
-    data = bytearray()
-    while len(data) < _FILE_BYTES_MAX:
-        question = FetchEvidence(client.inspections.client_id, new_nonce(), name, len(data))
-        with suppress(TimeoutError):  # the replica's rate limit may have dropped the question
-            piece = await asyncio.wait_for(client.inspections.fetch(replica_id, question), timeout)
-            data += piece
-            if len(piece) < PIECE_BYTES:
-                break
-    return bytes(data)
+async def _fetch_all(
+    client: AsyncClient, replica_id: int, names: list[str], found: dict[str, Evidence], timeout: float
+) -> None:
+    """Add one replica's evidence to *found*, except for what another delivers first."""
+    with suppress(TimeoutError, RequestFailed, InvalidProof):
+        async with asyncio.timeout(_TIMEOUTS_TO_FETCH * timeout):
+            for name in names:
+                data = bytearray()
+                while name not in found and len(data) < _FILE_BYTES_MAX:
+                    question = FetchEvidence(client.inspections.client_id, new_nonce(), name, len(data))
+                    try:
+                        piece = await asyncio.wait_for(client.inspections.fetch(replica_id, question), timeout)
+                    except TimeoutError:  # the replica's rate limit may have dropped the question
+                        continue
+                    data += piece
+                    if len(piece) < PIECE_BYTES:
+                        evidence = verify(bytes(data), client.configuration)
+                        found.setdefault(evidence.name, evidence)
+                        break
 
 
 def describe_accused(evidence: Evidence, present: ClusterConfiguration | None = None) -> str:
