@@ -231,3 +231,7 @@ def test_a_replica_that_stops_by_itself_is_a_verdict(judge: Judge) -> None:
 def test_a_replica_that_crashed_right_after_its_view_change_counts_as_in_that_view():
     """It sent the message, and had not yet told the judge. The one that followed it seemed to run ahead."""
     assert list(world_of(in_papers_form(draw_plan(84100084, "mixed"))).run().verdicts) == []
+
+
+def test_evidence_against_a_faulty_replica_that_started_again_without_its_votes_is_not_false() -> None:
+    assert list(world_of(draw_plan(168200651, "exile", 7)).run().verdicts) == []

@@ -118,7 +118,7 @@ class ReplicaNode:
     cpu_wait: Callable[[], int] | None = None
     """How long the process waits for the CPU after a turn."""
     has_lied = False
-    """Whether a traitor has ever taken a turn here."""
+    """Whether a traitor has ever taken a turn here, or has started again: it keeps no disk, so it forgets its votes."""
 
     def __init__(
         self,
@@ -325,7 +325,7 @@ class ReplicaNode:
         now, wall = self.clock.monotonic(self._world.now), self.clock.wall(self._world.now)
         inbox, self._inbox = self._inbox, []
         honest = self.behaviour if isinstance(self.behaviour, Replica) else None
-        self.has_lied |= honest is None
+        self.has_lied |= honest is None or (self.incarnation > 1 and not self.is_correct)
         try:
             for frame, link in inbox:
                 if honest is not None and honest.take(frame, link.replica, link.client, now, wall):
