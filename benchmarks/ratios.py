@@ -51,17 +51,18 @@ def beside_etcd(options: argparse.Namespace) -> Iterator[str]:
         for kind, operations in KINDS.items():
             for count in IN_FLIGHT:
                 found = in_rounds(running, operations, count, options)
-                yield medians_table(f"{count:,} {kind} in flight", found)
-                ratios.append(_ratio(f"{count:,} {kind} in flight", found, "etcd", count))
+                title = f"{kind}, {count:,} in flight"
+                yield medians_table(title, found)
+                ratios.append(_ratio(title, found, count))
     yield _table("Against etcd", ratios)
 
 
-def _ratio(title: str, found: Rounds, peer: str, count: int) -> str:
+def _ratio(title: str, found: Rounds, count: int) -> str:
     """Of one operation the latency counts. Of many the throughput does, and etcd may send them together."""
     if count == 1:
-        return latency_row(f"{title}, median latency", found["Quorate"], found[peer])
-    own, others = ([one.throughput for one in found[name]] for name in ("Quorate", f"{peer}, 64 in a transaction"))
-    return ratio_row(f"{title}, throughput; etcd with transactions", own, others, "a second")
+        return latency_row(f"{title}: median latency", found["Quorate"], found["etcd"])
+    own, others = ([one.throughput for one in found[name]] for name in ("Quorate", "etcd, 64 in a transaction"))
+    return ratio_row(f"{title}: throughput, etcd with transactions", own, others, "a second")
 
 
 def slow_syncs(options: argparse.Namespace) -> Iterator[str]:
@@ -73,7 +74,7 @@ def slow_syncs(options: argparse.Namespace) -> Iterator[str]:
             for name, python in _installations(options).items()
         }
         found = in_rounds(running, DEFAULT_OPERATIONS, 1, options)
-    title = f"1 write in flight, median latency, if each sync takes {SYNC_MICROSECONDS / 1000:g} ms"
+    title = f"writes, 1 in flight: median latency if each sync takes {SYNC_MICROSECONDS / 1000:g} ms"
     yield _table("With slow syncs, against the other installation", [latency_row(title, *found.values())])
 
 

@@ -1,6 +1,7 @@
-"""Write the tables of figures in README.md and docs/operations/performance.md: `python tools/performance_tables.py`.
+"""Write the tables of figures in README.md and the manual: `python tools/performance_tables.py`.
 
-They come from benchmarks/results/PERFORMANCE.md. Each stands between `<!-- figures: NAME -->` and `<!-- end -->`.
+They come from PERFORMANCE.md and RATIOS.md in benchmarks/results. Each stands between `<!-- figures: NAME -->` and
+`<!-- end -->`.
 """
 
 from __future__ import annotations
@@ -10,24 +11,28 @@ from pathlib import Path
 from typing import Final
 
 ROOT: Final = Path(__file__).parents[1]
-PAGES: Final = (ROOT / "README.md", ROOT / "docs" / "operations" / "performance.md")
+PAGES: Final = (ROOT / "README.md", ROOT / "docs/operations/performance.md", ROOT / "docs/reference/measurements.md")
 RESULTS: Final = (ROOT / "benchmarks" / "results" / "PERFORMANCE.md").read_text()
+RATIOS: Final = (ROOT / "benchmarks" / "results" / "RATIOS.md").read_text()
 BLOCK: Final = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 
 DEFAULT: Final = "the default configuration"
 QUORATE: Final = "Quorate, 4 replicas, on disk"
-ETCD: Final = "etcd, 3 nodes, on disk"
-IN_FLIGHT: Final = {"1": "one at a time", "64": "64 concurrent", "1,000": "1,000 concurrent"}
+IN_FLIGHT: Final = ("1", "64", "1,000")
+
+
+def printed(heading: str) -> str:
+    """A table of the results, as it stands there."""
+    found = re.search(rf"^### {re.escape(heading)}(?: \(.*\))?\n\n((?:\|.*\n)+)", RESULTS + RATIOS, re.MULTILINE)
+    if found is None:
+        raise SystemExit(f"the recorded results lack the table {heading!r}: measure that part too")
+    return found[1].rstrip()
 
 
 def recorded(heading: str) -> dict[str, dict[str, str]]:
-    """A table of the results, by row and column. Remarks in parentheses, such as ranges, are dropped."""
-    found = re.search(rf"^### {re.escape(heading)}(?: \(.*\))?\n\n((?:\|.*\n)+)", RESULTS, re.MULTILINE)
-    if found is None:
-        raise SystemExit(f"the recorded results lack the table {heading!r}: measure that part too")
-    columns, _, *rows = (
-        [cell.partition(" (")[0].strip(" *") for cell in line.strip("|").split("|")] for line in found[1].splitlines()
-    )
+    """The same by row and column. Remarks in parentheses, such as ranges, are dropped."""
+    lines = printed(heading).splitlines()
+    columns, _, *rows = ([cell.partition(" (")[0].strip(" *") for cell in line.strip("|").split("|")] for line in lines)
     return {row[0]: dict(zip(columns, row, strict=True)) for row in rows}
 
 
@@ -39,10 +44,10 @@ def table(columns: list[str], rows: list[list[str]]) -> str:
 
 def beside_etcd(*columns: str) -> str:
     """These columns of the results, for writes to Quorate and to etcd."""
-    systems = (QUORATE, ETCD, f"{ETCD}, 64 puts a transaction")
+    systems = ("Quorate", "etcd", "etcd, 64 in a transaction")
     rows = []
-    for count, workload in IN_FLIGHT.items():
-        found = recorded(f"{DEFAULT}: {workload}")
+    for count in IN_FLIGHT:
+        found = recorded(f"writes, {count} in flight")
         rows.append([count, *(" / ".join(found[system][column] for column in columns) for system in systems)])
     return table(["writes in flight", "Quorate", "etcd", "etcd, up to 64 puts per transaction"], rows)
 
@@ -51,10 +56,15 @@ def reads() -> str:
     """Linearizable reads in the default configuration."""
     rows = []
     for count in IN_FLIGHT:
-        workload = "one GET at a time" if count == "1" else f"{count} concurrent GETs"
-        found = recorded(f"{DEFAULT}: {workload}, not ordered")[QUORATE]
-        rows.append([count, found["operations/s"], f"{found['p50 ms']} ms"])
-    return table(["reads in flight", "reads per second", "median latency"], rows)
+        found = recorded(f"reads, {count} in flight")
+        rows.append([count, *(row["operations/s"] for row in found.values())])
+    return table(["reads in flight", "Quorate", "etcd", "etcd, up to 64 reads per transaction"], rows)
+
+
+def against_release() -> str:
+    """Slow syncs and idle clusters, against the release before."""
+    _, _, idle = printed("Idle, against the other installation").split("\n", 2)
+    return f"{printed('With slow syncs, against the other installation')}\n{idle}"
 
 
 def workloads() -> str:
@@ -93,6 +103,8 @@ def updated(page: str) -> str:
         "writes": beside_etcd("operations/s"),
         "latency": beside_etcd("p50 ms", "p99 ms"),
         "reads": reads(),
+        "etcd": printed("Against etcd"),
+        "release": against_release(),
         "workloads": workloads(),
         "attacks": attacks(),
         "machine": machine(),
