@@ -42,7 +42,10 @@ def settings(options: Options, as_json: bool, changes: tuple[str, ...]) -> None:
     Exit codes: 0 done; 1 it was refused, or timed out; 2 a name or a value is wrong; 5 the change awaits approvals.
     """
     if changes:
-        run_change(change_settings(options, dict(map(parse_setting, changes))), as_json)
+        wanted = dict(map(parse_setting, changes))
+        if wanted.get("early_proposals"):  # replicas cannot tell the release of a client
+            click.echo("WARNING: clients and gateways of Quorate 0.3 cannot connect with early_proposals on", err=True)
+        run_change(change_settings(options, wanted), as_json)
         return
     values = msgspec.structs.asdict(asyncio.run(look(options.directory, options.timeout)).settings)
     if as_json:
