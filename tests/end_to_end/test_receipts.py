@@ -113,9 +113,9 @@ def test_receipts_verify_after_all_members_were_replaced(start_cluster):
     assert done("invoke", folder, "--receipt", "last.json", "--", "INCR", "n") == "2\n"
     assert cluster.end() == 0
 
-    new = folder / "client" / "cluster.toml"
+    new, later = folder / "client" / "cluster.toml", done("receipt", "fingerprint", folder).strip()
     for count, file in enumerate(("first.json", "last.json"), start=1):
-        for trust in (("--keys", "old.toml"), ("--keys", folder), ("--fingerprint", wanted)):
+        for trust in (("--keys", "old.toml"), ("--keys", folder), ("--fingerprint", wanted), ("--fingerprint", later)):
             proved = verified(file, *trust)
             assert (proved["call"], proved["result"]) == ("INCR n", f"(integer) {count}")
         for keys in ("old.toml", new):

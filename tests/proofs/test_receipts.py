@@ -22,6 +22,7 @@ from quorate.objects.values import codec
 from quorate.objects.values.scopes import Scope
 from quorate.proofs import files
 from quorate.proofs.readable import describe_exchange
+from quorate.proofs.trust import oldest_fingerprint
 from quorate.proofs.verification import verify
 from quorate.redis.tools import redis_operation
 from support.core.group import configuration_of, key_pair
@@ -58,7 +59,7 @@ def test_keys_of_any_time_verify_and_so_does_an_earlier_fingerprint(signing, tru
     if trusted <= signing:
         assert verify(data, fingerprint(HISTORY[trusted])) == proved
     else:
-        with pytest.raises(quorate.InvalidProof, match="use an earlier one, or the keys"):
+        with pytest.raises(quorate.InvalidProof, match="not of the cluster with this fingerprint"):
             verify(data, fingerprint(HISTORY[trusted]))
 
 
@@ -173,6 +174,7 @@ def calling(method, arguments):
 def test_calls_are_readable_and_cannot_pass_for_others():
     assert calling("pay", {"amount": 5}) == ('shop:Till("a").pay(amount=5)', '[1, "x"]', False)
     assert calling("pay", {WORDS: [(None, "5", 5), ("to", "bob", "bob")]})[0] == 'shop:Till("a").pay(5, to="bob")'
+    assert calling("pay", {WORDS: [(None, "12345678901234567890.10", 1.2345678901234567e19)]})[0].endswith("890.10)")
     assert calling("pay", {WORDS: [(None, "5", 500)]})[0] == 'shop:Till("a").pay({"text": "5", "value": 500})'
     assert calling("pay(9); b", {})[0] == 'shop:Till("a")."pay(9); b"()'
     assert describe_exchange("shop", b"\xc1", b"") == ("b'\\xc1'", "b''", True)
@@ -181,3 +183,14 @@ def test_calls_are_readable_and_cannot_pass_for_others():
         "OK",
         False,
     )
+
+
+@pytest.mark.parametrize("present", HISTORY, ids=lambda one: one.number)
+def test_the_printed_fingerprint_vouches_for_receipts_from_before_and_after(present):
+    for signing in HISTORY:
+        assert quorate.verify_receipt(receipt_of(signing), fingerprint=oldest_fingerprint(present) + "\n").result == "5"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_receipt_that_was_saved_on_windows_is_valid(encoding):
+    assert verify(receipt_of(FIRST).decode().replace("\n", "\r\n").encode(encoding), FIRST).result == "5"

@@ -7,7 +7,6 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate.auth.fingerprint import fingerprint as fingerprint_of
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import json_option
 from quorate.cli.common.output import print_json, say
@@ -16,7 +15,7 @@ from quorate.errors import InvalidProof
 from quorate.proofs import verification
 from quorate.proofs.files import read_file
 from quorate.proofs.receipt import KIND
-from quorate.proofs.trust import configuration_in
+from quorate.proofs.trust import configuration_in, oldest_fingerprint
 
 
 @click.group()
@@ -73,14 +72,14 @@ def verify(file: Path, keys: Path | None, fingerprint: str | None, as_json: bool
 @directory_argument
 @json_option
 def show_fingerprint(directory: Path, as_json: bool) -> None:
-    """Print the cluster's fingerprint. Whoever has it can check all later receipts.
+    """Print the cluster's fingerprint. Whoever has it can check receipts, also across changes of members.
 
     \b
     Example:  quorate receipt fingerprint shop
 
     Exit codes: 0 done; 2 DIRECTORY is wrong.
     """
-    text = fingerprint_of(configuration_in(directory))
+    text = oldest_fingerprint(configuration_in(directory))
     if as_json:
         print_json({"fingerprint": text})
     else:

@@ -104,7 +104,9 @@ def verify(data: bytes, anchor: Anchor) -> Evidence:
         raise InvalidProof("a correct replica may have signed its messages")
     # Another first configuration may have the same key beside other members. Its correct NEW-VIEW would look wrong.
     if charge.offence is Offence.WRONG_NEW_VIEW and not signing.chain and not trusted.is_same_incarnation:
-        raise InvalidProof("it depends on who the members were: check it with the keys of its own incarnation")
+        raise InvalidProof(
+            "it depends on who the members were: check it with --keys and a cluster.toml of its incarnation"
+        )
     return Evidence(signing, charge, body.frames)
 
 

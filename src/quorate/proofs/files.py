@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from pathlib import Path
 from typing import Final, TypeVar
@@ -45,6 +46,7 @@ def decode_file(kind: str, data: bytes, body: type[_Body]) -> tuple[ClusterConfi
     if len(data) > FILE_BYTES_MAX:
         raise _too_large(kind)
     try:
+        data = data.decode(json.detect_encoding(data)).encode()  # an editor or a shell may have saved it anew
         header = msgspec.json.decode(data, type=_Header)
         _check_header(kind, header)
         configuration = msgspec.json.decode(header.cluster, type=ClusterConfiguration)

@@ -48,23 +48,22 @@ def _describe_calls(operation: bytes) -> str:
 def _describe_call(call: Call, has_types: bool) -> str:
     given = _read(call.arguments, has_types)
     if not has_types:
-        pairs = [(None, value) for value in given]
+        pairs = [(None, as_text(value)) for value in given]
     elif list(given) == [WORDS]:
         pairs = [(name, _word(text, value)) for name, text, value in given[WORDS]]
     else:
-        pairs = list(given.items())
-    arguments = ", ".join(
-        as_text(value) if name is None else f"{_name(name)}={as_text(value)}" for name, value in pairs
-    )
-    return f"{_name(call.kind)}({as_text(call.name)}).{_name(call.method)}({arguments})"
+        pairs = [(name, as_text(value)) for name, value in given.items()]
+    arguments = ", ".join(text if name is None else f"{_name(name)}={text}" for name, text in pairs)
+    return f"{_name(call.kind.removeprefix(':'))}({as_text(call.name)}).{_name(call.method)}({arguments})"
 
 
-def _word(text: str, value: Any) -> Any:
-    """An argument of `quorate objects call`. The method gets its text or its value, so show both if they differ."""
+def _word(text: str, value: Any) -> str:
+    """An argument of `quorate objects call`. The method gets its text or its value, so show both if they differ.
+    JSON is shown as it was typed, since a `Decimal` or a `str` keeps digits that a float loses."""
     with suppress(ValueError):
         if as_text(json.loads(text, parse_constant=str)) == as_text(value):
-            return value
-    return text if text == value else {"text": text, "value": value}
+            return text
+    return as_text(text if text == value else {"text": text, "value": value})
 
 
 def _name(name: str) -> str:

@@ -48,9 +48,15 @@ def anchor_of(keys: str | os.PathLike[str] | None, wanted: str | None) -> Anchor
             f"say whose signatures you trust: give either the keys, which are in any member's {CLUSTER_FILE}, or the "
             "cluster's fingerprint"
         )
-    if not re.fullmatch("[0-9a-fA-F]{64}", wanted):
+    if not re.fullmatch("[0-9a-f]{64}", wanted := wanted.strip().lower()):
         raise ConfigurationError("a fingerprint has 64 hexadecimal digits, as `quorate receipt fingerprint` prints it")
-    return wanted.lower()
+    return wanted
+
+
+def oldest_fingerprint(present: ClusterConfiguration) -> str:
+    """That of the first configuration, which vouches for all later ones, if the chain still reaches back to it."""
+    first = present.first()
+    return fingerprint(first if first is not None and _leads_to(first, present) else present)
 
 
 def trust(anchor: Anchor, signing: ClusterConfiguration) -> Trust:
@@ -79,8 +85,8 @@ def _by_fingerprint(wanted: str, signing: ClusterConfiguration) -> Trust:
     known = next((one for one in _ancestors(signing) if fingerprint(one) == wanted), None)
     if known is None or not _leads_to(known, signing):
         raise InvalidProof(
-            "it is not of the cluster with this fingerprint. A fingerprint from after a later change of members or "
-            "settings cannot vouch for it: use an earlier one, or the keys"
+            "it is not of the cluster with this fingerprint. A restore changes the fingerprint: ask a member for what "
+            f"`quorate receipt fingerprint` printed when the file was made, or for a {CLUSTER_FILE} of that time"
         )
     return Trust(known.service, True if known.chain else None)
 
@@ -91,9 +97,9 @@ def _leads_to(earlier: ClusterConfiguration, later: ClusterConfiguration) -> boo
 
 def _ancestors(signing: ClusterConfiguration) -> Iterator[ClusterConfiguration]:
     """A configuration and those before it, as far as it says. The first change raises `format`, so the first
-    configuration may have had any."""
+    configuration may be known with any."""
     yield signing
-    if not signing.chain or (present := signing.first()) is None:
+    if (present := signing.first()) is None:
         return
     yield from (replace(present, format=format_) for format_ in range(1, NEWEST_FORMAT + 1))
     for transition in signing.chain:

@@ -41,6 +41,8 @@ def chosen_anchor(keys: Path | None, fingerprint: str | None) -> tuple[Anchor, s
 
 def _check_new_file(ctx: click.Context, param: click.Parameter, path: Path | None) -> Path | None:
     """A receipt cannot be had again. So none is overwritten, and nothing is executed unless one can be written."""
+    if path == Path("-"):
+        raise click.BadParameter("standard output has the result: name a file.")
     if path is not None and os.path.lexists(path):
         raise click.BadParameter(f"{path} exists: choose another name.")
     if path is not None and not (path.parent.is_dir() and os.access(path.parent, os.W_OK | os.X_OK)):
