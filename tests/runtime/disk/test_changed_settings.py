@@ -120,7 +120,7 @@ def test_disk_6_a_change_is_refused_or_loses_nothing(folder, name, is_back, batc
     if SETTING_CLASSES[name] == "fixed" and batches == 11 and (is_back or not name.startswith("batch_")):
         said = refusal(edited(folder, settings=new)).replace('"', "")
         assert f"{name} is {str(getattr(new, name)).lower()}, but" in said
-        assert f"written with {getattr(old, name)}," in said
+        assert f"written with {str(getattr(old, name)).lower()}," in said
         assert "quorate restore" in said
         assert start(edited(folder, settings=old)).votes_lost is None
         return
