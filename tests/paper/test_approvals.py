@@ -211,7 +211,7 @@ def test_one_administrator_cannot_make_the_list_of_proposals_endless():
                 own.insert(0, cluster.ask(D, PermitVersion(next(versions))))
             return cluster.ask(B, operation)
 
-    assert wanted.number in [one.number for one in asyncio.run(Disturbed(None, None).proposals()).rows]
+    assert wanted.number in [one.number for one in asyncio.run(Disturbed(None).proposals()).rows]
 
 
 def test_approvers_see_the_settings_that_a_proposal_leaves_out():

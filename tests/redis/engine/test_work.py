@@ -517,9 +517,9 @@ def test_the_files_of_an_older_cluster_name_the_setting_only_if_it_was_changed(s
     configuration = ClusterConfiguration("0" * 32, "0" * 32, "redis", members, (), settings, state_format=state_format)
     assert ("operation_work_ms" in render_configuration(configuration)) == is_stated
     older = msgspec.json.encode(configuration).partition(b',"chain":')[0] + b"}"
-    assert configuration.as_json() == older.replace(b',"operation_work_ms":1000', b"").replace(
-        b',"checkpoint_bytes":33554432', b""
-    )
+    for default in (b',"operation_work_ms":1000', b',"checkpoint_bytes":33554432', b',"early_proposals":false'):
+        older = older.replace(default, b"")
+    assert configuration.as_json() == older
 
 
 def test_a_query_that_needs_much_work_is_ordered(subject):
