@@ -118,6 +118,7 @@ def test_one_gevent_worker_of_gunicorn_serves_requests_that_wait_for_each_other(
 
 
 FIRST_CALLS = {
+    "with_receipt": "cluster.with_receipt(quorate.call(cluster.open(Counter, 'signed').add))",
     "ask": "assert hits.value() == 0",
     "ask_later": "assert asyncio.run(quorate.aio(hits.value)()) == 0",
     "close": "cluster.close()",
