@@ -26,7 +26,7 @@ from quorate.monitor.replica_metrics import ReplicaMetrics
 from quorate.net.handshake import Peer
 from quorate.proofs import observations
 from quorate.proofs.evidence import Offence, verify
-from quorate.proofs.shelf import Shelf
+from quorate.proofs.store import EvidenceStore
 from quorate.proofs.witness import VIEWS_KEPT, Witness
 from quorate.runtime.assembly import Assembly
 from support.core.group import configuration_of, key_pair
@@ -122,13 +122,13 @@ def test_proof_5_a_view_change_inside_a_new_view_is_compared_too():
 
 
 def test_proof_5_a_flood_leaves_one_piece_and_a_few_frames(tmp_path):
-    witness, shelf = Witness(FIRST), Shelf(tmp_path, FIRST)
+    witness, store = Witness(FIRST), EvidenceStore(tmp_path, FIRST)
     flood = [view_change(3, view, prepared) for view in range(1, 20) for prepared in ((), (1,))]
     [found] = [one for message in flood for one in witness.see(message, sealed(FIRST, message))]
     assert [len(frames) for frames in witness._frames.values()] == [VIEWS_KEPT]
-    assert [shelf.keep(found), shelf.keep(found)] == [True, False]
-    assert [shelf.verified(name).frames for name in shelf.names()] == [found.frames]
-    assert Shelf(tmp_path, replace(FIRST, incarnation="33" * 16)).names() == []
+    assert [store.keep(found), store.keep(found)] == [True, False]
+    assert [store.verified(name).frames for name in store.names()] == [found.frames]
+    assert EvidenceStore(tmp_path, replace(FIRST, incarnation="33" * 16)).names() == []
 
 
 def test_proof_5_false_claims_of_evidence_count_for_nothing(tmp_path):

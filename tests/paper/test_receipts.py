@@ -11,7 +11,7 @@ from quorate.client.receipts import Receipts
 from quorate.core.state import Mode
 from quorate.messages.proofs import Attest, Attestation, Declined
 from quorate.messages.protocol import Commit, Inspection, Prepare, PrePrepare, Request
-from quorate.proofs import notary
+from quorate.proofs import signer
 from quorate.proofs.verification import verify
 from support.core.compiled import BOTH_RULES
 from support.core.group import Group, key_pair
@@ -23,7 +23,7 @@ def is_vote_in_view_0(message):
 
 
 class Office:
-    """A group with its notaries, after `add 5`."""
+    """A group with its signers, after `add 5`."""
 
     def __init__(self, reaches=None, **options):
         group = self.group = Group(**options)
@@ -36,15 +36,15 @@ class Office:
 
     def enter(self, configuration):
         replicas = enumerate(self.group.replicas)
-        self.notaries = [notary.Notary(key_pair(at + 1), configuration, one) for at, one in replicas]
+        self.signers = [signer.ReceiptSigner(key_pair(at + 1), configuration, one) for at, one in replicas]
 
     def ask(self, replica=0, timestamp=1, session=None, nonce=1):
         question = Attest(self.client_id, nonce, session or self.session, timestamp)
-        return self.notaries[replica].ask("link", question, self.group.now)
+        return self.signers[replica].ask("link", question, self.group.now)
 
     def send(self, replica, question):
         """In the place of the links."""
-        answer = self.change(replica, self.notaries[replica].ask("link", question, self.group.now))
+        answer = self.change(replica, self.signers[replica].ask("link", question, self.group.now))
         if answer is not None:
             self.receipts.receive(Inspection(question.nonce, msgspec.msgpack.encode(answer), replica))
 
@@ -63,19 +63,19 @@ def test_proof_1_a_tentative_execution_is_signed_once_it_commits(rules):
     group = office.group
     assert all(group.core(one).tentative is not None for one in range(4))
     assert [office.ask(one) for one in range(4)] == [None] * 4
-    assert office.notaries[0].settle(group.now) == []
+    assert office.signers[0].settle(group.now) == []
     for one in range(4):
         group.settle(one)
     group.run()  # no time has passed: the questions have released the COMMITs
-    [(asker, _, answer)] = office.notaries[0].settle(group.now)
+    [(asker, _, answer)] = office.signers[0].settle(group.now)
     assert (asker, answer.sequence_number, answer.time) == ("link", 2, group.core(0).tables.time)
-    assert not office.notaries[0].is_waiting
+    assert not office.signers[0].is_waiting
 
 
 def test_proof_1_what_does_not_commit_is_never_signed():
     office = Office(reaches=lambda sender, receiver, message: not isinstance(message, Commit))
     assert office.ask() is None
-    assert [answer for *_, answer in office.notaries[0].settle(office.group.now + notary.PATIENCE)] == [Declined.LATER]
+    assert [answer for *_, answer in office.signers[0].settle(office.group.now + signer.PATIENCE)] == [Declined.LATER]
 
 
 @BOTH_RULES
@@ -92,7 +92,7 @@ def test_proof_1_what_a_new_view_has_undone_is_never_signed(rules):
     group.advance(3000)
     assert "tentative-undone" in [trace.event for trace in group.traces[3]]
     assert group.replicas[3].last_executed >= 2
-    assert [answer for *_, answer in office.notaries[3].settle(group.now)] == [Declined.LATER]
+    assert [answer for *_, answer in office.signers[3].settle(group.now)] == [Declined.LATER]
     assert office.ask(3).time == office.ask(1).time
 
 
@@ -130,14 +130,14 @@ def test_proof_1_a_restarted_replica_signs_the_same():
 
 def test_proof_2_signatures_have_a_rate_limit():
     office = Office()
-    answers = [office.ask() for _ in range(notary.QUESTIONS_BURST + 5)]
+    answers = [office.ask() for _ in range(signer.QUESTIONS_BURST + 5)]
     assert answers.count(Declined.LATER) == 5
-    office.group.now += 1_000_000 // notary.QUESTIONS_PER_SECOND
+    office.group.now += 1_000_000 // signer.QUESTIONS_PER_SECOND
     assert [type(office.ask()), office.ask()] == [Attestation, Declined.LATER]
 
 
 def test_proof_2_few_questions_wait(monkeypatch):
-    monkeypatch.setattr(notary, "QUESTIONS_MAX", 2)
+    monkeypatch.setattr(signer, "QUESTIONS_MAX", 2)
     office = Office(reaches=lambda sender, receiver, message: not isinstance(message, Commit))
     assert [office.ask(nonce=nonce) for nonce in range(3)] == [None, None, Declined.LATER]
 

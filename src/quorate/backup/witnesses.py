@@ -66,7 +66,7 @@ def successors_at(checkpoint: int, configuration: ClusterConfiguration, table: b
 
 
 def witnesses_needed(replica_count: int) -> int:
-    """So many replicas include one of every quorum."""
+    """Minimum number of replicas that intersects every quorum."""
     return replica_count - quorums_of(replica_count).quorum + 1
 
 

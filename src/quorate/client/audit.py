@@ -13,7 +13,7 @@ from quorate.core.quorum import quorums_of
 from quorate.messages.protocol import Outcome, Reply
 
 INTERVAL: Final = 250_000
-"""One request is audited in so many microseconds."""
+"""Microseconds between audited requests."""
 
 
 class Audit:

@@ -28,7 +28,7 @@ from quorate.net.alarm import microseconds_now
 from quorate.proofs.receipt import Receipt
 
 IN_PROGRESS_MAX: Final = 8
-"""So many operations with receipts are in progress at a time. Further ones wait."""
+"""Maximum number of concurrent operations with receipts. Further ones wait."""
 CALLERS_MAX: Final = 65_536
 _PAUSE_SECONDS: Final = (0.02, 1.0)
 """The shortest and the longest wait until the replicas are asked again."""
@@ -170,7 +170,7 @@ class Receipts:
         raise RequestRefused(CLOSED)
 
     async def collect(self, request: Request, result: bytes, took: float) -> Receipt:
-        """The receipt of a request that was executed in so many seconds. Raises NoReceipt."""
+        """The receipt of a request whose execution *took* that many seconds. Raises NoReceipt."""
         while not self._is_closed:
             signatures = Signatures(self._configuration, request, result)
             await self._gather(signatures, request, 2 * took)

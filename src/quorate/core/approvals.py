@@ -20,7 +20,7 @@ from quorate.messages.approvals import OPEN_MAX, PROPOSAL_SECONDS, AuditEntry, P
 
 SECOND: Final = 1_000_000
 OPEN_BYTES_MAX: Final = 64 << 10
-"""The open proposals that one administrator has approved may have so many bytes. None can take another's room."""
+"""Maximum total size of the open proposals that one administrator has approved. None can take another's room."""
 LOG_MAX: Final = 500
 """The audit log keeps so many entries on ordinary clients, and as many others. One administrator alone can make the
 first kind, and must not be able to push out the second."""

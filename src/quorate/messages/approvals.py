@@ -15,7 +15,7 @@ PROPOSAL_SECONDS: Final = 7 * 24 * HOUR
 """By default a proposal expires after so many seconds."""
 APPROVALS_MAX: Final = 64
 OPEN_MAX: Final = 16
-"""Each administrator may have approved so many open proposals."""
+"""Maximum number of open proposals that one administrator has approved."""
 DIGITS: Final = 16
 """The audit log names a key or a digest by so many digits."""
 

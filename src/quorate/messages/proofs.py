@@ -15,7 +15,7 @@ Signature = Annotated[bytes, Meta(min_length=64, max_length=64)]
 NAME_PATTERN: Final = r"^[0-9a-z-]{1,80}\Z"
 EvidenceName = Annotated[str, Meta(pattern=NAME_PATTERN)]
 EVIDENCE_MAX: Final = 64
-"""A replica keeps so many pieces of evidence in one incarnation."""
+"""Maximum number of evidence files per replica and incarnation."""
 PIECE_BYTES: Final = 256 << 10
 
 

@@ -19,12 +19,12 @@ from quorate.messages.proofs import PIECE_BYTES, FetchEvidence
 from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.proofs import observations
 from quorate.proofs.evidence import FRAME_BYTES_MAX, Evidence, verify
-from quorate.proofs.shelf import Shelf
+from quorate.proofs.store import EvidenceStore
 from quorate.runtime.health.agreement import name_replicas
 
 _FILE_BYTES_MAX: Final = 4 * FRAME_BYTES_MAX
 _TIMEOUTS_TO_FETCH: Final = 10
-"""One replica has so many timeouts for all its evidence, so that a liar cannot stall the command."""
+"""Deadline for all evidence of one replica, in timeouts, so that a liar cannot stall the command."""
 _KEYS_NAMED: Final = 4
 
 
@@ -45,12 +45,12 @@ class Observation(NamedTuple):
     text: str
 
 
-def on_shelves(directory: Path, configuration: ClusterConfiguration) -> dict[str, Evidence]:
+def read_local_evidence(directory: Path, configuration: ClusterConfiguration) -> dict[str, Evidence]:
     """By name the evidence in the replicas' folders on this machine."""
     found: dict[str, Evidence] = {}
-    for shelf in (Shelf(folder, configuration) for folder in replica_folders(directory)):
-        for name in shelf.names():
-            if name not in found and (evidence := shelf.verified(name)) is not None:
+    for store in (EvidenceStore(folder, configuration) for folder in replica_folders(directory)):
+        for name in store.names():
+            if name not in found and (evidence := store.verified(name)) is not None:
                 found[evidence.name] = evidence
     return found
 
@@ -59,7 +59,7 @@ async def gather(
     client: AsyncClient, directory: Path, answers: Sequence[Answer | NoAnswer], timeout: float
 ) -> Gathered:
     """The evidence in *directory*, and what the replicas have named in their *answers*."""
-    found = on_shelves(directory, client.configuration)
+    found = read_local_evidence(directory, client.configuration)
     claims = {replica_id: answer.evidence for replica_id, answer in enumerate(answers) if isinstance(answer, Answer)}
 
     await asyncio.gather(*(_fetch_all(client, *claim, found, timeout) for claim in claims.items()))

@@ -15,13 +15,13 @@ from quorate.messages.reasons import Code
 from quorate.messages.report import Report
 
 REMEMBERED: Final = 3_600_000_000
-"""A count ends after so many microseconds in which it has not grown."""
+"""Microseconds after its last increment at which a count expires."""
 CLIENTS_MAX: Final = 32
-"""The complaints of so many clients about one replica are counted."""
+"""Maximum number of clients whose complaints about one replica are counted."""
 OBJECTIONS_USUAL: Final = 10
-"""So many messages may be refused before a replica notices that its state is damaged."""
+"""Refused messages to tolerate: a correct replica sends some before it notices that its state is damaged."""
 REFUSALS_USUAL: Final = 100
-"""So many frames may be refused while a replica restarts, or gets new keys."""
+"""Refused frames to tolerate: a correct replica sends some while it restarts or rotates its keys."""
 COMPLAINTS_USUAL: Final = 2
 
 

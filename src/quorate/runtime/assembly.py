@@ -45,7 +45,7 @@ from quorate.runtime.moving import may_save_configuration
 from quorate.runtime.node import Core, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, SystemClock
-from quorate.runtime.proof_desk import ProofDesk
+from quorate.runtime.proof_handler import ProofHandler
 from quorate.runtime.reachability import Reachability
 from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
@@ -122,7 +122,7 @@ class Assembly:
         self.disk_probe: Final = DiskProbe(storage_of(folder))
         self.space_watch: Final = SpaceWatch(folder, found, self.replica)
         self.lookout: Final = self._lookout(clock)
-        self.proofs: Final = ProofDesk(folder, self.replica, self.authenticator, driver, self.telemetry)
+        self.proofs: Final = ProofHandler(folder, self.replica, self.authenticator, driver, self.telemetry)
         parts = Parts(folder, self.replica, self.authenticator, roster, refusals, driver, clock, found, self.lookout)
         self._monitors: Final = Monitors(folder.path, clock.now, self.telemetry.say)
         meter = self.replica.core.meter

@@ -24,7 +24,7 @@ from quorate.runtime.health.hearing import Hearing
 from quorate.runtime.inbox import Inbox
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
-from quorate.runtime.proof_desk import ProofDesk
+from quorate.runtime.proof_handler import ProofHandler
 from quorate.runtime.reception import Reception
 from quorate.runtime.schedule import Colleagues
 from quorate.runtime.telemetry import Telemetry
@@ -69,7 +69,7 @@ class Core(Protocol):
 class Node:
     """One replica with its links and its inbox. It satisfies `net.links.LinkHandler`."""
 
-    proofs: ProofDesk | None = None
+    proofs: ProofHandler | None = None
 
     def __init__(
         self,

@@ -8,20 +8,20 @@ from pathlib import Path
 from quorate.config import ClusterConfiguration
 from quorate.lab.run_file.lines import Line
 from quorate.proofs.evidence import Evidence
-from quorate.proofs.shelf import Shelf
+from quorate.proofs.store import EvidenceStore
 
 
 class Proofs:
     """Reads the replicas' folders. A liar's is among them, so each file is checked, once."""
 
     def __init__(self, folders: Iterable[Path], configuration: ClusterConfiguration) -> None:
-        self._shelves = [Shelf(folder, configuration) for folder in folders]
+        self._stores = [EvidenceStore(folder, configuration) for folder in folders]
         self._keys = [member.public_key for member in configuration.replicas]
-        self._checked: dict[tuple[Shelf, str], Evidence | None] = {}
+        self._checked: dict[tuple[EvidenceStore, str], Evidence | None] = {}
 
     def now(self) -> list[Line]:
         """For each piece against a present replica: who it is, its key, and what that has signed."""
-        files = [(shelf, name) for shelf in self._shelves for name in shelf.names()]
+        files = [(store, name) for store in self._stores for name in store.names()]
         self._checked = {
             file: self._checked[file] if file in self._checked else file[0].verified(file[1]) for file in files
         }

@@ -38,7 +38,7 @@ from quorate.runtime.health.readiness import batches_behind, why_not_ready
 from quorate.runtime.moving import may_save_configuration, unwrapped
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
-from quorate.runtime.proof_desk import ProofDesk
+from quorate.runtime.proof_handler import ProofHandler
 from quorate.runtime.reception import Refusals
 from quorate.runtime.throttle import Throttle
 from quorate.services.loading import source_of
@@ -80,7 +80,7 @@ class Inspector:
         monitors: Monitors,
         throttle: Throttle,
         recorder: Recorder,
-        proofs: ProofDesk,
+        proofs: ProofHandler,
     ) -> None:
         self._proofs = proofs
         self._recorder = recorder

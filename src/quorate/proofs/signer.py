@@ -17,13 +17,13 @@ QUESTIONS_PER_SECOND: Final = 1000
 QUESTIONS_BURST: Final = 200
 QUESTIONS_MAX: Final = 1024
 PATIENCE: Final = 250_000
-"""A question waits so many microseconds for its batch to commit. Then the client has to ask again."""
+"""Microseconds that a question waits for its batch to commit. Then the client has to ask again."""
 _CLIENTS_MAX: Final = 4096
 _Asker = TypeVar("_Asker")
 
 
 class Table(Protocol):
-    """The part of `core.replica.Replica` that a notary needs."""
+    """The part of `core.replica.Replica` that a signer needs."""
 
     @property
     def last_executed(self) -> int:
@@ -60,7 +60,7 @@ class _Waiting(NamedTuple):
     until: int
 
 
-class Notary(Generic[_Asker]):
+class ReceiptSigner(Generic[_Asker]):
     """Answers ATTEST. An asker is whatever the caller needs to send the answer."""
 
     def __init__(self, key_pair: KeyPair, configuration: ClusterConfiguration, table: Table) -> None:

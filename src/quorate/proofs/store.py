@@ -17,7 +17,7 @@ from quorate.proofs.files import read_file, write_file
 FOLDER: Final = "evidence"
 
 
-class Shelf:
+class EvidenceStore:
     """The evidence of one incarnation in a replica's folder. An operator may delete files at any time."""
 
     def __init__(self, replica_folder: Path, configuration: ClusterConfiguration) -> None:

@@ -19,20 +19,20 @@ from quorate.messages.proofs import Attest, Attestation, Complaint, FetchEvidenc
 from quorate.messages.protocol import Inspection
 from quorate.messages.report import Report
 from quorate.proofs.evidence import Evidence
-from quorate.proofs.notary import Notary, RateLimit
 from quorate.proofs.observations import Observations, is_from_sender
-from quorate.proofs.shelf import Shelf
+from quorate.proofs.signer import RateLimit, ReceiptSigner
+from quorate.proofs.store import EvidenceStore
 from quorate.proofs.witness import WATCHED, Witness
 from quorate.runtime.driver import Outlet
 from quorate.runtime.ports import Link
 from quorate.runtime.telemetry import Telemetry
 
 _PER_SECOND: Final = 100
-"""So many pieces of evidence a client gets in a second, and so many of its complaints are heard."""
+"""Rate limit for each client's FETCH-EVIDENCE and COMPLAINT messages."""
 _BURST: Final = 200
 
 
-class ProofDesk:
+class ProofHandler:
     """Signs receipts, and keeps evidence and observations."""
 
     def __init__(
@@ -46,27 +46,27 @@ class ProofDesk:
         configuration = folder.configuration
         self._replica_id, self._replica = folder.replica_id, replica
         self._authenticator, self._driver, self._telemetry = authenticator, driver, telemetry
-        self._notary: Notary[Link] = Notary(folder.key_pair, configuration, replica)
+        self._signer: ReceiptSigner[Link] = ReceiptSigner(folder.key_pair, configuration, replica)
         self._answers: list[tuple[Link, Attest, Attestation | int]] = []
         self._witness = Witness(configuration)
-        self._shelf = Shelf(folder.path, configuration)
+        self._store = EvidenceStore(folder.path, configuration)
         self._observations = Observations(configuration.replica_count)
         self._limit = RateLimit(_PER_SECOND, _BURST)
 
     @property
     def is_waiting(self) -> bool:
         """Whether `end_turn` has to be called after the next turn too."""
-        return self._notary.is_waiting
+        return self._signer.is_waiting
 
     def take(self, link: Link, message: ForProofs, now: int) -> None:
         """Take a client's message."""
         if link.peer.replica_id is not None:
             return
         match message:
-            case Attest() if (answer := self._notary.ask(link, message, now)) is not None:
+            case Attest() if (answer := self._signer.ask(link, message, now)) is not None:
                 self._answers.append((link, message, answer))
             case FetchEvidence() if self._limit.admits(message.client, now):
-                link.send(self._seal(message, self._shelf.piece(message.name, message.offset)))
+                link.send(self._seal(message, self._store.piece(message.name, message.offset)))
             case Complaint() if self._limit.admits(message.client, now):
                 self._observations.hear_complaint(message.client, message.accused, now)
 
@@ -80,13 +80,13 @@ class ProofDesk:
             self._observations.object_to(peer, now)
         if type(opened.message) in WATCHED:
             for evidence in self._witness.see(opened.message, opened.frame):
-                writing = asyncio.get_running_loop().run_in_executor(None, self._shelf.keep, evidence)
+                writing = asyncio.get_running_loop().run_in_executor(None, self._store.keep, evidence)
                 writing.add_done_callback(partial(self._log, evidence))
 
     def end_turn(self, now: int) -> None:
         """Send the signatures. They wait for the disk, since the replica's own COMMIT counts before it is written."""
-        if self._notary.is_waiting:
-            self._answers += self._notary.settle(now)
+        if self._signer.is_waiting:
+            self._answers += self._signer.settle(now)
         while self._answers:
             link, question, answer = self._answers.pop()
             self._driver.send_when_written(link, self._seal(question, msgspec.msgpack.encode(answer)))
@@ -94,7 +94,7 @@ class ProofDesk:
     def add_to(self, report: Report, now: int) -> Report:
         """A report with the evidence and the observations."""
         objections, complaints = self._observations.objections(now), self._observations.complaints(now)
-        return replace(report, evidence=self._shelf.names(), objections=objections, complaints=complaints)
+        return replace(report, evidence=self._store.names(), objections=objections, complaints=complaints)
 
     def _seal(self, question: Attest | FetchEvidence, answer: bytes) -> bytes:
         inspection = Inspection(question.nonce, answer, self._replica_id)
