@@ -10,11 +10,12 @@ import signal
 import stat
 import subprocess
 import sys
+import time
 import tracemalloc
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from hashlib import sha256
-from itertools import count, repeat
+from itertools import count
 from pathlib import Path
 from random import Random
 from zipfile import ZipFile
@@ -703,8 +704,11 @@ def test_a_file_that_is_removed_while_it_is_fetched_leaves_the_local_one(fs, fil
 def test_a_hangup_leaves_nothing_unfinished(fs, files, tmp_path, monkeypatch):
     def endless(_):
         yield b"data"
-        os.kill(os.getpid(), signal.SIGHUP)
-        yield from repeat(b"", 10**6)
+        time.sleep(0.2)  # the main thread blocks meanwhile
+        signal.raise_signal(signal.SIGHUP)  # a signal that reaches this thread does not wake that one
+        for _ in range(int(100 * SECONDS)):
+            time.sleep(0.01)
+            yield b""
 
     fs.pipe("/file", b"data")
     monkeypatch.setattr(Remote, "blocks", endless)

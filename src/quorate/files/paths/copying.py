@@ -19,6 +19,8 @@ from quorate.files.paths.streams import TIDYING_SECONDS
 
 _FILES_AT_ONCE: Final = 8
 """A small file is one call, and calls that wait together are ordered together."""
+_SIGNAL_POLL_SECONDS: Final = 0.1
+"""A signal interrupts no wait if it reaches another thread, or comes just before the wait begins."""
 NO_ROOM: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 
 
@@ -144,7 +146,7 @@ class Copy:
 
     def _wait(self, until: int) -> None:
         while len(self._running) > until:
-            done, self._running = wait(self._running, return_when=FIRST_COMPLETED)
+            done, self._running = wait(self._running, _SIGNAL_POLL_SECONDS, return_when=FIRST_COMPLETED)
             for future in done:
                 future.result()
 
