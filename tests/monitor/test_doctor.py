@@ -54,6 +54,12 @@ def test_a_healthy_cluster_leaves_only_its_backup_unknown(cluster_folder: Cluste
     assert exit_code(checks) == 0
 
 
+def test_replicas_that_keep_no_evidence_clear_nobody(cluster_folder):
+    old = {"state_format": 3, "newest_state_format": 3}
+    checks = examine(evidence_of(cluster_folder, [one | old for one in answers_of(4)]))
+    assert {check.name for check in checks if check.answer == "unknown"} == {"restore", "evidence", "answers"}
+
+
 @pytest.mark.parametrize(
     ("change", "code", "questions", "words"),
     [

@@ -44,6 +44,8 @@ def answers_of(count: int) -> list[Any]:
             "clock_ahead_us": 0,
             "checkpoints": {"128": "ab" * 32},
             "version": "1",
+            "state_format": 4,
+            "newest_state_format": 4,
             "links": dict.fromkeys(others, "connected"),
             "peers": {other: dict(heard) for other in others},
             "disk": disk(),

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_address
 from typing import Final, Literal, NamedTuple
 
+from quorate import features
 from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.messages.reasons import Code
@@ -87,6 +88,9 @@ class _Case:
         self.is_comparable = len(self.answering) >= min(2, len(self.replicas))
         self.is_complete = len(self.answering) == len(self.replicas)
         """Otherwise no question about every replica can be answered with yes."""
+        observers = sum((one.newest_state_format or 0) >= features.COMPLAINTS for one in self.answering)
+        self.is_observed = observers >= self.quorums.weak
+        """Whether a correct replica reports evidence and complaints. Releases up to 0.3 keep neither."""
 
 
 def examine(evidence: Evidence) -> list[Check]:
@@ -262,7 +266,7 @@ def _refusals(case: _Case) -> Trial:
 
 
 def _answers(case: _Case) -> Trial:
-    return Trial(case.is_comparable, _observed(suspects.outvoted(case.replicas, case.evidence.own_key)))
+    return Trial(case.is_observed, _observed(suspects.outvoted(case.replicas, case.evidence.own_key)))
 
 
 def _observed(observations: Iterable[suspects.Observation]) -> list[Finding]:
@@ -281,7 +285,7 @@ def _proofs(case: _Case) -> Trial:
     ]
     if unproved:
         findings.append(Finding("note", f"the evidence claimed by {name_replicas(unproved)} did not come, or is false"))
-    return Trial(bool(case.answering), findings)
+    return Trial(case.is_observed, findings)
 
 
 def _incidents(replicas: Sequence[Replica]) -> Iterator[str]:
