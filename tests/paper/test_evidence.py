@@ -131,6 +131,12 @@ def test_proof_5_a_flood_leaves_one_piece_and_a_few_frames(tmp_path):
     assert EvidenceStore(tmp_path, replace(FIRST, incarnation="33" * 16)).names() == []
 
 
+def test_proof_5_only_listed_evidence_is_served(tmp_path):
+    (tmp_path / "evidence").mkdir()
+    (tmp_path / "other.json").write_text("{}")
+    assert EvidenceStore(tmp_path, FIRST).piece("../other", 0) == b""
+
+
 def test_proof_5_false_claims_of_evidence_count_for_nothing(tmp_path):
     files = {0: evidence_of(FIRST, view_change(3), PREPARED[3]), 3: evidence_of(FIRST, PREPARED[0])}
     names = {0: verify(files[0], FIRST).name, 3: "made-up"}

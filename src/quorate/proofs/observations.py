@@ -37,9 +37,9 @@ class _Tally:
         self._counts: dict[str, tuple[int, int]] = {}
 
     def add(self, name: str, now: int) -> None:
-        if name not in self.recent(now) and len(self._counts) >= CLIENTS_MAX:
-            return
-        self._counts[name] = (self._counts.get(name, (0, 0))[0] + 1, now)
+        count, last = self._counts.get(name, (0, now))
+        if count or len(self.recent(now)) < CLIENTS_MAX:
+            self._counts[name] = (count + 1 if now < last + REMEMBERED else 1, now)
 
     def recent(self, now: int) -> dict[str, int]:
         self._counts = {name: entry for name, entry in self._counts.items() if now < entry[1] + REMEMBERED}

@@ -48,7 +48,9 @@ class EvidenceStore:
         return True
 
     def piece(self, name: str, offset: int) -> bytes:
-        """A part of a file; empty if there is none."""
+        """A part of a file; empty if there is none. *name* comes from a client."""
+        if name not in self.names():
+            return b""
         try:
             with self.path_of(name).open("rb") as file:
                 file.seek(offset)
