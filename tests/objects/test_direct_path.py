@@ -2,10 +2,12 @@
 
 import decimal
 import sys
+from collections import Counter, deque
 from dataclasses import dataclass
 from decimal import Decimal
 from enum import Enum
 from random import Random
+from typing import Any, Literal, NamedTuple
 from unittest.mock import patch
 
 import msgspec
@@ -13,6 +15,7 @@ import pytest
 
 import quorate
 from quorate.core.ports import Context
+from quorate.nesting import call_nested
 from quorate.objects.calls import WITH_TYPES, Call, ReturnedWithTypes, decode_answer, encode_plain
 from quorate.objects.checks.module_values import ModuleValues
 from quorate.objects.classes import kind_of
@@ -166,7 +169,58 @@ class Large(Methods):
         return list(self.notes.values())
 
 
-CLASSES = Simple, Ordinary, Large
+class Pair(NamedTuple):
+    left: int
+    right: Any
+
+
+@dataclass
+class Checked:
+    """An argument whose check does what a method might."""
+
+    amount: int
+
+    def __post_init__(self):
+        if current_surroundings() is None:
+            return
+        if self.amount in (5, 6):
+            Methods.LIMIT ^= 1
+        if self.amount in (6, 7):
+            raise ValueError(quorate.now())
+        if self.amount == 9:
+            quorate.random()
+        descend(self.amount)
+
+
+def descend(depth):
+    return depth and descend(depth - 1)
+
+
+@quorate.replicated
+class Varied(Methods):
+    """No typed codec handles its fields."""
+
+    state: Literal["open", "closed"] = "open"
+    pair: Pair = Pair(0, None)
+    recent: deque[Note] = deque(maxlen=2)  # noqa: RUF012
+    counts: Counter[int] = Counter()  # noqa: RUF012
+    notes: quorate.Map[int, Note] = quorate.Map()
+
+    def note(self, amount: int) -> Pair:
+        self.recent.append(note := Note("x" * amount))
+        self.pair, self.state = Pair(amount, note), "closed" if amount < 9 else "lost"
+        self.notes[amount] = note if amount == 8 else Note()
+        return self.pair
+
+    def pay(self, amount: Checked) -> int:
+        self.counts[amount.amount] += 1
+        return self.counts.total()
+
+    def forget(self, amount: int) -> None:
+        del self.pair
+
+
+CLASSES = Simple, Ordinary, Large, Varied
 
 
 def new_service():
@@ -176,6 +230,7 @@ def new_service():
 
 
 def operation(kind, method, amount, name="a"):
+    amount = Checked(amount) if (kind, method) == ("Varied", "pay") else amount
     return encode_plain([WITH_TYPES, Call(kind, name, method, msgspec.Raw(codec.write({"amount": amount})))])
 
 
@@ -184,7 +239,7 @@ def history(seed, state_format, *, is_fast, request_size):
     if not is_fast:
         service.execute = service.go_on
     with patch.object(OUTPUT, "emit", lambda line: seen.append(line[1:])), patch.object(OUTPUT, "replayed_until", 0):
-        for number in range(900):
+        for number in range(1200):
             cls = random.choice(CLASSES)
             method = random.choice(sorted(kind_of(cls).methods))
             each = operation(cls.__name__, method, random.choice([*range(10), True]), random.choice("ab"))
@@ -232,14 +287,21 @@ def test_a_change_of_the_decimal_context_between_requests_is_blamed_on_no_call()
             assert msgspec.msgpack.decode(answer) == [2, [number]]
 
 
-@pytest.mark.parametrize("kind", ["Ordinary", "Large"])
-@pytest.mark.parametrize("prefixes", [(), (b"Ordinary/", b"Large/")])
+@pytest.mark.parametrize("kind", ["Ordinary", "Large", "Varied"])
+@pytest.mark.parametrize("prefixes", [(), (b"Ordinary/", b"Large/", b"Varied/")])
 def test_an_ordinary_class_takes_it(kind, prefixes):
     service, context = new_service(), Context(b"c" * 32, 1, b"", 1, prefixes)
     service.execute(operation(kind, "note", 1), context)
     with patch.object(service, "_execute", side_effect=AssertionError):
         for method in ("note", "look", "pay"):
             service.execute(operation(kind, method, 1), context)
+
+
+def test_the_check_of_an_argument_has_the_same_effects_and_recursion_limit():
+    fast, general, context = new_service(), new_service(), Context(b"c" * 32, 1, b"", 1)
+    for amount in (*range(9), *range(960, 1000), 9):
+        each = operation("Varied", "pay", amount)
+        assert call_nested(fast.execute, each, context) == general.go_on(each, context), amount
 
 
 def test_a_call_that_raises_takes_it():

@@ -189,15 +189,20 @@ impl DirectCalls {
         }
         let address = self.table.borrow(py).address_of(&key);
         let Some(before) = self.row(py, address, &key) else { return Ok(None) };
-        let Some(prepared) = self.prepare(py, plan, &key, &before, &call) else { return Ok(None) };
 
         let outer = self.surround(request.surroundings.bind(py))?;
-        let outcome = self.run(plan, &request, &prepared);
+        let prepared = self.prepare(py, plan, &key, &before, &call);
+        let outcome = prepared.as_ref().map(|prepared| self.run(plan, &request, prepared));
+        if prepared.is_none() {
+            // Undo what a validator has done to the process. Python runs it again, and reports that.
+            let _ = request.refuse_changes.call0(py);
+        }
         self.surround(&outer)?;
         if get!(request.host.bind(py), was_needed).is_truthy()? {
             plan.is_given_up.store(true, Ordering::Relaxed);
             return Ok(None);
         }
+        let Some((prepared, outcome)) = prepared.zip(outcome) else { return Ok(None) };
 
         // The charges are those of `Execution.work`.
         let changed_entries = prepared.entries.as_ref().map_or(Ok(0), |entries| entries.len())? as i64;
