@@ -1,5 +1,6 @@
 """The typed codecs against the general one, on random annotations, values and damaged bytes."""
 
+from collections import Counter, OrderedDict, defaultdict, deque
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta, timezone
@@ -7,6 +8,7 @@ from decimal import Decimal
 from enum import Enum, IntEnum
 from math import nan
 from random import Random
+from typing import Any, Literal
 from unittest.mock import patch
 from uuid import UUID
 
@@ -79,6 +81,8 @@ SAMPLES = {
     Point: [Point(1, None), Point(0.5, Colour.RED)],
     Checked: [Checked(1)],
     Tree: [Tree([Tree([])])],
+    Any: [None, 1, "a", 0.5, [1], {"a": None}],
+    Literal["b", 1, Colour.RED]: ["b", 1, True, 1.0, "c", Colour.RED],
 }
 ANYTHING = [None, [], {}, (), *(one for each in SAMPLES.values() for one in each)]
 
@@ -88,16 +92,22 @@ def annotation(random, depth=2):
     if not depth or random.random() < 0.3:
         hint = random.choice([int, str, *SAMPLES])
         return hint, lambda: random.choice(SAMPLES[hint] if random.random() < 0.9 else ANYTHING)
-    (hint, make), key = annotation(random, depth - 1), random.choice([int, str])
+    (hint, make), key = annotation(random, depth - 1), random.choice([int, str, int, str, float, Decimal, bool])
 
     def keys():
-        return random.sample(SAMPLES[key if random.random() < 0.9 else str], random.randrange(4))
+        return random.choices(SAMPLES[key if random.random() < 0.9 else str], k=random.randrange(4))
 
     return random.choice(
         [
             (list[hint], lambda: [make() for _ in keys()]),
             (tuple[hint, ...], lambda: tuple(make() for _ in keys())),
             (dict[key, hint], lambda: {one: make() for one in keys()}),
+            (dict, lambda: {one: make() for one in keys()}),
+            (tuple[hint, hint], lambda: tuple(make() for _ in range(random.choice([1, 2, 2, 2, 3])))),
+            (deque[hint], lambda: deque([make() for _ in keys()], random.choice([None, 2]))),
+            (Counter[key], lambda: Counter(keys())),
+            (OrderedDict[key, hint], lambda: OrderedDict((one, make()) for one in keys())),
+            (defaultdict[key, hint], lambda: defaultdict(list, {one: make() for one in keys()})),
             (set[key], lambda: set(keys())),
             (frozenset[key], lambda: frozenset(keys())),
             (hint | None, lambda: random.choice([None, make()])),
@@ -108,7 +118,7 @@ def annotation(random, depth=2):
 @pytest.mark.parametrize("seed", range(4))
 def test_a_typed_codec_agrees_with_the_general_one(seed):
     random, writes, reads = Random(seed), 0, 0
-    for _ in range(200):
+    for _ in range(300):
         hint, make = annotation(random)
         declared = type_of(hint)
         types = {"a": declared, "b": declared}
@@ -132,6 +142,23 @@ def test_a_typed_codec_agrees_with_the_general_one(seed):
                         assert all(map(declared.fits, found.values()))
     assert writes > 300
     assert reads > 600
+
+
+@pytest.mark.parametrize(
+    ("hint", "value"),
+    [
+        (Any, 1),
+        (Literal["a", "b"] | None, "a"),
+        (tuple[str, Decimal], ("a", Decimal(1))),
+        (dict, {"a": None}),
+        (deque[Item], deque([Item()], 5)),
+        (Counter[str], Counter("aab")),
+        (defaultdict[str, list[int]], defaultdict(list, a=[1])),
+    ],
+)
+def test_common_annotations_have_a_typed_codec(hint, value):
+    compiled = typed.compile_value(type_of(hint), SCOPE)
+    assert repr(compiled.read(compiled.write(value))) == repr(value)
 
 
 @quorate.replicated

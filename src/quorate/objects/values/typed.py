@@ -6,13 +6,15 @@ They handle only values of exactly the declared types, for which they give the s
 
 from __future__ import annotations
 
+from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import is_dataclass
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum, Flag
+from functools import partial
 from types import GenericAlias, NoneType
-from typing import Any, Final, NoReturn, TypedDict, cast
+from typing import Any, Final, NoReturn, TypedDict, cast, get_args
 from uuid import UUID
 
 import msgspec
@@ -21,7 +23,7 @@ from quorate import native
 from quorate.objects.rows import encode
 from quorate.objects.values.codec import ATOMS, KEYS, NEGATIVE_NAN, TAGS, Owners, write
 from quorate.objects.values.forms import FORMS, INSTANCE
-from quorate.objects.values.hints import Collection, Dictionary, Either, Record, Scalar, Type
+from quorate.objects.values.hints import ANY, VARIABLE, Choice, Collection, Either, Record, Row, Scalar, Type
 from quorate.objects.values.instances import MEMBER, Layout, layout_of
 from quorate.objects.values.scopes import Scope
 
@@ -65,6 +67,16 @@ class _Converter(msgspec.Struct, frozen=True):
     lift: Callable[[Any], Any] = _unsupported
     schema: Any = Any
     """Unless it is `Any`, msgspec checks and decodes the value by itself with this type."""
+
+    def lower_all(self, values: list[Any], mutables: _Mutables) -> list[Any]:
+        if have_types(values, atoms := self.atoms):
+            return values
+        return [one if type(one) in atoms else self.lower(one, mutables) for one in values]
+
+    def lift_all(self, nodes: list[Any]) -> list[Any]:
+        if have_types(nodes, atoms := self.atoms):
+            return nodes
+        return [one if type(one) in atoms else self.lift(one) for one in nodes]
 
 
 class TypedCodec:
@@ -159,16 +171,18 @@ class _Compiler:
         if depth > _DEPTH_MAX:
             raise _Unsupported
         parts = [self.compile(part, depth + 1) for part in declared.parts]
+        if declared in (ANY, VARIABLE):
+            return _Converter(ATOMS)
         if type(declared) is Scalar:
             return self._scalar(declared.hint, declared.exact & ATOMS)
         if type(declared) is Either:
             return _union(parts)
-        if type(declared) is Collection and declared.cls in (list, tuple):
-            return _sequence(declared.cls, *parts)
-        if type(declared) is Collection and declared.cls in (set, frozenset):
-            return _set(declared.cls, *parts)
-        if type(declared) is Dictionary and declared.cls is dict:
-            return _dictionary(*parts)
+        if type(declared) is Choice:
+            return _literal(declared)
+        if type(declared) is Row:
+            return _form(tuple, parts, [])
+        if isinstance(declared, Collection) and declared.cls in _COLLECTIONS:
+            return _COLLECTIONS[declared.cls](*parts)
         if type(declared) is Record and is_dataclass(declared.cls):
             return _record(self._layout(declared.cls), self.compile_all(declared.fields, depth + 1))
         raise _Unsupported
@@ -197,10 +211,11 @@ def _note_mutable(value: Any, mutables: _Mutables) -> None:
     mutables[id(value)] = value
 
 
-def _key_types(key: _Converter) -> frozenset[type]:
-    if key.lower is not _unsupported or not key.atoms <= KEYS:
+def _keys(key: _Converter) -> _Converter:
+    """Only the keys that msgpack has. Others may be mutable, or run user code when they are hashed."""
+    if not key.atoms & KEYS:
         raise _Unsupported
-    return key.atoms
+    return _Converter(key.atoms & KEYS)
 
 
 def _flat_form(cls: type, atoms: frozenset[type]) -> _Converter:
@@ -247,34 +262,66 @@ def _union(parts: list[_Converter]) -> _Converter:
     return _Converter(frozenset().union(*(one.atoms for one in parts)), compound.lower, compound.lift)
 
 
-def _sequence(cls: type, item: _Converter) -> _Converter:
-    atoms, head = item.atoms, [] if cls is list else [TAGS[FORMS[cls].tag]]
+def _literal(declared: Choice) -> _Converter:
+    choices = {(type(one), one) for one in get_args(declared.hint) if type(one) in ATOMS}
 
-    def lower(value: Any, mutables: _Mutables) -> Any:
-        items = value
-        if type(value) is not cls:
+    def check(value: Any, _: _Mutables | None = None) -> Any:
+        if type(value) not in ATOMS or (type(value), value) not in choices:
             raise _Unsupported
-        if not have_types(items, atoms):
-            items = [one if type(one) in atoms else item.lower(one, mutables) for one in items]
-        if cls is tuple:
-            return [*head, *items]
+        return value
+
+    return _Converter(lower=check, lift=check)
+
+
+def _list(item: _Converter) -> _Converter:
+    def lower(value: Any, mutables: _Mutables) -> Any:
+        if type(value) is not list:
+            raise _Unsupported
+        items = item.lower_all(value, mutables)
         _note_mutable(value, mutables)
         return items
 
     def lift(node: Any) -> Any:
-        if type(node) is not list or node[: len(head)] != head:
+        if type(node) is not list:
             raise _Unsupported
-        del node[: len(head)]
-        if not have_types(node, atoms):
-            node = [one if type(one) in atoms else item.lift(one) for one in node]
-        return tuple(node) if cls is tuple else node
+        return item.lift_all(node)
 
-    schema = Any if cls is tuple or item.schema is Any else GenericAlias(list, item.schema)
-    return _Converter(lower=lower, lift=lift, schema=schema)
+    return _Converter(lower=lower, lift=lift, schema=Any if item.schema is Any else GenericAlias(list, item.schema))
+
+
+def _form(cls: type, leading: list[_Converter], repeated: list[_Converter]) -> _Converter:
+    """For a `Form` whose parts are the *leading* ones, followed by any number of groups of the *repeated* ones."""
+    form, start = FORMS[cls], len(leading)
+    tag = TAGS[form.tag]
+    columns = [(slice(index, index + 1), one) for index, one in enumerate(leading)]
+    columns += [(slice(index, None, len(repeated)), one) for index, one in enumerate(repeated, start)]
+
+    def lower(value: Any, mutables: _Mutables) -> Any:
+        if type(value) is not cls or getattr(value, "__dict__", None):
+            raise _Unsupported
+        if len(parts := list(form.parts(value))) != start and not repeated:
+            raise _Unsupported
+        for column, converter in columns:
+            parts[column] = converter.lower_all(parts[column], mutables)
+        if form.is_mutable:
+            _note_mutable(value, mutables)
+        return [tag, *parts]
+
+    def lift(node: Any) -> Any:
+        if type(node) is not list or node[0] != tag or (len(parts := node[1:]) != start and not repeated):
+            raise _Unsupported
+        for column, converter in columns:
+            parts[column] = converter.lift_all(parts[column])
+        value = form.make(*parts)
+        if form.keys is not None and len(value) < len(parts[form.keys]):
+            raise _Unsupported
+        return value
+
+    return _Converter(lower=lower, lift=lift)
 
 
 def _set(cls: Any, element: _Converter) -> _Converter:
-    atoms, tag = _key_types(element), TAGS[FORMS[cls].tag]
+    atoms, tag = _keys(element).atoms, TAGS[FORMS[cls].tag]
 
     def lower(value: Any, mutables: _Mutables) -> Any:
         if type(value) is not cls or not have_types(value, atoms):
@@ -294,7 +341,7 @@ def _set(cls: Any, element: _Converter) -> _Converter:
 
 
 def _dictionary(key: _Converter, item: _Converter) -> _Converter:
-    keys, atoms = _key_types(key), item.atoms
+    keys, atoms = _keys(key).atoms, item.atoms
 
     def lower(value: Any, mutables: _Mutables) -> Any:
         if type(value) is not dict or not have_types(value, keys):
@@ -364,3 +411,17 @@ def _record(layout: Layout, fields: dict[str, _Converter]) -> _Converter:
         return made
 
     return _Converter(lower=lower, lift=lift)
+
+
+_COLLECTIONS: Final[dict[type, Callable[..., _Converter]]] = {
+    list: _list,
+    set: partial(_set, set),
+    frozenset: partial(_set, frozenset),
+    dict: _dictionary,
+    tuple: lambda item: _form(tuple, [], [item]),
+    deque: lambda item: _form(deque, [_Converter(ATOMS)], [item]),
+    Counter: lambda key, item: _form(Counter, [], [_keys(key), item]),
+    OrderedDict: lambda key, item: _form(OrderedDict, [], [_keys(key), item]),
+    defaultdict: lambda key, item: _form(defaultdict, [_Converter(ATOMS)], [_keys(key), item]),
+}
+"""Makes a collection's converter from those of its type arguments."""
