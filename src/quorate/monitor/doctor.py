@@ -279,7 +279,7 @@ def _proofs(case: _Case) -> Trial:
         Finding(
             "soon" if suspects.is_member(one, configuration) else "note",
             f"the key of {suspects.describe_accused(one, configuration)} signed {one.charge.text}; "
-            "`quorate evidence list` says what to do",
+            "see `quorate evidence list`",
         )
         for one in proofs
     ]

@@ -38,7 +38,7 @@ INNOCENT_CAUSES: Final = (
 REMEDY: Final = (
     "ask its operator. Unless an innocent cause is found, treat the key as stolen: `quorate member replace`. Otherwise "
     "end that cause, run `quorate recover FOLDER --clean`, and delete the file from each replica's folder `evidence`. "
-    "Nothing is removed automatically"
+    "Evidence is never removed automatically. To clear observations, restart the other replicas in turn"
 )
 
 
