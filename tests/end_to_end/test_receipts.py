@@ -63,7 +63,7 @@ def test_calls_of_methods_also_while_a_replica_is_dead(start_cluster):
     with quorate.connect_sync(keys) as client:
         till = client.open(till_class, "a")
         total, receipt = client.with_receipt(quorate.call(till.add, 5))
-        assert (total, proved(receipt).call, proved(receipt).result) == (5, 'till:Till("a").add(amount=5)', "5")
+        assert (total, proved(receipt).call, proved(receipt).result) == (5, "till:Till('a').add(amount=5)", "5")
         totals, receipt = client.with_receipt([quorate.call(till.add, 1), quorate.call(till.add, 2)])
         assert (totals, proved(receipt).result) == ([6, 8], "6; 8")
         text, receipt = client.with_receipt(quorate.call(till.text, 1 << 20))
@@ -75,7 +75,7 @@ def test_calls_of_methods_also_while_a_replica_is_dead(start_cluster):
             client.with_receipt(till.add)
 
     assert done("objects", "call", keys, "Till", "a", "add", "2", "--receipt", "add.json") == "10\n"
-    assert 'Till("a").add(2)\n  result     10\n' in done("receipt", "verify", "add.json", "--keys", keys)
+    assert "Till('a').add(parse('2'))\n  result     10\n" in done("receipt", "verify", "add.json", "--keys", keys)
 
     async def many():
         async with quorate.connect(keys) as client:

@@ -13,11 +13,13 @@ from quorate.cli.objects import _call, _parse
 from quorate.core.ports import Context
 from quorate.objects import inspection
 from quorate.objects.calls import Returned, decode_answer, decode_calls, encode_plain
-from quorate.objects.inspection import CLASSES, SHOW, WORDS
+from quorate.objects.inspection import CLASSES, SHOW
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_text
 from quorate.objects.values.scopes import Scope
+from quorate.objects.words import WORDS
 
+EXACT = Decimal("1.123456789012345670")
 WHOLE = {"field": None, "cursor": None, "limit": 20}
 
 
@@ -60,8 +62,9 @@ class Event:
         tier: Tier | None = None,
         data: bytes = b"",
         anything: Any = None,
+        parts: dict[str, tuple[Decimal, float, bytes, Any]] | None = None,
     ) -> str:
-        return repr(text or price or day or seats or tier or data or anything)
+        return repr(text or price or day or seats or tier or data or anything or parts)
 
 
 @pytest.fixture
@@ -140,6 +143,12 @@ def test_format_3_knows_none_of_these_calls(replica_of):
         ("day=2030-01-02", repr(date(2030, 1, 2))),
         ('seats=[{"number": 1, "tier": "box"}]', repr([Seat(1)])),
         ('seats=[{"number": -1}]', "ValueError"),
+        ('seats=[{"number": 1, "teir": "box"}]', "TypeError"),
+        ('seats=[{"number": 1, "tier": "BOX"}]', repr([Seat(1)])),
+        ('parts={"a": [1.123456789012345670, 1.10, "x", [0.5]]}', repr({"a": (EXACT, 1.1, b"x", [0.5])})),
+        ("1.10", "'1.10'"),
+        ("1e9999999999999999999999", "'1e9999999999999999999999'"),
+        ("data=12", "b'12'"),
         ("tier=box", repr(Tier.BOX)),
         ("tier=BOX", repr(Tier.BOX)),
         ("tier=BALCONY", "TypeError"),

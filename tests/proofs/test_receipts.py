@@ -3,7 +3,13 @@
 import json
 import tomllib
 from base64 import b64decode, b64encode
+from collections import Counter, deque
+from dataclasses import dataclass
 from datetime import UTC, datetime
+from decimal import Decimal
+from enum import Enum
+from importlib import import_module
+from random import Random
 
 import pytest
 from click.testing import CliRunner
@@ -17,9 +23,8 @@ from quorate.auth.fingerprint import fingerprint
 from quorate.cli.main import cli
 from quorate.folders.cluster_file import render_configuration
 from quorate.objects.calls import WITH_TYPES, Call, ReturnedWithTypes, encode_plain
-from quorate.objects.inspection import WORDS
 from quorate.objects.values import codec
-from quorate.objects.values.scopes import Scope
+from quorate.objects.words import WORDS
 from quorate.proofs import files
 from quorate.proofs.readable import describe_exchange
 from quorate.proofs.trust import oldest_fingerprint
@@ -166,23 +171,64 @@ def test_the_command_shows_text_as_text_and_has_exit_codes(tmp_path, monkeypatch
 
 
 def calling(method, arguments):
-    call = Call("shop:Till", "a", method, Raw(codec.write_arguments(arguments, Scope())))
+    call = Call("shop:Till", "a", method, Raw(codec.write(arguments)))
     answer = encode_plain(ReturnedWithTypes([Raw(codec.write([1, "x"]))]))
     return describe_exchange("shop", encode_plain([WITH_TYPES, call]), answer)
 
 
 def test_calls_are_readable_and_cannot_pass_for_others():
-    assert calling("pay", {"amount": 5}) == ('shop:Till("a").pay(amount=5)', '[1, "x"]', False)
-    assert calling("pay", {WORDS: [(None, "5", 5), ("to", "bob", "bob")]})[0] == 'shop:Till("a").pay(5, to="bob")'
-    assert calling("pay", {WORDS: [(None, "12345678901234567890.10", 1.2345678901234567e19)]})[0].endswith("890.10)")
-    assert calling("pay", {WORDS: [(None, "5", 500)]})[0] == 'shop:Till("a").pay({"text": "5", "value": 500})'
-    assert calling("pay(9); b", {})[0] == 'shop:Till("a")."pay(9); b"()'
+    assert calling("pay", {"amount": 5}) == ("shop:Till('a').pay(amount=5)", "[1, 'x']", False)
+    assert calling("pay(9); b", {})[0] == "shop:Till('a').'pay(9); b'()"
     assert describe_exchange("shop", b"\xc1", b"") == ("b'\\xc1'", "b''", True)
-    assert describe_exchange("redis", redis_operation([b"SET", b"a b", b"c"]), b"+OK\r\n") == (
-        "SET 'a b' c",
-        "OK",
-        False,
-    )
+    command = redis_operation([b"SET", b"a b", b"c", b"\n\\n\xff", b";", b""])
+    assert describe_exchange("redis", command, b"+OK\r\n") == (r'SET "a b" c "\n\\n\xff" ";" ""', "OK", False)
+
+
+def test_arguments_from_a_command_line_are_shown_as_the_text_that_was_signed():
+    words = [(None, "5.10", Decimal("5.10")), ("to", "null", None), ("fee", "5", 500)]
+    assert calling("pay", {WORDS: words})[0].endswith("pay(parse('5.10'), to=parse('null'), fee=parse('5', 500))")
+
+
+@dataclass(frozen=True)
+class Buy:
+    what: object
+
+
+class Sell(Buy):
+    pass
+
+
+Side = Enum("Side", "BUY")
+LEAVES = [None, True, 1, 1.0, "1", Decimal("1.0"), b"1", b"\xff", b"\\xff", "\n", "\\n", "'\x1b", datetime(2030, 1, 2)]
+
+
+def test_python_reads_a_shown_value_back():
+    def value(depth):
+        if not depth:
+            return random.choice(LEAVES)
+        items = [value(random.randrange(depth)) for _ in range(random.randrange(3))]
+        pairs = dict(zip(random.sample(LEAVES, 2), items, strict=False))
+        return random.choice(
+            [items, tuple(items), deque(items), pairs, Counter(pairs), set(pairs), Buy(items), Sell(items)]
+        )
+
+    random = Random(0)
+    for given in (value(3) for _ in range(300)):
+        shown = calling("pay", {"x": given})[0].removeprefix("shop:Till('a').pay(x=")[:-1]
+        read = eval(shown, globals() | {"datetime": import_module("datetime")})  # noqa: S307 - Python is the judge
+        assert codec.write(read) == codec.write(given)
+
+
+def test_no_argument_hides_another():
+    call = calling("pay", {"note": "x" * 200_000, "side": Side.BUY, "digest": b"\xcc\x83!"})[0]
+    assert call.endswith("side=<Side.BUY: 1>, digest=bytes.fromhex('cc8321'))")
+
+
+def test_a_value_with_shared_parts_is_not_expanded_without_bound():
+    value = ["x" * 1000]
+    for _ in range(60):
+        value = [value, value]
+    assert calling("pay", {"x": slice(value)})[0].startswith("b")
 
 
 @pytest.mark.parametrize("present", HISTORY, ids=lambda one: one.number)

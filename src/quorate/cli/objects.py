@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -22,11 +21,12 @@ from quorate.client.aio import AsyncClient, connect
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, Returned, decode_answer, encode_plain
 from quorate.objects.classes import NAMES
-from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW, WORDS
+from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
 from quorate.objects.tracebacks import format_frames
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
 from quorate.objects.values.scopes import Scope
+from quorate.objects.words import WORDS, parse_word
 from quorate.services.registry import has_classes
 from quorate.wording import printable
 
@@ -174,10 +174,7 @@ def call(
 def _parse(word: str) -> tuple[str | None, str, Any]:
     before, separator, after = word.partition("=")
     name, text = (before, after) if separator and before.isidentifier() else (None, word)
-    try:
-        return name, text, json.loads(text, parse_constant=str)
-    except (ValueError, RecursionError):
-        return name, text, text
+    return name, text, parse_word(text)
 
 
 def _call(kind: str, name: str, method: str, arguments: dict[str, Any]) -> bytes:

@@ -24,16 +24,7 @@ from quorate.objects.evolution.migrations import ONLY_IN_METHODS, write_catalogu
 from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.evolution.upgrade import migrate
 from quorate.objects.format_2.classes import in_format_2
-from quorate.objects.inspection import (
-    CLASSES,
-    OF_NO_CLASS,
-    READ_CATALOGUE,
-    SHOW,
-    WORDS,
-    bind_words,
-    list_classes,
-    show_object,
-)
+from quorate.objects.inspection import CLASSES, OF_NO_CLASS, READ_CATALOGUE, SHOW, list_classes, show_object
 from quorate.objects.lock_queues import QUEUE, TICKET, WAIT, QueueRow, has_queue, is_disposable, is_ticket
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
@@ -44,6 +35,7 @@ from quorate.objects.timers import Timer, arguments_of, method_named
 from quorate.objects.values import codec
 from quorate.objects.values.hints import ANY
 from quorate.objects.values.typed import NO_CODECS, UNHANDLED
+from quorate.objects.words import WORDS, bind_words
 
 _LIVES: Final = b"\0lives"
 _TOKEN: Final = b"\0token\0"

@@ -5,13 +5,11 @@ Objects are read as they are stored. No code of the user's runs, so one whose mi
 
 from __future__ import annotations
 
-from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from enum import Enum
 from typing import Any, Final
 
 from quorate.core.ports import Context
-from quorate.objects import calls, timers
+from quorate.objects import timers
 from quorate.objects.classes import reads
 from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Contents
@@ -21,17 +19,13 @@ from quorate.objects.rows import Rows
 from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
 from quorate.objects.values import codec
-from quorate.objects.values.hints import ANY, Type, classes_of, type_of
+from quorate.objects.values.hints import ANY
 from quorate.objects.values.scopes import Scope
 
 PAGE_DEFAULT: Final = 20
 PAGE_MAX: Final = 1000
 TIMERS_SCANNED_MAX: Final = 10_000
 """Timers have no index by object."""
-WORDS: Final = "*words"
-"""Replaces the arguments of a call from a command line. Each word is the name of a parameter or None, a text, and the
-value of that text as JSON."""
-_WORDS: Final = type_of(list[tuple[str | None, str, Any]])
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _LATEST: Final = datetime.max.replace(tzinfo=UTC) - _EPOCH
 
@@ -116,26 +110,3 @@ def _describe_timer(due: int, number: int, timer: timers.Timer) -> dict[str, Any
     arguments = {name: value for name, value in codec.read(timer.arguments, Scope()).items() if name.isidentifier()}
     when = _EPOCH + min(timedelta(microseconds=due), _LATEST)
     return {"number": number, "due": when, "method": timer.method, "arguments": arguments}
-
-
-def bind_words(method: Method, words: Any, scope: Scope) -> bytes:
-    """The written arguments that the words of a command line stand for, by the annotations of the method."""
-    if not _WORDS.fits(words):
-        raise TypeError(f"{method.title}: its arguments cannot be read")
-    positional = [(text, value) for name, text, value in words if name is None]
-    bound = method.bind(positional, {name: (text, value) for name, text, value in words if name is not None})
-    converted = {name: _convert(declared, *bound[name]) for name, declared in method.types.items() if name in bound}
-    return codec.write_arguments(bound | converted, scope)
-
-
-def _convert(declared: Type, text: str, value: Any) -> Any:
-    if declared.hint is bytes:
-        return text.encode()
-    # As a float, a Decimal would lose digits.
-    first = text if type(value) is float and not declared.fits(text) else value
-    for candidate in (first, value, text):
-        with suppress(OverflowError):
-            if declared.fits(converted := declared.read_format_2(calls.encode(candidate))):
-                return converted
-    members = (cls.__members__.get(text) for cls in classes_of([declared]) if issubclass(cls, Enum))
-    return next((one for one in members if one is not None and declared.fits(one)), value)  # `show` prints its name

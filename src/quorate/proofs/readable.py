@@ -1,23 +1,28 @@
-"""An operation and its result for people, without the service's code."""
+"""An operation and its result for people, without the service's code.
+
+Values are shown whole and in Python's notation, since an auditor has to tell `Buy(1)` from `Sell(1)`.
+"""
 
 from __future__ import annotations
 
-import json
 import re
-from contextlib import suppress
+from collections.abc import Iterable, Mapping, MutableSequence, Set
 from typing import Any, Final
 
 import msgspec
 
 from quorate.objects.calls import WITH_TYPES, Call, Raised, Returned, ReturnedWithTypes, decode_answer, decode_calls
-from quorate.objects.inspection import WORDS
 from quorate.objects.values import codec
-from quorate.objects.values.display import as_text
+from quorate.objects.values.display import as_json_value
+from quorate.objects.values.instances import Parts, member_name, parts_of, plain
 from quorate.objects.values.scopes import Scope
+from quorate.objects.words import WORDS, parse_word
 from quorate.services.registry import describe, has_classes
 from quorate.wording import printable
 
-_LETTERS_MAX: Final = 100_000
+_CHARACTERS_PER_BYTE: Final = 16
+_EXTRA_CHARACTERS: Final = 1 << 20
+"""Values may share parts, so a few bytes can stand for any amount of text. Beyond these limits the bytes are shown."""
 
 
 def describe_exchange(service: str, operation: bytes, answer: bytes) -> tuple[str, str, bool]:
@@ -25,61 +30,108 @@ def describe_exchange(service: str, operation: bytes, answer: bytes) -> tuple[st
     description = describe(service)
     try:
         if has_classes(service):
-            call, (result, has_failed) = _describe_calls(operation), _describe_answer(answer)
+            printer = _Printer(_EXTRA_CHARACTERS + _CHARACTERS_PER_BYTE * (len(operation) + len(answer)))
+            call, (result, has_failed) = printer.calls(operation), printer.answer(answer)
         else:
             call, result = description.show_operation(operation), description.for_people(answer)
             has_failed = description.is_error(answer)
     except Exception:  # noqa: BLE001 - a client can get a receipt for any bytes, which no decoder need understand
-        call, result, has_failed = repr(operation), repr(answer), has_classes(service)
-    return _line(call), _line(result), has_failed
+        call, result = repr(operation), repr(answer)
+        has_failed = has_classes(service) and not _has_returned(answer)
+    return printable(call), printable(result), has_failed
 
 
-def _line(text: str) -> str:
-    more = f"… ({len(text) - _LETTERS_MAX:,} more characters)" if len(text) > _LETTERS_MAX else ""
-    return printable(text[:_LETTERS_MAX]) + more
+def _has_returned(answer: bytes) -> bool:
+    try:
+        return isinstance(decode_answer(answer), Returned)
+    except (ValueError, RecursionError, msgspec.DecodeError):
+        return False
 
 
-def _describe_calls(operation: bytes) -> str:
-    calls = decode_calls(operation)
-    has_types = calls[:1] == [WITH_TYPES]
-    return "; ".join(_describe_call(call, has_types) for call in calls[has_types:])
+class _Printer:
+    """Formats the calls of replicated objects. Raises OverflowError after about *limit* characters."""
+
+    def __init__(self, limit: int) -> None:
+        self._left = limit
+
+    def calls(self, operation: bytes) -> str:
+        calls = decode_calls(operation)
+        has_types = calls[:1] == [WITH_TYPES]
+        return "; ".join(self._call(call, has_types) for call in calls[has_types:])
+
+    def answer(self, answer: bytes) -> tuple[str, bool]:
+        told = decode_answer(answer)
+        if isinstance(told, Returned):
+            return "; ".join(self._value(_read(one, isinstance(told, ReturnedWithTypes))) for one in told.values), False
+        if isinstance(told, Raised):
+            kind, arguments = told.kind, told.arguments
+        else:
+            kind, _, _, (_, arguments), _ = codec.read(told.error, Scope())
+        return f"raised {kind}({self._items(arguments)})", True
+
+    def _call(self, call: Call, has_types: bool) -> str:
+        given = _read(call.arguments, has_types)
+        if not has_types:
+            arguments = self._items(given)
+        elif WORDS in given:
+            arguments = ", ".join(self._word(*word) for word in given[WORDS])
+        else:
+            arguments = self._keywords(given)
+        return f"{self._name(call.kind.removeprefix(':'))}({call.name!r}).{self._name(call.method)}({arguments})"
+
+    def _word(self, name: str | None, text: str, value: Any) -> str:
+        """The method gets the text or the value, by its annotation. A faulty client may send two that disagree."""
+        shown = [text] if codec.write(parse_word(text)) == codec.write(value) else [text, value]
+        return ("" if name is None else f"{self._name(name)}=") + f"parse({self._items(shown)})"
+
+    def _value(self, value: Any) -> str:
+        kind = type(value)
+        if kind not in codec.ATOMS and (parts := parts_of(value)) is not None:
+            return self._instance(parts, member_name(value))
+        if isinstance(value, Mapping):
+            text = "{" + ", ".join(f"{self._value(key)}: {self._value(one)}" for key, one in value.items()) + "}"
+        elif isinstance(value, Set):
+            text = f"[{', '.join(sorted(map(self._value, value)))}]"
+        elif isinstance(value, MutableSequence):
+            text = f"[{self._items(value)}]"
+        elif isinstance(value, tuple):
+            text = f"({self._items(value)}{',' if len(value) == 1 else ''})"
+        elif isinstance(value, slice):
+            text = self._items((value.start, value.stop, value.step))
+        else:
+            return self._count(_scalar(value))
+        name = self._count(kind.__name__)
+        return text if kind in (dict, list, tuple) else f"{name}({text})"
+
+    def _instance(self, parts: Parts, member: str | None) -> str:
+        name, base = self._name(parts.name), self._items(parts.base)
+        if member is not None and base:
+            return f"<{name}.{self._name(member)}: {base}>"
+        fields = self._keywords(plain(parts._replace(base=())))
+        return f"{name}({', '.join(filter(None, (base, fields)))})"
+
+    def _items(self, values: Iterable[Any]) -> str:
+        return ", ".join(map(self._value, values))
+
+    def _keywords(self, values: Mapping[str, Any]) -> str:
+        return ", ".join(f"{self._name(name)}={self._value(value)}" for name, value in values.items())
+
+    def _name(self, name: str) -> str:
+        """The caller has chosen it. So an unusual one is quoted, or it could pass for another call."""
+        return self._count(name if re.fullmatch(r"[\w.:]+", name) else repr(name))
+
+    def _count(self, text: str) -> str:
+        self._left -= len(text)
+        if self._left < 0:
+            raise OverflowError
+        return text
 
 
-def _describe_call(call: Call, has_types: bool) -> str:
-    given = _read(call.arguments, has_types)
-    if not has_types:
-        pairs = [(None, as_text(value)) for value in given]
-    elif list(given) == [WORDS]:
-        pairs = [(name, _word(text, value)) for name, text, value in given[WORDS]]
-    else:
-        pairs = [(name, as_text(value)) for name, value in given.items()]
-    arguments = ", ".join(text if name is None else f"{_name(name)}={text}" for name, text in pairs)
-    return f"{_name(call.kind.removeprefix(':'))}({as_text(call.name)}).{_name(call.method)}({arguments})"
-
-
-def _word(text: str, value: Any) -> str:
-    """An argument of `quorate objects call`. The method gets its text or its value, so show both if they differ.
-    JSON is shown as it was typed, since a `Decimal` or a `str` keeps digits that a float loses."""
-    with suppress(ValueError):
-        if as_text(json.loads(text, parse_constant=str)) == as_text(value):
-            return text
-    return as_text(text if text == value else {"text": text, "value": value})
-
-
-def _name(name: str) -> str:
-    """The caller has chosen it. So an unusual one is quoted, or it could pass for another call."""
-    return name if re.fullmatch(r"[\w.:]+", name) else as_text(name)
-
-
-def _describe_answer(answer: bytes) -> tuple[str, bool]:
-    told = decode_answer(answer)
-    if isinstance(told, Returned):
-        return "; ".join(as_text(_read(value, isinstance(told, ReturnedWithTypes))) for value in told.values), False
-    if isinstance(told, Raised):
-        kind, arguments = told.kind, told.arguments
-    else:
-        kind, _, _, (_, arguments), _ = codec.read(told.error, Scope())
-    return f"raised {kind}({', '.join(map(as_text, arguments))})", True
+def _scalar(value: Any) -> str:
+    if isinstance(value, bytes | memoryview | msgspec.Raw):
+        data = bytes(value)
+        return repr(data) if re.fullmatch(rb"[\s!-~]*", data) else f"bytes.fromhex('{data.hex()}')"
+    return str(as_json_value(value)) if isinstance(value, int) else repr(value)  # `repr` refuses a long integer
 
 
 def _read(written: msgspec.Raw, has_types: bool) -> Any:

@@ -23,7 +23,7 @@ class VerifiedReceipt:
     """What a valid receipt proves. `verify_receipt` returns it."""
 
     call: str
-    """The operation for people, as `auction:Auction("vase").bid(amount=120)`. Control characters are escaped."""
+    """The operation for people, as `auction:Auction('vase').bid(amount=120)`. Control characters are escaped."""
     result: str
     """Its result for people."""
     has_failed: bool

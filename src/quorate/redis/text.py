@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Final
 
@@ -39,6 +40,11 @@ class _Replies:
 
 def _plain(data: bytes) -> str:
     return data.decode("utf-8", "backslashreplace")
+
+
+def format_command(words: list[bytes]) -> str:
+    """A command as one would type it into `redis-cli`."""
+    return " ".join(word.decode() if re.fullmatch(rb"[\w.:/@*+-]+", word) else _quoted(word) for word in words)
 
 
 def _quoted(data: bytes) -> str:

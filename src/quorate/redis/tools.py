@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -11,6 +10,7 @@ from quorate import features
 from quorate.messages.tree import Path
 from quorate.redis.engine.operation import DATABASES, Pipeline, decode_operation, encode_command, encode_operation
 from quorate.redis.engine.parser import CommandParser
+from quorate.redis.text import format_command
 from quorate.services.table import keys_in_leaf
 
 KEYS: Final = 10_000
@@ -29,7 +29,7 @@ def show_operation(operation: bytes) -> str:
         return repr(pipeline)
     commands = [[b"SELECT", b"%d" % pipeline.database]] if pipeline.database else []
     commands += CommandParser().parse(pipeline.commands, features.STRICT_PARSING)
-    return "; ".join(shlex.join(word.decode(errors="backslashreplace") for word in words) for words in commands)
+    return "; ".join(map(format_command, commands))
 
 
 def load(only_reads: bool) -> Iterator[bytes]:
