@@ -51,6 +51,21 @@ def test_the_commands_of_the_guide(rig):
     assert "photos" not in volume(rig.client, "list")
 
 
+def test_a_quota_keeps_the_limit_that_is_not_given(rig):
+    def quota(options=""):
+        space = volume(rig.client, f"quota home 7 {options} --json")
+        return space["bytes_max"], space["files_max"]
+
+    volume(rig.client, "add home --size 2G --files 100")
+    assert quota("--size 1.5G") == (3 << 29, 100)
+    volume(rig.client, "resize home --files 200")
+    assert quota() == (3 << 29, 200), "the volume's limit has not become the user's"
+    assert quota("--files 200") == (3 << 29, 200)
+    assert quota("--size none") == (2 << 30, 200)
+    volume(rig.client, "resize home --files 300")
+    assert quota("--size 0") == (0, 200), "a limit that equalled the volume's is still the user's"
+
+
 @pytest.mark.parametrize("size", ["1.5G", "1536mb", "'1.5 GiB'", "1610612736"])
 def test_a_size_is_taken_as_people_and_the_table_write_it(rig, size):
     assert volume(rig.client, f"resize taken --size {size} --json")["bytes_max"] == 3 << 29
@@ -65,7 +80,7 @@ def test_a_size_is_taken_as_people_and_the_table_write_it(rig, size):
         ("add new --size 9999999T", "not a number"),
         ("resize missing --size 1G", "no such volume"),
         ("resize taken", "--size, --files or both"),
-        ("quota taken 7 --size 1G", "both --size and --files"),
+        ("quota missing 7 --size 1G", "no such volume"),
         ("remove taken", "add --yes"),
         ("remove missing --yes", "no such volume"),
         ("remove default --yes", "cannot be removed"),

@@ -82,6 +82,13 @@ def test_held_files_of_a_removed_volume_go_with_their_lease(machine):
     assert stored(machine) == before
 
 
+def test_one_limit_of_a_quota_needs_an_administrator_and_format_4(machine):
+    operation = op.SetQuotaLimit(op.ROOT, 7, "files_max", 5)
+    assert machine.refusal(operation, is_administrator=False) == "EPERM"
+    assert machine.refusal(operation, state_format=3) == "EINVAL"
+    assert machine.run(operation).files_max == 5
+
+
 def test_refusals_change_nothing(machine):
     add_volume(machine)
     before = machine.checkpoint()

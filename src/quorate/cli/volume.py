@@ -163,25 +163,28 @@ def resize(cluster: Connection, name: str, size: int | None, files: int | None, 
 @_connected
 @click.argument("name")
 @click.argument("uid", type=click.IntRange(0, 2**32 - 1))
-@click.option("--size", type=_Amount(_NO_LIMIT), help="Maximum number of bytes, or `none`.")
-@click.option("--files", type=_Amount(_NO_LIMIT), help="Maximum number of files, or `none`.")
+@click.option("--size", type=_Amount(_NO_LIMIT), help="Maximum number of bytes, or `none`.  [default: unchanged]")
+@click.option("--files", type=_Amount(_NO_LIMIT), help="Maximum number of files, or `none`.  [default: unchanged]")
 def quota(
     cluster: Connection, name: str, uid: int, size: int | str | None, files: int | str | None, as_json: bool
 ) -> None:
-    """Show a user's quota in a volume, or set it with --size and --files.
+    """Show a user's quota in a volume, or set it with --size, --files or both.
 
     Where the user has no limit, that of the volume is shown.
 
     \b
-    Example:  quorate volume quota quorate-data photos 1000 --size 10G --files none
+    Example:  quorate volume quota quorate-data photos 1000 --size 10G
 
     Exit codes: 0 done; 1 it was refused, or the request timed out; 2 an argument is wrong.
     """
-    if (size is None) != (files is None):
-        raise click.UsageError("Give both --size and --files; either may be `none`.")
-    if size is not None:
-        bytes_max, files_max = (limit if isinstance(limit, int) else None for limit in (size, files))
-        _run_in(cluster, name, op.SetQuota(op.FOUND, uid, bytes_max, files_max))
+    bytes_max, files_max = (limit if isinstance(limit, int) else None for limit in (size, files))
+    with _needing_format_4("give both --size and --files, or run `quorate upgrade`"):
+        if size is not None and files is not None:
+            _run_in(cluster, name, op.SetQuota(op.FOUND, uid, bytes_max, files_max))
+        elif size is not None:
+            _run_in(cluster, name, op.SetQuotaLimit(op.FOUND, uid, "bytes_max", bytes_max))
+        elif files is not None:
+            _run_in(cluster, name, op.SetQuotaLimit(op.FOUND, uid, "files_max", files_max))
     _report(name, _space(cluster, name, uid), as_json, uid=uid)
 
 
@@ -299,12 +302,12 @@ def _delegated_volumes(cluster: Connection) -> dict[int, list[str]]:
 
 
 @contextmanager
-def _needing_format_4() -> Iterator[None]:
+def _needing_format_4(remedy: str = "run `quorate upgrade`") -> Iterator[None]:
     try:
         yield
     except OSError as error:
         if error.errno == errno.EINVAL:
-            raise RequestFailed("this command needs state format 4: run `quorate upgrade`") from None
+            raise RequestFailed(f"this command needs state format 4: {remedy}") from None
         raise
 
 

@@ -49,6 +49,7 @@ HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
     operations.ListLeases: holders.list_leases,
     operations.ListClaims: holders.list_claims,
     operations.SetQuota: volumes.set_quota,
+    operations.SetQuotaLimit: volumes.set_quota_limit,
     operations.GetAttributes: attributes.get_attributes,
     operations.Access: attributes.access,
     operations.SetAttributes: attributes.set_attributes,
@@ -90,6 +91,7 @@ _FIRST_FORMATS: Final[dict[type, int]] = {
     operations.RemoveVolume: features.VOLUME_ADMINISTRATION,
     operations.ListLeases: features.VOLUME_ADMINISTRATION,
     operations.ListClaims: features.VOLUME_ADMINISTRATION,
+    operations.SetQuotaLimit: features.VOLUME_ADMINISTRATION,
     **dict.fromkeys(_DELEGATION_HANDLERS, features.DELEGATIONS),
 }
 _LATER: Final = encode_answer(Errno.EINPROGRESS)

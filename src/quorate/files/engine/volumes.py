@@ -58,12 +58,20 @@ def set_volume(run: Execution, operation: operations.SetVolume) -> Space:
 
 
 def set_quota(run: Execution, operation: operations.SetQuota) -> Space:
+    return _limit_user(
+        run, operation.inode, operation.uid, bytes_max=operation.bytes_max, files_max=operation.files_max
+    )
+
+
+def set_quota_limit(run: Execution, operation: operations.SetQuotaLimit) -> Space:
+    return _limit_user(run, operation.inode, operation.uid, **{operation.limit: operation.value})
+
+
+def _limit_user(run: Execution, inode: int, uid: int, **changes: int | None) -> Space:
     need(run.context.is_administrator, Errno.EPERM)
-    volume = run.inode(operation.inode).volume
-    account = OF_USERS.get(run.tx, volume, operation.uid)
-    account = replace(account, bytes_max=operation.bytes_max, files_max=operation.files_max)
-    OF_USERS.put(run.tx, account, volume, operation.uid)
-    return _space(run.tx, volume, operation.uid)
+    volume = run.inode(inode).volume
+    OF_USERS.put(run.tx, replace(OF_USERS.get(run.tx, volume, uid), **changes), volume, uid)
+    return _space(run.tx, volume, uid)
 
 
 def provide(tx: Transaction, wanted: operations.SetVolume, now: int) -> int:

@@ -102,6 +102,15 @@ class SetQuota(Operation[results.Space], frozen=True):
     files_max: Number | None
 
 
+class SetQuotaLimit(Operation[results.Space], frozen=True):
+    """Like `SetQuota` for one of the two limits. The other stays as it is."""
+
+    inode: Number
+    uid: Id
+    limit: Literal["bytes_max", "files_max"]
+    value: Number | None
+
+
 # Attributes
 
 
