@@ -78,6 +78,20 @@ def test_a_link_with_many_frames_gets_its_share_and_loses_none(board: Board) -> 
     assert rest == frames[10:]
 
 
+def test_a_large_frame_is_read_in_one_turn_and_the_next_one_waits() -> None:
+    here, there = socket.socketpair()
+    with here, there:
+        here.setblocking(False)
+        there.setblocking(False)
+        there.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 20)
+        large, sockets = bytes(300 << 10), Switchboard()
+        if there.send(frame(large) * 2) < len(frame(large)):
+            pytest.skip("net.core.wmem_max is too small")
+        link = sockets.admit(here.detach(), None, ALICE, (1 << 20, 1000, 2000), PLENTY)
+
+        assert sockets.receive(20) == [(link, [large])]
+
+
 def test_every_link_gets_its_turn_though_one_turn_is_too_short(board: Board) -> None:
     links = [board.connect(bytes([number]) * 32) for number in range(10)]
     for _, peer in links:

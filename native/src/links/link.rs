@@ -8,6 +8,9 @@ use crate::links::tls::Tls;
 use crate::poller::Poller;
 use crate::wire::Digest;
 
+/// The most reads of one link in a turn, so that it cannot hold up the others.
+const READS_MAX: usize = 8;
+
 /// Who is at the other end, as the handshake has proved.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Peer {
@@ -124,8 +127,8 @@ impl Link {
         self.input.add(data);
     }
 
-    /// Hands over up to `frames_max` frames. The socket is read at most once, and only if nothing is left of earlier
-    /// reads.
+    /// Hands over up to `frames_max` frames. The socket is read only if nothing is left of earlier reads, and only until a
+    /// frame is complete.
     pub fn receive(
         &mut self,
         frames_max: usize,
@@ -136,9 +139,19 @@ impl Link {
             return Ok(());
         }
         let left = self.hand_over(frames_max, &mut deliver)?;
-        let Some(socket) = self.socket.as_mut().filter(|_| left > 0 && self.is_readable && !self.is_paused) else {
-            return Ok(());
-        };
+        // With one read a turn, a large request would fall turns behind its PRE-PREPARE, and be fetched (SEP-3).
+        for _ in 0..READS_MAX {
+            if left == 0 || !self.is_readable || self.is_paused || self.input.has_next() {
+                break;
+            }
+            self.read(buffer)?;
+        }
+        self.hand_over(left, &mut deliver).map(|_| ())
+    }
+
+    /// Reads the socket once.
+    fn read(&mut self, buffer: &mut [u8]) -> Result<(), End> {
+        let Some(socket) = self.socket.as_mut() else { return Ok(()) };
         if self.tls.as_ref().is_some_and(|tls| tls.is_over) {
             return Err(End::There);
         }
@@ -152,7 +165,7 @@ impl Link {
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => return Err(End::Failed(error)),
         }
-        self.hand_over(left, &mut deliver).map(|_| ())
+        Ok(())
     }
 
     /// Takes bytes as the socket has brought them.
