@@ -16,6 +16,7 @@ import click
 import uvloop
 
 import quorate
+from quorate import system
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.background import daemon
 from quorate.cli.common.directory import (
@@ -121,6 +122,8 @@ def mount(
             if detach:
                 detach()
 
+        # Otherwise the buffers of each large write go back to the system, and the next one pays for fresh pages.
+        system.trim_heap(trim_threshold=32 << 20, mmap_threshold=8 << 20)
         uvloop.run(_until_signal(_mount(directory.absolute(), wanted, patience, on_mounted)))
 
 

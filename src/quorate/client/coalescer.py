@@ -43,6 +43,7 @@ _ONLY_READS: Final = "this client may only read, and the operation may change so
 _DISK_FULL: Final = "not executed, as the replicas' disks are nearly full: delete data, or enlarge the disks"
 _STALLED_MICROSECONDS: Final = 100_000
 """If no request was begun or answered for so long, something is wrong."""
+_LARGE_BYTES: Final = 256 << 10
 _HOLD_MICROSECONDS: Final = 10_000
 """The longest wait of a request behind a larger one. A request costs the replicas as much as dozens of operations,
 and callers who were split unevenly once would stay so."""
@@ -310,7 +311,9 @@ class Coalescer:
 
     def _begin(self, lane: _Lane, now: int) -> None:
         """Send the request that carries a lane's operations."""
-        loan = None if self.launch is None else lane.session.lend(now)
+        # A lent request is encoded and hashed again if it is taken back, which a large one often is, being slow.
+        is_large = len(lane.carried[0].operation) >= _LARGE_BYTES
+        loan = None if self.launch is None or is_large else lane.session.lend(now)
         if self.launch is None or loan is None:
             lane.session.begin(tuple([waiting.operation for waiting in lane.carried]), now)
             self._settle(lane, now)
