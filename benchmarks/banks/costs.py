@@ -85,6 +85,7 @@ def measure(rounds: int, seconds: float, other: str | None) -> dict[str, list[Co
             "SET": (start("redis"), _sets),
             "bank": (classes, partial(_deposits, variants.Account)),
             "bool": (classes, partial(_deposits, variants.Flagged)),
+            "literal": (classes, partial(_deposits, variants.Labelled)),
             "dict": (classes, partial(_deposits, variants.Book)),
         }
         if other is not None:
@@ -111,6 +112,7 @@ def main() -> None:
     print(HEAD)
     print(ratio_row("a replica's CPU time for a call of the bank, against a SET", times["bank"], times["SET"], "µs"))
     print(ratio_row("the same with a `bool` field, against without", times["bool"], times["bank"], "µs"))
+    print(ratio_row("the same with a `Literal` and a `dict`, against without", times["literal"], times["bank"], "µs"))
     if options.other:
         own, other = ([cost.rate for cost in found[name]] for name in ("dict", "other"))
         print(ratio_row("calls on a `dict` of 1,000, against the other installation", own, other, "a second"))

@@ -1,5 +1,7 @@
 """The bank, and the same with other fields, for `benchmarks.banks.costs`."""
 
+from typing import Literal
+
 import quorate
 
 
@@ -20,6 +22,12 @@ class Flagged:
     def deposit(self, amount: int) -> int:
         self.balance += amount
         return self.balance
+
+
+@quorate.replicated
+class Labelled(Account):
+    state: Literal["open", "frozen"] = "open"
+    notes: dict[str, object] = {}  # noqa: RUF012 - how fields are declared
 
 
 @quorate.replicated

@@ -8,7 +8,7 @@ use crate::links::tls::Tls;
 use crate::poller::Poller;
 use crate::wire::Digest;
 
-/// The most reads of one link in a turn, so that it cannot hold up the others.
+/// Maximum number of reads per link and turn, so that it cannot hold up the others.
 const READS_MAX: usize = 8;
 
 /// Who is at the other end, as the handshake has proved.
