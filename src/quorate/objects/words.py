@@ -91,7 +91,7 @@ def _value_types(options: list[Type], value: dict[Any, Any]) -> list[Type]:
             return [one.fields[name] for name in value]
     for one in options:
         if isinstance(one, Record):
-            raise TypeError(f"a {one.name} has only these fields: {', '.join(one.fields)}")
+            raise TypeError(f"{one.name} has only these fields: {', '.join(one.fields)}")
     return [ANY] * len(value)
 
 
