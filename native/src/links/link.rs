@@ -9,7 +9,7 @@ use crate::poller::Poller;
 use crate::wire::Digest;
 
 /// Maximum number of reads per link and turn, so that it cannot hold up the others.
-const READS_MAX: usize = 8;
+const SOCKET_READS_MAX: usize = 8;
 
 /// Who is at the other end, as the handshake has proved.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -140,7 +140,7 @@ impl Link {
         }
         let left = self.hand_over(frames_max, &mut deliver)?;
         // With one read a turn, a large request would fall turns behind its PRE-PREPARE, and be fetched (SEP-3).
-        for _ in 0..READS_MAX {
+        for _ in 0..SOCKET_READS_MAX {
             if left == 0 || !self.is_readable || self.is_paused || self.input.has_next() {
                 break;
             }
