@@ -23,10 +23,10 @@ NESTED_CALLS: Final = 1000
 
 
 @contextmanager
-def equal_nesting(limit: int = NESTED_CALLS) -> Iterator[None]:
-    """Inside this block calls may be nested *limit* deep, however many are in progress already."""
+def equal_nesting() -> Iterator[None]:
+    """Inside this block calls may be nested NESTED_CALLS deep, however many are in progress already."""
     before = sys.getrecursionlimit()
-    sys.setrecursionlimit(_present_depth() + limit)
+    sys.setrecursionlimit(_present_depth() + NESTED_CALLS)
     try:
         yield
     finally:

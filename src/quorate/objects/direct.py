@@ -2,6 +2,9 @@
 
 It gives the same answers, rows and charges as `objects.execution`. If anything unusual happens, it drops what it has
 done, and `objects.execution` executes the operation.
+
+User code must have the same recursion limit on both paths (GUARD-5). So fields and arguments use only the typed codecs,
+which run none, and each step that can run some starts with a `call_nested` that both paths share.
 """
 
 from __future__ import annotations
@@ -11,7 +14,7 @@ from functools import partial
 from typing import Any, Final, NamedTuple, NoReturn
 
 from quorate.core.ports import Context
-from quorate.nesting import NESTED_CALLS, call_nested, equal_nesting
+from quorate.nesting import call_nested
 from quorate.objects.calls import Call
 from quorate.objects.checks.class_values import Baseline
 from quorate.objects.evolution.outdated import as_one_call
@@ -23,18 +26,12 @@ from quorate.objects.rows import ChangedRows, Rows
 from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
 from quorate.objects.surroundings import Surroundings
-from quorate.objects.values.codec import Owners, read_arguments
+from quorate.objects.values.codec import Owners
 from quorate.objects.values.hints import SIMPLE, are_simple
-from quorate.objects.values.typed import UNHANDLED, TypedCodec
-
-_CODEC_NESTING: Final = NESTED_CALLS // 2
-"""Recursion limit for the general codec, which runs user code such as validators. It is lower than in
-`objects.execution`, so that only that decides which values are too deep."""
 
 
 class Plan(NamedTuple):
-    """How the native extension calls one method. If reading or writing its fields or arguments returns None or raises,
-    the call needs `objects.execution`."""
+    """How the native extension calls one method."""
 
     cls: type
     prefix: str
@@ -152,11 +149,11 @@ def _plan(served: Served, stored: StoredClass, method: Method) -> Plan:
         prefix=f"{stored.name}/",
         header=stored.header,
         simple_fields=[(name, one.hint) for name, one in kind.types.items()] if is_simple else None,
-        read_fields=partial(_read_fields, stored, method.only_reads),
+        read_fields=stored.typed_fields.read,
         write_fields=partial(_write_fields, stored, method.only_reads),
         attach=partial(Entries, stored) if kind.containers else None,
         simple_parameters=parameters,
-        read_arguments=partial(_read_arguments, stored, method, arguments),
+        read_arguments=arguments.read,
         function=partial(as_one_call, function) if kind.containers else function,  # an entry may be outdated
         write_result=partial(
             method.write_result, write=served.write_for_any_client if stored.is_neutral else result.write_any
@@ -176,33 +173,10 @@ def _simple_parameters(method: Method) -> list[tuple[str, type, Any]] | None:
     return [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]
 
 
-def _read_arguments(stored: StoredClass, method: Method, typed: TypedCodec, written: bytes) -> Any:
-    if (bound := typed.read(written)) is not UNHANDLED:
-        return bound
-    if stored.is_lenient:
-        return None
-    with equal_nesting(_CODEC_NESTING):
-        bound, problem = read_arguments(written, stored.scope, is_strict=stored.is_strict)
-        method.check(bound)
-    return None if problem else bound
-
-
-def _read_fields(stored: StoredClass, only_reads: bool, written: bytes) -> Any:
-    if (values := stored.typed_fields.read(written)) is not UNHANDLED:
-        return values
-    if stored.is_lenient:
-        return None
-    with equal_nesting(_CODEC_NESTING):
-        values = stored.read(row := stored.header + written).values
-        if tuple(values) != stored.kind.fields or any(values[name] is not None for name in stored.kind.containers):
-            return None
-        # The extension compares with the row to see whether a read has changed the object.
-        return None if only_reads and stored.write(values, {}, None) != row else values
-
-
 def _write_fields(
     stored: StoredClass, only_reads: bool, fields: dict[str, Any], entries: Entries | None
 ) -> bytes | None:
+    """None, or any exception: the call needs `objects.execution`."""
     owners = Owners()
     if entries is not None:
         if any(fields[name] is not container for name, container in entries.containers.items()):
@@ -214,9 +188,6 @@ def _write_fields(
             return None
         fields = fields | dict.fromkeys(entries.containers)
     written = stored.typed_fields.write(fields, owners)
-    if written is None and tuple(fields) == stored.kind.fields:
-        with equal_nesting(_CODEC_NESTING):
-            written = stored.write(dict(fields), {}, owners).removeprefix(stored.header)
     if stored.kind.module_values:
         stored.kind.module_values.refuse_changes(owners)
     return written

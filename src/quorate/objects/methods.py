@@ -122,9 +122,8 @@ class Method:
     def run(self, target: Any, bound: dict[str, Any]) -> Any:
         """Call the method of *target* with checked arguments."""
         if self._mutable_defaults:
-            bound = bound | {
-                name: deepcopy(self.defaults[name]) for name in self._mutable_defaults if name not in bound
-            }
+            missing = [name for name in self._mutable_defaults if name not in bound]
+            bound = bound | {name: call_nested(deepcopy, self.defaults[name]) for name in missing}
         if self.is_decorated and BY_POSITION in bound:
             values, named = self._as_given(dict(bound))
         elif not self.keywords and tuple(bound) == self._names:
@@ -146,7 +145,7 @@ class Method:
     def write_result(self, result: Any, write: Callable[[Any], bytes] = codec.write) -> bytes:
         """A result as it travels. Raises TypeError if it cannot."""
         try:
-            return write(result)
+            return call_nested(write, result)
         except (TypeError, OverflowError) as error:
             if isinstance(result, MappingView) and has_feature(features.RETURNED_VIEWS):
                 return self.write_result(call_nested(list, cast(Iterable[Any], result)), write)

@@ -160,7 +160,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 refuse_growth(served, calls[has_types:], self.table, rows, self.disk_headroom[0], context)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
-            return self._raised(error, index, has_types, context.state_format)
+            return call_nested(self._raised, error, index, has_types, context.state_format)
         finally:
             surround(before)
             if surroundings.has_output:

@@ -13,6 +13,7 @@ from typing import Any, Final, Self
 
 import msgspec
 
+from quorate.nesting import call_nested
 from quorate.objects.checks.floats import warn_of_floats
 from quorate.objects.evolution.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
@@ -172,6 +173,10 @@ class Container:
     def flush(self, owners: codec.Owners | None = None, *, only_changes: bool = False) -> None:
         """Write the values that were stored or looked at. With *only_changes*, one that has not changed stays in its
         row, even if an older version wrote that."""
+        if self._live:
+            call_nested(self._flush, owners, only_changes)
+
+    def _flush(self, owners: codec.Owners | None, only_changes: bool) -> None:
         contents, stamp = self._contents, self._contents.stamp
         for place, value in self._live.items():
             entry, written = self._known(place), contents.write(value, owners)

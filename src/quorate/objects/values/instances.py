@@ -114,8 +114,10 @@ class Layout:
         is_constructed = issubclass(cls, msgspec.Struct) and hasattr(cls, "__post_init__")
         self.may_not_read_back: Final = bool(self.descriptors) or is_constructed
         """Whether the user's code runs when an instance is put together."""
-        has_hooks = self.may_not_read_back or "__getattribute__" in own
-        self.is_plain_record: Final = base is None and not (self._slots or has_hooks)
+        has_getter = "__getattribute__" in own or ("__getattr__" in own and not is_model(cls))
+        self.has_hooks: Final = self.may_not_read_back or has_getter or bool(self.caches or self._private)
+        """Whether the user's code may run when an instance is written or read."""
+        self.is_plain_record: Final = base is None and not self._slots
         """Whether it is a record whose fields are simply the items of its `__dict__`."""
 
     def take_apart(self, value: Any) -> Parts:

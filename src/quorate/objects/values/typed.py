@@ -2,6 +2,7 @@
 
 They handle only values of exactly the declared types, for which they give the same bytes and values as
 `objects.values.codec`. The caller falls back to that for everything else, so it alone words the errors.
+They run no user code, which `objects.direct` relies on.
 """
 
 from __future__ import annotations
@@ -198,7 +199,7 @@ class _Compiler:
 
     def _layout(self, cls: Any) -> Layout:
         layout = layout_of(cls)
-        if layout is None or layout.caches or self._scope.find(layout.name, layout.module) is not layout:
+        if layout is None or layout.has_hooks or self._scope.find(layout.name, layout.module) is not layout:
             raise _Unsupported
         if self._is_for_arguments and layout.validate is not None:
             raise _Unsupported

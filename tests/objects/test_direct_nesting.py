@@ -1,0 +1,128 @@
+"""GUARD-5: a user's code has the same recursion limit on the fast path as in `objects.execution`, wherever it runs."""
+
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any
+
+import msgspec
+import pytest
+
+import quorate
+from quorate.core.ports import Context
+from quorate.nesting import call_nested
+from quorate.objects.calls import WITH_TYPES, Call, encode_plain
+from quorate.objects.checks.module_values import ModuleValues
+from quorate.objects.classes import kind_of
+from quorate.objects.values import codec
+from quorate.services.objects import ObjectsService
+from support.needs import needs_native
+
+pytestmark = needs_native
+LIMITS = set()
+
+
+def note_limit(depth=0):
+    try:
+        note_limit(depth + 1)
+    except RecursionError:
+        LIMITS.add(depth)
+
+
+@dataclass
+class Validated:
+    def __post_init__(self):
+        note_limit()
+
+
+class Constructed(msgspec.Struct):
+    def __post_init__(self):
+        note_limit()
+
+
+@dataclass(frozen=True)
+class Hashed:
+    def __hash__(self):
+        note_limit()
+        return 1
+
+
+class Key(Enum):
+    ONE = 1
+
+    def __hash__(self):
+        note_limit()
+        return 1
+
+
+@dataclass(slots=True)
+class Delegating:
+    def __getattr__(self, name):
+        note_limit()
+        raise AttributeError(name)
+
+
+@dataclass
+class Copied:
+    def __deepcopy__(self, memo):
+        note_limit()
+        return Copied()
+
+
+def store_of(hint, make):
+    """A class that keeps, takes, returns and raises values of one annotation."""
+
+    class Store:
+        field: hint | None = None
+        entries: quorate.Map[int, hint] = quorate.Map()
+
+        def argument(self, value: hint) -> None:
+            pass
+
+        def default(self, value: Any = make()) -> None:
+            pass
+
+        def set_field(self) -> None:
+            self.field = make()
+
+        def set_entry(self) -> None:
+            self.entries[1] = make()
+
+        @quorate.reads
+        def get_entry(self) -> None:
+            self.entries.get(1)
+
+        def result(self) -> hint:
+            return make()
+
+        def exception(self) -> None:
+            raise ValueError(make())
+
+    return quorate.replicated(Store)
+
+
+@pytest.mark.parametrize(
+    "method", ["argument", "default", "set_field", "set_entry", "get_entry", "result", "exception"]
+)
+@pytest.mark.parametrize(
+    ("hint", "make"),
+    [
+        *((cls, cls) for cls in (Validated, Constructed, Delegating, Copied)),
+        (set[Hashed], lambda: {Hashed()}),
+        (dict[Key, int], lambda: {Key.ONE: 1}),
+    ],
+)
+def test_guard_5_hooks_of_values_have_one_recursion_limit(hint, make, method, monkeypatch):
+    kind, context = kind_of(store_of(hint, make)), Context(b"c" * 32, 1, b"", 1)
+    monkeypatch.setattr(kind, "module_values", ModuleValues([]))  # then the fast path also reports exceptions
+
+    def operation(name):
+        arguments = codec.write({"value": make()} if name == "argument" else {})
+        return encode_plain([WITH_TYPES, Call(kind.name, "a", name, msgspec.Raw(arguments))])
+
+    def run(path):
+        service, repeated = ObjectsService({kind.name: kind}), operation(method)
+        assert service.execute(operation("set_entry"), context) == b"\x92\x02\x91\xc0"
+        LIMITS.clear()
+        return [call_nested(getattr(service, path), repeated, context) for _ in range(2)], set(LIMITS)
+
+    assert run("execute") == run("go_on")
