@@ -1,6 +1,8 @@
 """The typed codecs against the general one, on random annotations, values and damaged bytes."""
 
+import struct
 from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta, timezone
@@ -8,10 +10,13 @@ from decimal import Decimal
 from enum import Enum, IntEnum
 from math import nan
 from random import Random
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple, TypedDict
 from unittest.mock import patch
 from uuid import UUID
 
+import attrs
+import msgspec
+import pydantic
 import pytest
 
 import quorate
@@ -62,15 +67,50 @@ class Tree:
     children: "list[Tree]"
 
 
-SCOPE = Scope([Colour, Level, Item, Gift, Point, Checked, Tree])
+@dataclass(slots=True)
+class Slotted:
+    tags: list[str]
+
+
+@attrs.define
+class Defined:
+    price: Decimal = Decimal(1)
+
+
+class Struct(msgspec.Struct):
+    item: Item | None = None
+
+
+class Model(pydantic.BaseModel):
+    number: int = 0
+    tags: list[str] = []
+
+
+class OpenModel(Model, extra="allow"):
+    pass
+
+
+class Pair(NamedTuple):
+    left: int
+    right: Colour
+
+
+class Entry(TypedDict):
+    price: Decimal
+    tags: list[str]
+
+
+SCOPE = Scope([Colour, Level, Item, Gift, Point, Checked, Tree, Slotted, Defined, Struct, Model, OpenModel, Pair])
+(OTHER_NAN,) = struct.unpack(">d", bytes.fromhex("7ff8000000000001"))
 WITH_EXTRA = Item()
 WITH_EXTRA.note = "extra"
+CHOICE = Literal["b", 1, Colour.RED]
 SAMPLES = {
     int: [0, 1, -40, 300, 2**64 - 1, 2**64, True, Level.LOW],
     str: ["", "1", "b", "straße", "\ud800"],
     bytes: [b"", b"a", b"\xcb\xff\xf8", bytearray(b"a")],
     bool: [True, False],
-    float: [1.0, -0.0, 1, nan, -nan],
+    float: [1.0, -0.0, 1, nan, -nan, OTHER_NAN],
     Decimal: [Decimal("1.50"), Decimal("1e30"), Decimal("NaN"), 0, 0.5],
     UUID: [UUID(int=7)],
     date: [date(2030, 1, 2)],
@@ -81,8 +121,15 @@ SAMPLES = {
     Point: [Point(1, None), Point(0.5, Colour.RED)],
     Checked: [Checked(1)],
     Tree: [Tree([Tree([])])],
-    Any: [None, 1, "a", 0.5, [1], {"a": None}],
-    Literal["b", 1, Colour.RED]: ["b", 1, True, 1.0, "c", Colour.RED],
+    Slotted: [Slotted([]), Slotted(["a"]), Slotted([1])],
+    Defined: [Defined(), Defined("free")],
+    Struct: [Struct(), Struct(Item()), Struct(1)],
+    Model: [Model(), Model(tags=["a"], number=1), Model.model_construct(number="1")],
+    OpenModel: [OpenModel(), OpenModel(note="extra")],
+    Pair: [Pair(1, Colour.RED), Pair(2, Colour.BLUE), Pair(1, None), (1, Colour.RED)],
+    Entry: [{"price": Decimal(1), "tags": []}, {"tags": [], "price": Decimal(1)}, {"price": Decimal(1)}],
+    Any: [None, 1, "a", 0.5, [1], {"a": None}, {"a": [{1: [], True: {}}]}, [[1]] * 2, [(1,)], {0.5: [Decimal(1)]}],
+    CHOICE: ["b", 1, True, 1.0, "c", Colour.RED],
 }
 ANYTHING = [None, [], {}, (), *(one for each in SAMPLES.values() for one in each)]
 
@@ -92,7 +139,8 @@ def annotation(random, depth=2):
     if not depth or random.random() < 0.3:
         hint = random.choice([int, str, *SAMPLES])
         return hint, lambda: random.choice(SAMPLES[hint] if random.random() < 0.9 else ANYTHING)
-    (hint, make), key = annotation(random, depth - 1), random.choice([int, str, int, str, float, Decimal, bool])
+    (hint, make), (other, make_other) = annotation(random, depth - 1), annotation(random, depth - 1)
+    key = random.choice([int, str, int, str, float, Decimal, bool, UUID, Colour, Level, Pair, CHOICE])
 
     def keys():
         return random.choices(SAMPLES[key if random.random() < 0.9 else str], k=random.randrange(4))
@@ -110,6 +158,10 @@ def annotation(random, depth=2):
             (defaultdict[key, hint], lambda: defaultdict(list, {one: make() for one in keys()})),
             (set[key], lambda: set(keys())),
             (frozenset[key], lambda: frozenset(keys())),
+            (Sequence[hint], lambda: random.choice([list, list, tuple])(make() for _ in keys())),
+            (Mapping[key, hint], lambda: {one: make() for one in keys()}),
+            (hint | other, lambda: random.choice([make, make_other])()),
+            (list[hint] | list[other], lambda: [random.choice([make, make_other])() for _ in keys()]),
             (hint | None, lambda: random.choice([None, make()])),
         ]
     )
@@ -118,7 +170,7 @@ def annotation(random, depth=2):
 @pytest.mark.parametrize("seed", range(4))
 def test_a_typed_codec_agrees_with_the_general_one(seed):
     random, writes, reads = Random(seed), 0, 0
-    for _ in range(300):
+    for _ in range(500):
         hint, make = annotation(random)
         declared = type_of(hint)
         types = {"a": declared, "b": declared}
@@ -138,7 +190,8 @@ def test_a_typed_codec_agrees_with_the_general_one(seed):
                     if (found := compiled.read(data)) is not typed.UNHANDLED:
                         reads += 1
                         general, problem = read(data, SCOPE)
-                        assert (codec.write(found), repr(found), "") == (codec.write(general), repr(general), problem)
+                        assert (codec.write(found), "") == (codec.write(general), problem)
+                        assert repr(found) == repr(general) or "nan" in repr(found).lower()  # hashed by its address
                         assert all(map(declared.fits, found.values()))
     assert writes > 300
     assert reads > 600
@@ -154,6 +207,12 @@ def test_a_typed_codec_agrees_with_the_general_one(seed):
         (deque[Item], deque([Item()], 5)),
         (Counter[str], Counter("aab")),
         (defaultdict[str, list[int]], defaultdict(list, a=[1])),
+        (dict[str, Any], {"a": [1, {"b": None}]}),
+        (dict[Colour, set[UUID]], {Colour.RED: {UUID(int=7)}}),
+        (dict[Literal["a"], Sequence[int]], {"a": [1]}),
+        (dict[tuple[str, date], int], {("a", date(2030, 1, 2)): 1}),
+        (list[Item | Point], [Point(1, None), Item()]),
+        *((cls, SAMPLES[cls][0]) for cls in (Slotted, Defined, Struct, Model, Pair, Entry)),
     ],
 )
 def test_common_annotations_have_a_typed_codec(hint, value):

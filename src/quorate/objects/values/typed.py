@@ -8,14 +8,14 @@ They run no user code, which `objects.direct` relies on.
 from __future__ import annotations
 
 from collections import Counter, OrderedDict, defaultdict, deque
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import is_dataclass
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum, Flag
 from functools import partial
 from types import GenericAlias, NoneType
-from typing import Any, Final, NoReturn, TypedDict, cast, get_args
+from typing import Any, Final, NoReturn, TypedDict, cast, get_args, is_typeddict
 from uuid import UUID
 
 import msgspec
@@ -23,9 +23,21 @@ import msgspec
 from quorate import native
 from quorate.objects.rows import encode
 from quorate.objects.values.codec import ATOMS, KEYS, NEGATIVE_NAN, TAGS, Owners, write
-from quorate.objects.values.forms import FORMS, INSTANCE
-from quorate.objects.values.hints import ANY, VARIABLE, Choice, Collection, Either, Record, Row, Scalar, Type
-from quorate.objects.values.instances import MEMBER, Layout, layout_of
+from quorate.objects.values.forms import EACH, FORMS, INSTANCE
+from quorate.objects.values.hints import (
+    ANY,
+    VARIABLE,
+    Choice,
+    Collection,
+    Either,
+    Record,
+    Row,
+    Scalar,
+    Type,
+    classes_of,
+)
+from quorate.objects.values.instances import EXTRA, FIELDS_SET, ITEMS, MEMBER, PRIVATE, Layout, Parts, layout_of
+from quorate.objects.values.records import is_model
 from quorate.objects.values.scopes import Scope
 
 UNHANDLED: Final[Any] = object()
@@ -173,20 +185,34 @@ class _Compiler:
             raise _Unsupported
         parts = [self.compile(part, depth + 1) for part in declared.parts]
         if declared in (ANY, VARIABLE):
-            return _Converter(ATOMS)
+            return _JSON
         if type(declared) is Scalar:
             return self._scalar(declared.hint, declared.exact & ATOMS)
         if type(declared) is Either:
             return _union(parts)
         if type(declared) is Choice:
-            return _literal(declared)
+            return _literal(get_args(declared.hint))
         if type(declared) is Row:
-            return _form(tuple, parts, [])
+            return _form(tuple, parts)
         if isinstance(declared, Collection) and declared.cls in _COLLECTIONS:
+            if issubclass(declared.cls, Mapping | Set) and any(map(_has_own_hash, classes_of(declared.parts[:1]))):
+                raise _Unsupported
             return _COLLECTIONS[declared.cls](*parts)
-        if type(declared) is Record and is_dataclass(declared.cls):
-            return _record(self._layout(declared.cls), self.compile_all(declared.fields, depth + 1))
+        if type(declared) is Record:
+            return self._record(declared.cls, self.compile_all(declared.fields, depth + 1))
         raise _Unsupported
+
+    def _record(self, cls: type, fields: dict[str, _Converter]) -> _Converter:
+        if is_typeddict(cls):
+            return _fields(fields, is_mutable=True)
+        layout = self._layout(cls)
+        if layout.base is tuple:
+            names = _fields({ITEMS: _literal([" ".join(fields)])})
+            return _instance(layout, names, _form(tuple, list(fields.values())))
+        if layout.base is not None:
+            raise _Unsupported
+        attributes = _fields(fields | _OF_PYDANTIC if is_model(cls) else fields)
+        return _plain_record(layout, attributes) if layout.is_plain_record else _instance(layout, attributes)
 
     def _scalar(self, cls: type, atoms: frozenset[type]) -> _Converter:
         if cls in ATOMS:  # msgspec would convert an int where a float is declared
@@ -212,11 +238,12 @@ def _note_mutable(value: Any, mutables: _Mutables) -> None:
     mutables[id(value)] = value
 
 
-def _keys(key: _Converter) -> _Converter:
-    """Only the keys that msgpack has. Others may be mutable, or run user code when they are hashed."""
-    if not key.atoms & KEYS:
-        raise _Unsupported
-    return _Converter(key.atoms & KEYS)
+def _has_own_hash(cls: Any) -> bool:
+    """Whether a set or a dictionary may run user code for a key of this class."""
+    if layout_of(cls) is None:
+        return False
+    methods = cls.__hash__, cls.__eq__
+    return all(methods != (one.__hash__, one.__eq__) for one in (Enum, str, int, tuple))
 
 
 def _flat_form(cls: type, atoms: frozenset[type]) -> _Converter:
@@ -257,14 +284,26 @@ def _enum(layout: Layout) -> _Converter:
 
 
 def _union(parts: list[_Converter]) -> _Converter:
-    compound, *others = [one for one in parts if one.lower is not _unsupported] or [_Converter()]
-    if others:
-        raise _Unsupported
-    return _Converter(frozenset().union(*(one.atoms for one in parts)), compound.lower, compound.lift)
+    atoms = frozenset[type]().union(*(one.atoms for one in parts))
+    compound = [one for one in parts if one.lower is not _unsupported] or [_Converter()]
+    return _Converter(atoms, _first_of([one.lower for one in compound]), _first_of([one.lift for one in compound]))
 
 
-def _literal(declared: Choice) -> _Converter:
-    choices = {(type(one), one) for one in get_args(declared.hint) if type(one) in ATOMS}
+def _first_of(functions: list[Callable[..., Any]]) -> Callable[..., Any]:
+    """A failed attempt needs no rollback: the next one declines any part that was already noted or converted."""
+    *others, last = functions
+
+    def convert(*arguments: Any) -> Any:
+        for function in others:
+            with suppress(*_FAILURES):
+                return function(*arguments)
+        return last(*arguments)
+
+    return convert if others else last
+
+
+def _literal(values: Iterable[Any]) -> _Converter:
+    choices = {(type(one), one) for one in values if type(one) in ATOMS}
 
     def check(value: Any, _: _Mutables | None = None) -> Any:
         if type(value) not in ATOMS or (type(value), value) not in choices:
@@ -290,7 +329,7 @@ def _list(item: _Converter) -> _Converter:
     return _Converter(lower=lower, lift=lift, schema=Any if item.schema is Any else GenericAlias(list, item.schema))
 
 
-def _form(cls: type, leading: list[_Converter], repeated: list[_Converter]) -> _Converter:
+def _form(cls: type, leading: list[_Converter], *repeated: _Converter) -> _Converter:
     """For a `Form` whose parts are the *leading* ones, followed by any number of groups of the *repeated* ones."""
     form, start = FORMS[cls], len(leading)
     tag = TAGS[form.tag]
@@ -304,6 +343,8 @@ def _form(cls: type, leading: list[_Converter], repeated: list[_Converter]) -> _
             raise _Unsupported
         for column, converter in columns:
             parts[column] = converter.lower_all(parts[column], mutables)
+        if form.keys == EACH:  # a set
+            parts.sort(key=encode)
         if form.is_mutable:
             _note_mutable(value, mutables)
         return [tag, *parts]
@@ -321,32 +362,21 @@ def _form(cls: type, leading: list[_Converter], repeated: list[_Converter]) -> _
     return _Converter(lower=lower, lift=lift)
 
 
-def _set(cls: Any, element: _Converter) -> _Converter:
-    atoms, tag = _keys(element).atoms, TAGS[FORMS[cls].tag]
-
-    def lower(value: Any, mutables: _Mutables) -> Any:
-        if type(value) is not cls or not have_types(value, atoms):
-            raise _Unsupported
-        if cls is set:
-            _note_mutable(value, mutables)
-        return [tag, *sorted(value, key=encode)]
-
-    def lift(node: Any) -> Any:
-        if type(node) is not list or node[0] != tag or not have_types(elements := node[1:], atoms):
-            raise _Unsupported
-        if len(value := cls(elements)) < len(elements):
-            raise _Unsupported
-        return value
-
-    return _Converter(lower=lower, lift=lift)
+def _set(cls: type, element: _Converter) -> _Converter:
+    """Floats are left to the general codec, which normalises every NaN in a set."""
+    return _form(cls, [], msgspec.structs.replace(element, atoms=element.atoms - {float}))
 
 
 def _dictionary(key: _Converter, item: _Converter) -> _Converter:
-    keys, atoms = _keys(key).atoms, item.atoms
+    keys, atoms, as_pairs = key.atoms & KEYS, item.atoms, _form(dict, [], key, item)
 
     def lower(value: Any, mutables: _Mutables) -> Any:
-        if type(value) is not dict or not have_types(value, keys):
+        if type(value) is not dict:
             raise _Unsupported
+        if not have_types(value, keys):
+            if not have_types(value, KEYS):
+                return as_pairs.lower(value, mutables)
+            key.lower_all(list(value), mutables)  # checks them against a `Literal`
         node = value
         if not have_types(value.values(), atoms):
             node = {name: one if type(one) in atoms else item.lower(one, mutables) for name, one in value.items()}
@@ -354,18 +384,20 @@ def _dictionary(key: _Converter, item: _Converter) -> _Converter:
         return node
 
     def lift(node: Any) -> Any:
-        if type(node) is not dict or not have_types(node, keys):
-            raise _Unsupported
+        if type(node) is not dict:
+            return as_pairs.lift(node)
+        if not have_types(node, keys):
+            key.lift_all(list(node))
         if have_types(node.values(), atoms):
             return node
         return {name: one if type(one) in atoms else item.lift(one) for name, one in node.items()}
 
-    schemas = key.schema, item.schema
+    schemas = key.schema if keys else Any, item.schema
     return _Converter(lower=lower, lift=lift, schema=Any if Any in schemas else GenericAlias(dict, schemas))
 
 
-def _fields(fields: dict[str, _Converter], *, has_schema: bool = False) -> _Converter:
-    """For a dictionary with exactly these keys, in this order."""
+def _fields(fields: dict[str, _Converter], *, has_schema: bool = False, is_mutable: bool = False) -> _Converter:
+    """For a dictionary with exactly these keys, in this order. It *is_mutable* if it is a value of its own."""
     names = tuple(fields)
     to_lower = [(name, one.atoms, one.lower) for name, one in fields.items()]
     to_lift = [(name, one.atoms, one.lift) for name, one in fields.items() if not has_schema or one.schema is Any]
@@ -377,6 +409,8 @@ def _fields(fields: dict[str, _Converter], *, has_schema: bool = False) -> _Conv
         for name, atoms, convert in to_lower:
             value = values[name]
             node[name] = value if type(value) in atoms else convert(value, mutables)
+        if is_mutable:
+            _note_mutable(values, mutables)
         return node
 
     def lift(node: Any) -> Any:
@@ -390,10 +424,33 @@ def _fields(fields: dict[str, _Converter], *, has_schema: bool = False) -> _Conv
     return _Converter(lower=lower, lift=lift)
 
 
-def _record(layout: Layout, fields: dict[str, _Converter]) -> _Converter:
-    if not layout.is_plain_record:
-        raise _Unsupported
-    cls, attributes = layout.cls, _fields(fields)
+def _instance(layout: Layout, attributes: _Converter, *base: _Converter) -> _Converter:
+    """For a record with slots, or for a named tuple, whose items are its *base*."""
+    head = [TAGS[INSTANCE], layout.name, layout.module, layout.is_mutable]
+
+    def lower(value: Any, mutables: _Mutables) -> Any:
+        if type(value) is not layout.cls:
+            raise _Unsupported
+        parts = layout.take_apart(value)
+        node = [*head, attributes.lower(parts.attributes, mutables)]
+        node += [one.lower(part, mutables) for one, part in zip(base, parts.base, strict=True)]
+        if layout.is_mutable:
+            _note_mutable(value, mutables)
+        return node
+
+    def lift(node: Any) -> Any:
+        if type(node) is not list or node[:4] != head:
+            raise _Unsupported
+        items = tuple([one.lift(part) for one, part in zip(base, node[5:], strict=True)])
+        made = layout.try_to_put_together(Parts(layout.name, layout.module, attributes.lift(node[4]), items))
+        return _unsupported() if made is None else made
+
+    return _Converter(lower=lower, lift=lift)
+
+
+def _plain_record(layout: Layout, attributes: _Converter) -> _Converter:
+    """A faster `_instance` for a record that keeps its fields in its `__dict__`."""
+    cls = layout.cls
     head = [TAGS[INSTANCE], layout.name, layout.module, layout.is_mutable]
 
     def lower(value: Any, mutables: _Mutables) -> Any:
@@ -414,15 +471,20 @@ def _record(layout: Layout, fields: dict[str, _Converter]) -> _Converter:
     return _Converter(lower=lower, lift=lift)
 
 
+def _json(depth: int) -> _Converter:
+    """For atoms, and for lists and dictionaries that are nested up to *depth* deep."""
+    atom = _Converter(ATOMS)
+    return _union([atom, _list(item := _json(depth - 1)), _dictionary(atom, item)]) if depth else atom
+
+
+_JSON: Final = _json(_DEPTH_MAX)
+_NONE: Final = _Converter(frozenset({NoneType}))
+_OF_PYDANTIC: Final = {FIELDS_SET: _form(frozenset, [], _Converter(frozenset({str}))), EXTRA: _NONE, PRIVATE: _NONE}
 _COLLECTIONS: Final[dict[type, Callable[..., _Converter]]] = {
-    list: _list,
-    set: partial(_set, set),
-    frozenset: partial(_set, frozenset),
-    dict: _dictionary,
-    tuple: lambda item: _form(tuple, [], [item]),
-    deque: lambda item: _form(deque, [_Converter(ATOMS)], [item]),
-    Counter: lambda key, item: _form(Counter, [], [_keys(key), item]),
-    OrderedDict: lambda key, item: _form(OrderedDict, [], [_keys(key), item]),
-    defaultdict: lambda key, item: _form(defaultdict, [_Converter(ATOMS)], [_keys(key), item]),
+    **dict.fromkeys((list, Sequence, Iterable), _list),
+    **dict.fromkeys((dict, Mapping), _dictionary),
+    **{cls: partial(_set, cls) for cls in (set, frozenset)},
+    **{cls: partial(_form, cls, []) for cls in (tuple, Counter, OrderedDict)},
+    **{cls: partial(_form, cls, [_Converter(ATOMS)]) for cls in (deque, defaultdict)},  # maxlen, factory
 }
 """Makes a collection's converter from those of its type arguments."""
