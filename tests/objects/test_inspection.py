@@ -6,6 +6,8 @@ from decimal import Decimal
 from enum import Enum
 from typing import Any
 
+import msgspec
+import pydantic
 import pytest
 
 import quorate
@@ -160,6 +162,61 @@ def test_format_3_knows_none_of_these_calls(replica_of):
 )
 def test_words_are_converted_by_annotations(replica_of, word, expected):
     assert send(replica_of(Event), _call("Event", "a", "echo", {WORDS: [_parse(word)]})) == expected
+
+
+class Buy(msgspec.Struct, tag=True):
+    amount: float
+
+
+class Sell(msgspec.Struct, tag=True):
+    amount: Decimal
+
+
+class Quote(msgspec.Struct, rename="camel"):
+    unit_price: Decimal = Decimal(0)
+
+
+class Bid(msgspec.Struct, tag=1, array_like=True):
+    amount: float
+
+
+class Ask(msgspec.Struct, tag=2, array_like=True):
+    amount: Decimal
+
+
+class Profile(pydantic.BaseModel, extra="allow"):
+    credit: Decimal
+
+
+@quorate.replicated
+class Market:
+    def echo(
+        self,
+        order: Buy | Sell | None = None,
+        quote: Quote | None = None,
+        offer: Bid | Ask | None = None,
+        profile: Profile | None = None,
+    ) -> str:
+        return repr(order or quote or offer or profile)
+
+
+@pytest.mark.parametrize(
+    ("word", "expected"),
+    [
+        ('order={"type": "Buy", "amount": 1.5}', repr(Buy(1.5))),
+        (f'order={{"type": "Sell", "amount": {EXACT}}}', repr(Sell(EXACT))),
+        ('order={"type": "Hold", "amount": 1}', "TypeError"),
+        ('order={"type": "Buy", "amount": 1, "limit": 2}', "TypeError"),
+        (f'quote={{"unitPrice": {EXACT}}}', repr(Quote(EXACT))),
+        ('quote={"unit_price": 1}', "TypeError"),
+        ("offer=[1, 1.5]", repr(Bid(1.5))),
+        (f"offer=[2, {EXACT}]", repr(Ask(EXACT))),
+        ("offer=[1, 1.5, 3]", "TypeError"),
+        (f'profile={{"credit": {EXACT}, "age": 3}}', repr(Profile(credit=EXACT, age=3))),
+    ],
+)
+def test_records_are_given_in_their_own_json_form(replica_of, word, expected):
+    assert send(replica_of(Market), _call("Market", "a", "echo", {WORDS: [_parse(word)]})) == expected
 
 
 def test_values_are_printed_without_their_classes():

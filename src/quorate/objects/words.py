@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from contextlib import suppress
 from decimal import Decimal
 from enum import Enum
-from itertools import repeat
-from typing import Any, Final
+from typing import Any, Final, Literal
+
+import msgspec
 
 from quorate.objects import calls
 from quorate.objects.methods import Method
 from quorate.objects.values import codec
 from quorate.objects.values.hints import (
     ANY,
+    Choice,
     Collection,
     Constrained,
     Dictionary,
@@ -24,6 +27,7 @@ from quorate.objects.values.hints import (
     Type,
     type_of,
 )
+from quorate.objects.values.records import is_model
 from quorate.objects.values.scopes import Scope
 
 WORDS: Final = "*words"
@@ -59,12 +63,12 @@ def _convert(declared: Type, text: str, value: Any) -> Any:
 
 
 def _from_json(declared: Type, value: Any) -> Any:
-    """Supply what JSON has no notation for: floats beside decimals, bytes, and the members of enums."""
+    """Convert the numbers and strings in a JSON value to the declared floats, bytes and enum members."""
     options = _alternatives(declared)
     if type(value) is dict:
-        return dict(zip(value, map(_from_json, _value_types(options, value), value.values()), strict=True))
+        return dict(zip(value, _convert_items(options, value, is_array=False), strict=True))
     if type(value) is list:
-        return list(map(_from_json, _item_types(options, len(value)), value))
+        return _convert_items(options, dict(enumerate(value)), is_array=True)
     hints = [one.hint for one in options]
     if type(value) is Decimal:
         return value if Decimal in hints else float(value)
@@ -82,23 +86,40 @@ def _alternatives(declared: Type) -> list[Type]:
     return [declared]
 
 
-def _value_types(options: list[Type], value: dict[Any, Any]) -> list[Type]:
-    """Raises TypeError for a field that the record lacks, which msgspec would drop."""
-    for one in options:
-        if isinstance(one, Dictionary):
-            return [one.parts[1]] * len(value)
-        if isinstance(one, Record) and value.keys() <= one.fields.keys():
-            return [one.fields[name] for name in value]
-    for one in options:
-        if isinstance(one, Record):
-            raise TypeError(f"{one.name} has only these fields: {', '.join(one.fields)}")
-    return [ANY] * len(value)
+def _convert_items(options: list[Type], items: dict[Any, Any], *, is_array: bool) -> list[Any]:
+    """The values of a JSON object, or the items of an array by their indexes. Raises TypeError for a field that the
+    record lacks, which msgspec would drop."""
+    candidates = [types for one in options if (types := _item_types(one, items, is_array)).keys() >= items.keys()]
+    if not candidates:
+        for record in (one for one in options if isinstance(one, Record)):
+            raise TypeError(f"{record.name} has only these fields: {', '.join(_json_fields(record))}")
+
+    def wrong_tags(types: dict[Any, Type]) -> int:
+        return sum(isinstance(types[key], Choice) and not types[key].fits(item) for key, item in items.items())
+
+    chosen = min(candidates, key=wrong_tags, default={})
+    return [_from_json(chosen.get(key, ANY), item) for key, item in items.items()]
 
 
-def _item_types(options: list[Type], count: int) -> list[Type]:
-    for one in options:
-        if type(one) is Collection:
-            return [one.parts[0]] * count
-        if isinstance(one, Row | Record):  # a named tuple is a record
-            return [*(one.parts if isinstance(one, Row) else one.fields.values()), *repeat(ANY, count)]
-    return [ANY] * count
+def _item_types(declared: Type, keys: Iterable[Any], is_array: bool) -> dict[Any, Type]:
+    """The types of the items that *declared* accepts, by key or index."""
+    if type(declared) is (Collection if is_array else Dictionary):
+        return dict.fromkeys(keys, declared.parts[-1])
+    if isinstance(declared, Row) and is_array:
+        return dict(enumerate(declared.parts))
+    if not isinstance(declared, Record):
+        return {}
+    fields = _json_fields(declared)
+    if is_array:
+        return dict(enumerate(fields.values()))
+    has_extras = is_model(declared.cls) and declared.cls.model_config.get("extra") == "allow"
+    return dict.fromkeys(keys, ANY) | fields if has_extras else fields
+
+
+def _json_fields(record: Record) -> dict[str, Type]:
+    """A msgspec struct may rename its fields, and may have a tag before them."""
+    if not issubclass(record.cls, msgspec.Struct):
+        return record.fields
+    config = record.cls.__struct_config__
+    tag = {} if config.tag is None else {config.tag_field: type_of(Literal[config.tag])}
+    return tag | dict(zip(record.cls.__struct_encode_fields__, record.fields.values(), strict=True))
