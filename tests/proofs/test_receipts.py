@@ -3,7 +3,7 @@
 import json
 import tomllib
 from base64 import b64decode, b64encode
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -208,9 +208,9 @@ def test_python_reads_a_shown_value_back():
             return random.choice(LEAVES)
         items = [value(random.randrange(depth)) for _ in range(random.randrange(3))]
         pairs = dict(zip(random.sample(LEAVES, 2), items, strict=False))
-        return random.choice(
-            [items, tuple(items), deque(items), pairs, Counter(pairs), set(pairs), Buy(items), Sell(items)]
-        )
+        sequences = items, tuple(items), deque(items), deque(items, 5)
+        mappings = pairs, Counter(pairs), defaultdict(list, pairs), defaultdict(None, pairs)
+        return random.choice([*sequences, *mappings, set(pairs), Buy(items), Sell(items)])
 
     random = Random(0)
     for given in (value(3) for _ in range(300)):

@@ -6,6 +6,7 @@ Values are shown whole and in Python's notation, since an auditor has to tell `B
 from __future__ import annotations
 
 import re
+from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping, MutableSequence, Set
 from typing import Any, Final
 
@@ -100,6 +101,10 @@ class _Printer:
             text = self._items((value.start, value.stop, value.step))
         else:
             return self._count(_scalar(value))
+        if isinstance(value, deque) and value.maxlen is not None:
+            text += f", maxlen={value.maxlen}"
+        elif isinstance(value, defaultdict):
+            text = f"{getattr(value.default_factory, '__name__', None)}, {text}"
         name = self._count(kind.__name__)
         return text if kind in (dict, list, tuple) else f"{name}({text})"
 
