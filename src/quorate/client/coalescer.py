@@ -311,7 +311,7 @@ class Coalescer:
 
     def _begin(self, lane: _Lane, now: int) -> None:
         """Send the request that carries a lane's operations."""
-        # A lent request is encoded and hashed again if it is taken back, which a large one often is, being slow.
+        # Large requests bypass the native sender: they are often retransmitted, and Python would encode them again.
         is_large = len(lane.carried[0].operation) >= _LARGE_BYTES
         loan = None if self.launch is None or is_large else lane.session.lend(now)
         if self.launch is None or loan is None:

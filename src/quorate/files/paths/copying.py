@@ -20,7 +20,7 @@ from quorate.files.paths.streams import TIDYING_SECONDS
 _FILES_AT_ONCE: Final = 8
 """A small file is one call, and calls that wait together are ordered together."""
 _SIGNAL_POLL_SECONDS: Final = 0.1
-"""A signal interrupts no wait if it reaches another thread, or comes just before the wait begins."""
+"""Timeout of one wait. Without it, a signal that another thread receives would stay unhandled until a copy ends."""
 NO_ROOM: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 
 
