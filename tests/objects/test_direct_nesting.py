@@ -70,6 +70,7 @@ class Copied:
 
 def store_of(hint, make):
     """A class that keeps, takes, returns and raises values of one annotation."""
+    default = make()
 
     class Store:
         field: hint | None = None
@@ -78,7 +79,7 @@ def store_of(hint, make):
         def argument(self, value: hint) -> None:
             pass
 
-        def default(self, value: Any = make()) -> None:
+        def default_argument(self, value: Any = default) -> None:
             pass
 
         def set_field(self) -> None:
@@ -101,7 +102,7 @@ def store_of(hint, make):
 
 
 @pytest.mark.parametrize(
-    "method", ["argument", "default", "set_field", "set_entry", "get_entry", "result", "exception"]
+    "method", ["argument", "default_argument", "set_field", "set_entry", "get_entry", "result", "exception"]
 )
 @pytest.mark.parametrize(
     ("hint", "make"),

@@ -128,7 +128,7 @@ SAMPLES = {
     OpenModel: [OpenModel(), OpenModel(note="extra")],
     Pair: [Pair(1, Colour.RED), Pair(2, Colour.BLUE), Pair(1, None), (1, Colour.RED)],
     Entry: [{"price": Decimal(1), "tags": []}, {"tags": [], "price": Decimal(1)}, {"price": Decimal(1)}],
-    Any: [None, 1, "a", 0.5, [1], {"a": None}, {"a": [{1: [], True: {}}]}, [[1]] * 2, [(1,)], {0.5: [Decimal(1)]}],
+    Any: [None, 1, "a", 0.5, [1], {"a": None}, {"a": [{2: [], True: {}}]}, [[1]] * 2, [(1,)], {0.5: [Decimal(1)]}],
     CHOICE: ["b", 1, True, 1.0, "c", Colour.RED],
 }
 ANYTHING = [None, [], {}, (), *(one for each in SAMPLES.values() for one in each)]
@@ -160,8 +160,8 @@ def annotation(random, depth=2):
             (frozenset[key], lambda: frozenset(keys())),
             (Sequence[hint], lambda: random.choice([list, list, tuple])(make() for _ in keys())),
             (Mapping[key, hint], lambda: {one: make() for one in keys()}),
-            (hint | other, lambda: random.choice([make, make_other])()),
-            (list[hint] | list[other], lambda: [random.choice([make, make_other])() for _ in keys()]),
+            (hint | other, lambda: random.choice([make(), make_other()])),
+            (list[hint] | list[other], lambda: [random.choice([make(), make_other()]) for _ in keys()]),
             (hint | None, lambda: random.choice([None, make()])),
         ]
     )

@@ -397,7 +397,7 @@ def _dictionary(key: _Converter, item: _Converter) -> _Converter:
 
 
 def _fields(fields: dict[str, _Converter], *, has_schema: bool = False, is_mutable: bool = False) -> _Converter:
-    """For a dictionary with exactly these keys, in this order. It *is_mutable* if it is a value of its own."""
+    """For a dictionary with exactly these keys, in this order. *is_mutable*: it is a stored value, a `TypedDict`."""
     names = tuple(fields)
     to_lower = [(name, one.atoms, one.lower) for name, one in fields.items()]
     to_lift = [(name, one.atoms, one.lift) for name, one in fields.items() if not has_schema or one.schema is Any]
