@@ -13,9 +13,10 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import cache
-from typing import Any, Final, TypeVar
+from functools import cache, wraps
+from typing import Any, Final, ParamSpec, TypeVar
 
+_Parameters = ParamSpec("_Parameters")
 _Result = TypeVar("_Result")
 
 NESTED_CALLS: Final = 1000
@@ -42,6 +43,25 @@ def call_nested(function: Callable[..., _Result], /, *arguments: Any, **named: A
         return function(*arguments, **named)
     finally:
         sys.setrecursionlimit(before)
+
+
+def with_equal_nesting(function: Callable[_Parameters, _Result]) -> Callable[_Parameters, _Result]:
+    """Decorate a function that can run user code, so that it starts with `call_nested`. If that code re-enters the
+    function, the limit is not set again: endless recursion must still raise RecursionError."""
+    is_running = False
+
+    @wraps(function)
+    def call(*arguments: _Parameters.args, **named: _Parameters.kwargs) -> _Result:
+        nonlocal is_running
+        if is_running:
+            return function(*arguments, **named)
+        is_running = True
+        try:
+            return call_nested(function, *arguments, **named)
+        finally:
+            is_running = False
+
+    return call
 
 
 def _present_depth() -> int:

@@ -10,7 +10,7 @@ import pytest
 import quorate
 from quorate.core.ports import Context
 from quorate.nesting import call_nested
-from quorate.objects.calls import WITH_TYPES, Call, encode_plain
+from quorate.objects.calls import WITH_TYPES, Call, RaisedWithTypes, decode_answer, encode_plain
 from quorate.objects.checks.module_values import ModuleValues
 from quorate.objects.classes import kind_of
 from quorate.objects.values import codec
@@ -19,6 +19,7 @@ from support.needs import needs_native
 
 pytestmark = needs_native
 LIMITS = set()
+RETURNED_NONE = b"\x92\x02\x91\xc0"
 
 
 def note_limit(depth=0):
@@ -122,8 +123,28 @@ def test_guard_5_hooks_of_values_have_one_recursion_limit(hint, make, method, mo
 
     def run(path):
         service, repeated = ObjectsService({kind.name: kind}), operation(method)
-        assert service.execute(operation("set_entry"), context) == b"\x92\x02\x91\xc0"
+        assert service.execute(operation("set_entry"), context) == RETURNED_NONE
         LIMITS.clear()
         return [call_nested(getattr(service, path), repeated, context) for _ in range(2)], set(LIMITS)
 
     assert run("execute") == run("go_on")
+
+
+class Reopening(msgspec.Struct):
+    def __post_init__(self):
+        quorate.open_object(Cycle, "a")
+
+
+@quorate.replicated
+class Cycle:
+    field: Reopening | None = None
+
+    def fill(self) -> None:
+        self.field = Reopening()
+
+
+def test_a_hook_that_opens_its_own_object_does_not_recurse_without_end():
+    service, context = ObjectsService({"Cycle": kind_of(Cycle)}), Context(b"c" * 32, 1, b"", 1)
+    fill = encode_plain([WITH_TYPES, Call("Cycle", "a", "fill", msgspec.Raw(b"\x80"))])
+    assert service.execute(fill, context) == RETURNED_NONE
+    assert isinstance(decode_answer(service.execute(fill, context)), RaisedWithTypes)

@@ -287,8 +287,8 @@ def test_a_change_of_the_decimal_context_between_requests_is_blamed_on_no_call()
             assert msgspec.msgpack.decode(answer) == [2, [number]]
 
 
-@pytest.mark.parametrize("kind", ["Ordinary", "Large"])
-@pytest.mark.parametrize("prefixes", [(), (b"Ordinary/", b"Large/")])
+@pytest.mark.parametrize("kind", ["Ordinary", "Large", "Varied"])
+@pytest.mark.parametrize("prefixes", [(), (b"Ordinary/", b"Large/", b"Varied/")])
 def test_an_ordinary_class_takes_it(kind, prefixes):
     service, context = new_service(), Context(b"c" * 32, 1, b"", 1, prefixes)
     service.execute(operation(kind, "note", 1), context)

@@ -1,5 +1,5 @@
 //! How the fields, arguments and result of a method are read and written. `int`, `str` and `bytes` are handled here, and
-//! other types by the typed codecs in Python.
+//! other types by the codecs in Python.
 
 use std::sync::atomic::AtomicBool;
 
@@ -47,7 +47,7 @@ impl Plan {
     pub fn read_fields(&self, row: &[u8], into: &Bound<'_, PyDict>) -> Option<()> {
         let (py, written) = (into.py(), row.strip_prefix(self.header.as_slice())?);
         let Some(fields) = &self.simple_fields else {
-            return into.update(read_typed(py, &self.read_fields, written)?.as_mapping()).ok();
+            return into.update(read_in_python(py, &self.read_fields, written)?.as_mapping()).ok();
         };
         let mut reader = Reader::new(written);
         if reader.short_map()? != fields.len() {
@@ -87,7 +87,7 @@ impl Plan {
     /// Appends what `function` takes after the object. None: the arguments are unusual, or not all there.
     pub fn read_arguments<'py>(&self, py: Python<'py>, written: &[u8], into: &mut Vec<Object<'py>>) -> Option<()> {
         let Some(parameters) = &self.simple_parameters else {
-            into.push(read_typed(py, &self.read_arguments, written)?.into_any());
+            into.push(read_in_python(py, &self.read_arguments, written)?.into_any());
             return Some(());
         };
         let mut reader = Reader::new(written);
@@ -119,7 +119,7 @@ fn read_simple<'py>(py: Python<'py>, reader: &mut Reader<'_>, kind: &Py<PyAny>) 
     plain_in_python(py, reader.plain()?).ok().filter(|value| value.get_type().is(kind))
 }
 
-/// Values by name, from `TypedCodec.read`. None: it does not handle them.
-fn read_typed<'py>(py: Python<'py>, read: &Py<PyAny>, written: &[u8]) -> Option<Bound<'py, PyDict>> {
+/// Values by name. None: they need `objects.execution`.
+fn read_in_python<'py>(py: Python<'py>, read: &Py<PyAny>, written: &[u8]) -> Option<Bound<'py, PyDict>> {
     read.bind(py).call1((try_bytes(py, written).ok()?,)).ok()?.cast_into().ok()
 }

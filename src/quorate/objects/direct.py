@@ -3,8 +3,8 @@
 It gives the same answers, rows and charges as `objects.execution`. If anything unusual happens, it drops what it has
 done, and `objects.execution` executes the operation.
 
-User code must have the same recursion limit on both paths (GUARD-5). So fields and arguments use only the typed codecs,
-which run none, and each step that can run some starts with a `call_nested` that both paths share.
+User code must have the same recursion limit on both paths (GUARD-5). The typed codecs run none. Any other step that can
+run some has to be a function that both paths share, and that sets the limit (`quorate.nesting`).
 """
 
 from __future__ import annotations
@@ -13,8 +13,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple, NoReturn
 
+from msgspec import Raw
+
 from quorate.core.ports import Context
 from quorate.nesting import call_nested
+from quorate.objects.arguments import read_arguments
 from quorate.objects.calls import Call
 from quorate.objects.checks.class_values import Baseline
 from quorate.objects.evolution.outdated import as_one_call
@@ -28,10 +31,12 @@ from quorate.objects.stored import StoredClass
 from quorate.objects.surroundings import Surroundings
 from quorate.objects.values.codec import Owners
 from quorate.objects.values.hints import SIMPLE, are_simple
+from quorate.objects.values.typed import UNHANDLED, TypedCodec
 
 
 class Plan(NamedTuple):
-    """How the native extension calls one method."""
+    """How the native extension calls one method. If reading or writing its fields or arguments returns None or raises,
+    the call needs `objects.execution`."""
 
     cls: type
     prefix: str
@@ -115,10 +120,12 @@ def begin_request(served: Served, context: Context, token_floor: Callable[[], in
     )
 
 
-def plans_of(served: Served) -> dict[str, dict[str, Plan]]:
+def plans_of(served: Served, state_format: int) -> dict[str, dict[str, Plan]]:
     """By the names of their classes and their own, the methods that can be called directly."""
     return {
-        stored.kind.name: {name: _plan(served, stored, method) for name, method in stored.kind.methods.items()}
+        stored.kind.name: {
+            name: _plan(served, stored, method, state_format) for name, method in stored.kind.methods.items()
+        }
         for stored in served.classes.values()
         if served.is_the_only_one(stored) and _is_ordinary(stored)
     }
@@ -139,7 +146,7 @@ def _is_ordinary(stored: StoredClass) -> bool:
     return not (issubclass(kind.cls, Queued) or kind.cached_methods or kind.problem or kind.unsorted_loop)
 
 
-def _plan(served: Served, stored: StoredClass, method: Method) -> Plan:
+def _plan(served: Served, stored: StoredClass, method: Method, state_format: int) -> Plan:
     kind, parameters = stored.kind, _simple_parameters(method)
     is_simple = kind.has_simple_fields
     arguments, result = stored.codecs_of(method)
@@ -149,11 +156,11 @@ def _plan(served: Served, stored: StoredClass, method: Method) -> Plan:
         prefix=f"{stored.name}/",
         header=stored.header,
         simple_fields=[(name, one.hint) for name, one in kind.types.items()] if is_simple else None,
-        read_fields=stored.typed_fields.read,
+        read_fields=partial(_read_fields, stored, method.only_reads),
         write_fields=partial(_write_fields, stored, method.only_reads),
         attach=partial(Entries, stored) if kind.containers else None,
         simple_parameters=parameters,
-        read_arguments=arguments.read,
+        read_arguments=partial(_read_arguments, stored, method, arguments, state_format),
         function=partial(as_one_call, function) if kind.containers else function,  # an entry may be outdated
         write_result=partial(
             method.write_result, write=served.write_for_any_client if stored.is_neutral else result.write_any
@@ -173,10 +180,27 @@ def _simple_parameters(method: Method) -> list[tuple[str, type, Any]] | None:
     return [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]
 
 
+def _read_arguments(stored: StoredClass, method: Method, typed: TypedCodec, state_format: int, written: bytes) -> Any:
+    if (bound := typed.read(written)) is not UNHANDLED:
+        return bound
+    return None if stored.is_lenient else read_arguments(stored, method, Raw(written), state_format)[0]
+
+
+def _read_fields(stored: StoredClass, only_reads: bool, written: bytes) -> Any:
+    if (values := stored.typed_fields.read(written)) is not UNHANDLED:
+        return values
+    if stored.is_lenient:
+        return None
+    values = stored.read(row := stored.header + written).values
+    if tuple(values) != stored.kind.fields or any(values[name] is not None for name in stored.kind.containers):
+        return None
+    # The extension compares with the row to see whether a read has changed the object.
+    return None if only_reads and stored.write(values, {}, None) != row else values
+
+
 def _write_fields(
     stored: StoredClass, only_reads: bool, fields: dict[str, Any], entries: Entries | None
 ) -> bytes | None:
-    """None, or any exception: the call needs `objects.execution`."""
     owners = Owners()
     if entries is not None:
         if any(fields[name] is not container for name, container in entries.containers.items()):
@@ -188,6 +212,8 @@ def _write_fields(
             return None
         fields = fields | dict.fromkeys(entries.containers)
     written = stored.typed_fields.write(fields, owners)
+    if written is None and tuple(fields) == stored.kind.fields:
+        written = stored.write(dict(fields), {}, owners).removeprefix(stored.header)
     if stored.kind.module_values:
         stored.kind.module_values.refuse_changes(owners)
     return written

@@ -17,6 +17,7 @@ import msgspec
 from quorate import features
 from quorate.core.ports import Context
 from quorate.objects import calls, timers
+from quorate.objects.arguments import read_arguments
 from quorate.objects.calls import Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
 from quorate.objects.descriptors import unreadable
@@ -25,7 +26,7 @@ from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outd
 from quorate.objects.evolution.upgrade import migrate
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.inspection import CLASSES, OF_NO_CLASS, READ_CATALOGUE, SHOW, list_classes, show_object
-from quorate.objects.lock_queues import QUEUE, TICKET, WAIT, QueueRow, has_queue, is_disposable, is_ticket
+from quorate.objects.lock_queues import QUEUE, WAIT, QueueRow, has_queue, is_disposable
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
 from quorate.objects.rows import ChangedRows, Rows, next_number
@@ -33,9 +34,7 @@ from quorate.objects.served import Served
 from quorate.objects.stored import Fields, Loaded, StoredClass, shapes_in
 from quorate.objects.timers import Timer, arguments_of, method_named
 from quorate.objects.values import codec
-from quorate.objects.values.hints import ANY
 from quorate.objects.values.typed import NO_CODECS, UNHANDLED
-from quorate.objects.words import WORDS, bind_words
 
 _LIVES: Final = b"\0lives"
 _TOKEN: Final = b"\0token\0"
@@ -119,7 +118,7 @@ class Execution:
         self._only_reads = False
         self._hidden: ExitStack | None = None
         """While a method runs that only reads: the fields that it may not look at."""
-        self._tickets: dict[bytes, int] = {}
+        self._tickets: dict[bytes, int | None] = {}
         """The ticket of the present call, if it has one, by the key of its object."""
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
         self.reply_bytes_max: Final = service.reply_bytes_max
@@ -151,31 +150,15 @@ class Execution:
         self._tickets = {}
         arguments, result = stored.codecs_of(method) if has_types else NO_CODECS
         if (bound := arguments.read(call.arguments)) is UNHANDLED:
-            bound = self._read_arguments(stored, method, call, has_types)
+            state_format = self._context.state_format
+            bound, ticket = read_arguments(stored, method, call.arguments, state_format, has_types=has_types)
+            self._tickets[stored.key_of(call.name)] = ticket
         write: Callable[[Any], bytes] = result.write_any if has_types else calls.encode
         if call.method in EVERY or method is SHOW:
             return write(self._call_of_every_class(stored, call, bound, has_types))
         if stored.is_neutral and has_types:
             write = self._served.write_for_any_client
         return as_one_call(self._run, stored, call.name, method, bound, write)
-
-    def _read_arguments(self, stored: StoredClass, method: Method, call: Call, has_types: bool) -> Any:
-        problem = ""
-        if has_types:
-            bound, problem = codec.read_arguments(call.arguments, stored.scope, is_strict=stored.is_strict)
-            if type(bound) is dict and WORDS in bound and self._context.state_format >= features.OBJECT_INSPECTION:
-                written = bind_words(method, bound[WORDS], stored.scope)
-                bound, problem = codec.read_arguments(written, stored.scope, is_strict=stored.is_strict)
-        else:
-            bound = method.read_arguments_format_2(call.arguments, stored.history.signatures.get(call.method, ()))
-        if self._has_queue(stored) and type(bound) is dict and is_ticket(bound.get(TICKET)):
-            self._tickets[stored.key_of(call.name)] = bound.pop(TICKET)
-        method.check(bound)
-        if problem and stored.is_strict:
-            raise TypeError(f"{method.title}: {problem}: does the client use another version of that class?")
-        if stored.is_lenient:
-            bound = {name: method.types.get(name, ANY).adapt(value) for name, value in bound.items()}
-        return bound
 
     def _call_of_every_class(self, stored: StoredClass, call: Call, bound: dict[str, Any], has_types: bool) -> Any:
         if call.method == NAMES:

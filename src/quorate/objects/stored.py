@@ -20,7 +20,7 @@ import msgspec
 
 from quorate import features
 from quorate.errors import NotReady
-from quorate.nesting import call_nested
+from quorate.nesting import call_nested, with_equal_nesting
 from quorate.objects.checks.floats import warn_of_floats
 from quorate.objects.classes import Kind, no_field
 from quorate.objects.containers import Log, Map
@@ -318,6 +318,7 @@ class StoredClass:
             return value
         return declared.adapt(value, strictly=Strictly.unless(self.is_lenient))
 
+    @with_equal_nesting
     def read(self, row: bytes, mutables: list[Any] | None = None) -> Fields:
         """The fields of a row. One whose annotation has changed is converted, if that is possible. *mutables* is for
         a migration, whose row has gone through the versions before it already."""
@@ -379,6 +380,7 @@ class StoredClass:
             )
         return old
 
+    @with_equal_nesting
     def write(self, values: dict[str, Any], lost: dict[str, tuple[int, Any]], owners: codec.Owners | None) -> bytes:
         """The row of an object. Raises TypeError if a field cannot be stored, or is not what the class declares."""
         title, types, header = self.kind.cls.__name__, self.kind.types, self.header

@@ -370,7 +370,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             self.table.tracker.change(EVERYTHING)
         served = self._served[1] if self._served is not None and state_format >= features.TYPED_CLASSES else None
         if self._native is not None:
-            self._native.learn({} if served is None else plans_of(served))
+            self._native.learn({} if served is None else plans_of(served, state_format))
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
         """Answer an operation that only reads at once. None: it has to be ordered."""

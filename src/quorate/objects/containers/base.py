@@ -13,7 +13,7 @@ from typing import Any, Final, Self
 
 import msgspec
 
-from quorate.nesting import call_nested
+from quorate.nesting import with_equal_nesting
 from quorate.objects.checks.floats import warn_of_floats
 from quorate.objects.evolution.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
@@ -174,8 +174,9 @@ class Container:
         """Write the values that were stored or looked at. With *only_changes*, one that has not changed stays in its
         row, even if an older version wrote that."""
         if self._live:
-            call_nested(self._flush, owners, only_changes)
+            self._flush(owners, only_changes)
 
+    @with_equal_nesting
     def _flush(self, owners: codec.Owners | None, only_changes: bool) -> None:
         contents, stamp = self._contents, self._contents.stamp
         for place, value in self._live.items():

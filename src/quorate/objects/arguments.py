@@ -1,0 +1,40 @@
+"""Reads and checks the arguments of a call with the general codec."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from quorate import features
+from quorate.nesting import with_equal_nesting
+from quorate.objects.lock_queues import TICKET, has_queue, is_ticket
+from quorate.objects.methods import Method
+from quorate.objects.stored import StoredClass
+from quorate.objects.values import codec
+from quorate.objects.values.hints import ANY
+from quorate.objects.words import WORDS, bind_words
+
+
+@with_equal_nesting
+def read_arguments(
+    stored: StoredClass, method: Method, written: msgspec.Raw, state_format: int, *, has_types: bool = True
+) -> tuple[dict[str, Any], int | None]:
+    """The arguments by name, and the caller's ticket if it waits for a lock. Raises TypeError if the method does not
+    take them, or whatever a validator raises."""
+    problem, ticket = "", None
+    if has_types:
+        bound, problem = codec.read_arguments(written, stored.scope, is_strict=stored.is_strict)
+        if type(bound) is dict and WORDS in bound and state_format >= features.OBJECT_INSPECTION:
+            converted = bind_words(method, bound[WORDS], stored.scope)
+            bound, problem = codec.read_arguments(converted, stored.scope, is_strict=stored.is_strict)
+    else:
+        bound = method.read_arguments_format_2(written, stored.history.signatures.get(method.name, ()))
+    if has_queue(stored.kind, state_format) and type(bound) is dict and is_ticket(bound.get(TICKET)):
+        ticket = bound.pop(TICKET)
+    method.check(bound)
+    if problem and stored.is_strict:
+        raise TypeError(f"{method.title}: {problem}: does the client use another version of that class?")
+    if stored.is_lenient:
+        bound = {name: method.types.get(name, ANY).adapt(value) for name, value in bound.items()}
+    return bound, ticket
