@@ -223,11 +223,15 @@ class StoredClass:
         return self.is_lenient or self.is_migrating
 
     @cached_property
+    def _compiler(self) -> typed.Compiler:
+        return typed.Compiler(self.scope)
+
+    @cached_property
     def typed_fields(self) -> typed.TypedCodec:
         """The codec of what follows the `header` in a row."""
         kind = self.kind
         types = {name: type_of(None) if name in kind.containers else kind.types[name] for name in kind.fields}
-        return typed.NO_CODEC if self._may_convert else typed.compile_fields(types, self.scope)
+        return typed.NO_CODEC if self._may_convert else self._compiler.fields(types)
 
     def codecs_of(self, method: Method) -> tuple[typed.TypedCodec, typed.TypedCodec]:
         """The codecs of a method's arguments and result."""
@@ -235,11 +239,8 @@ class StoredClass:
 
     @cached_property
     def _method_codecs(self) -> dict[Method, tuple[typed.TypedCodec, typed.TypedCodec]]:
-        scope, methods = self.scope, () if self._may_convert else self.kind.methods.values()
-        return {
-            one: (typed.compile_arguments(one.types, one.defaults, scope), typed.compile_value(one.returns, scope))
-            for one in methods
-        }
+        compiler, methods = self._compiler, () if self._may_convert else self.kind.methods.values()
+        return {one: (compiler.arguments(one.types, one.defaults), compiler.value(one.returns)) for one in methods}
 
     @cached_property
     def _contents(self) -> dict[str, Contents]:
@@ -253,7 +254,7 @@ class StoredClass:
         converts = self.is_lenient or (is_migrating and bool(self.history.containers_of_format_2))
         contents = Contents(title, key, value, self.scope, self.level, migrate, self.is_lenient, converts, is_migrating)
         stamp, convert = self.conversions.stamp_of(ENTRIES + name, value), partial(self._converted_entry, name, value)
-        compiled = typed.NO_CODEC if self._may_convert else typed.compile_value(value, self.scope)
+        compiled = typed.NO_CODEC if self._may_convert else self._compiler.value(value)
         return replace(contents, is_strict=self.is_strict, own_stamp=stamp, convert=convert, typed=compiled)
 
     def container(

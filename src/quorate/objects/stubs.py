@@ -12,7 +12,7 @@ from quorate.objects.calls import WITH_TYPES, ReturnedWithTypes, encode_plain
 from quorate.objects.methods import Method
 from quorate.objects.values.hints import ANY
 from quorate.objects.values.scopes import Scope
-from quorate.objects.values.typed import UNHANDLED, TypedCodec, compile_fields, compile_value
+from quorate.objects.values.typed import UNHANDLED, Compiler, TypedCodec
 
 _SCALARS: Final = frozenset({type(None), bool, int, str, bytes})
 """No `float`: the codec normalises NaN."""
@@ -35,7 +35,8 @@ class Stub:
 
     @cached_property
     def _codecs(self) -> tuple[TypedCodec, TypedCodec]:
-        return compile_fields(self.method.types, self._scope), compile_value(self.method.returns, self._scope)
+        compiler = Compiler(self._scope)
+        return compiler.fields(self.method.types), compiler.value(self.method.returns)
 
     def write_arguments(self, arguments: tuple[Any, ...], named: dict[str, Any]) -> bytes:
         """The same bytes or error as from `Method.write_arguments`."""

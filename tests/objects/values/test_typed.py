@@ -4,13 +4,14 @@ import struct
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, make_dataclass
 from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 from enum import Enum, IntEnum
+from fractions import Fraction
 from math import nan
 from random import Random
-from typing import Any, Literal, NamedTuple, TypedDict
+from typing import Any, AnyStr, Generic, Literal, NamedTuple, TypedDict
 from unittest.mock import patch
 from uuid import UUID
 
@@ -120,7 +121,8 @@ SAMPLES = {
     Item: [Item(), Item(Decimal(2), ["a"]), Item("free"), Gift(), WITH_EXTRA, Item(tags=WITH_EXTRA.tags)],
     Point: [Point(1, None), Point(0.5, Colour.RED)],
     Checked: [Checked(1)],
-    Tree: [Tree([Tree([])])],
+    Tree: [Tree([]), Tree([Tree([])])],
+    Fraction: [Fraction(1, 3), 1],
     Slotted: [Slotted([]), Slotted(["a"]), Slotted([1])],
     Defined: [Defined(), Defined("free")],
     Struct: [Struct(), Struct(Item()), Struct(1)],
@@ -169,12 +171,12 @@ def annotation(random, depth=2):
 
 @pytest.mark.parametrize("seed", range(4))
 def test_a_typed_codec_agrees_with_the_general_one(seed):
-    random, writes, reads = Random(seed), 0, 0
+    random, compiler, writes, reads = Random(seed), typed.Compiler(SCOPE), 0, 0
     for _ in range(500):
         hint, make = annotation(random)
         declared = type_of(hint)
         types = {"a": declared, "b": declared}
-        fields, arguments = typed.compile_fields(types, SCOPE), typed.compile_arguments(types, {}, SCOPE)
+        fields, arguments = compiler.fields(types), compiler.arguments(types, {})
         for _ in range(5):
             values, owners, expected_owners = {"a": make(), "b": make()}, codec.Owners(), codec.Owners()
             expected = codec.write(values, SCOPE, expected_owners)
@@ -212,12 +214,30 @@ def test_a_typed_codec_agrees_with_the_general_one(seed):
         (dict[Literal["a"], Sequence[int]], {"a": [1]}),
         (dict[tuple[str, date], int], {("a", date(2030, 1, 2)): 1}),
         (list[Item | Point], [Point(1, None), Item()]),
-        *((cls, SAMPLES[cls][0]) for cls in (Slotted, Defined, Struct, Model, Pair, Entry)),
+        *((cls, SAMPLES[cls][0]) for cls in (Slotted, Defined, Struct, Model, Pair, Entry, Tree)),
+        (tuple[Fraction | None, list[Fraction]], (None, [])),
     ],
 )
 def test_common_annotations_have_a_typed_codec(hint, value):
-    compiled = typed.compile_value(type_of(hint), SCOPE)
+    compiled = typed.Compiler(SCOPE).value(type_of(hint))
     assert repr(compiled.read(compiled.write(value))) == repr(value)
+
+
+@dataclass
+class Node(Generic[AnyStr]):
+    left: "Node[AnyStr] | None"
+    right: "Node[AnyStr] | None"
+
+
+def test_a_record_is_compiled_once_however_many_paths_lead_to_it():
+    records = [Node[str]]
+    for level in range(4):
+        records.append(make_dataclass(f"Level{level}", [(name, records[-1] | None) for name in "abcdef"]))
+    compiler = typed.Compiler(Scope([Node, *records[1:]]))
+    with patch.object(typed, "_plain_record", wraps=typed._plain_record) as compile_record:
+        for _ in range(2):
+            compiler.value(type_of(records[-1] | None))
+    assert compile_record.call_count == 4 + 6  # a generic record is a new type in each annotation
 
 
 @quorate.replicated

@@ -43,7 +43,7 @@ from quorate.objects.values.scopes import Scope
 UNHANDLED: Final[Any] = object()
 """The result of `TypedCodec.read` for bytes that need the general codec."""
 _DEPTH_MAX: Final = 12
-"""Far below the general codec's limit. It also ends the compilation of a recursive record."""
+"""Maximum nesting of an annotation, and of the values under `Any`. It is far below the general codec's limit."""
 _FLAT_FORMS: Final = (Decimal, UUID, date, time, datetime, timedelta)
 _FAILURES: Final = (msgspec.DecodeError, ValueError, TypeError, LookupError, ArithmeticError, RecursionError)
 
@@ -64,7 +64,7 @@ if native.is_used:
 
 
 class _Unsupported(ValueError):
-    """An annotation or a value needs the general codec."""
+    """A value needs the general codec."""
 
 
 def _unsupported(*_: Any) -> NoReturn:
@@ -92,16 +92,20 @@ class _Converter(msgspec.Struct, frozen=True):
         return [one if type(one) in atoms else self.lift(one) for one in nodes]
 
 
-class TypedCodec:
-    """Reads and writes the values of one annotation. Without a converter it handles none."""
+_NOTHING: Final = _Converter()
+"""For an annotation whose values all need the general codec."""
 
-    def __init__(self, converter: _Converter | None = None, decode: Callable[[Any], Any] = _decode) -> None:
+
+class TypedCodec:
+    """Reads and writes the values of one annotation."""
+
+    def __init__(self, converter: _Converter = _NOTHING, decode: Callable[[Any], Any] = _decode) -> None:
         self._converter: Final = converter
         self._decode: Final = decode
 
     def read(self, written: bytes | msgspec.Raw) -> Any:
         """The value, which fits the annotation, or UNHANDLED."""
-        if (converter := self._converter) is None:
+        if (converter := self._converter) is _NOTHING:
             return UNHANDLED
         try:
             node = self._decode(written)
@@ -111,7 +115,7 @@ class TypedCodec:
 
     def write(self, value: Any, owners: Owners | None = None, title: str = "") -> bytes | None:
         """`codec.write` for a value that fits the annotation. None: it is not handled, and *owners* is unchanged."""
-        if (converter := self._converter) is None:
+        if (converter := self._converter) is _NOTHING:
             return None
         mutables: _Mutables = {}
         try:
@@ -133,57 +137,58 @@ NO_CODEC: Final = TypedCodec()
 NO_CODECS: Final = NO_CODEC, NO_CODEC
 
 
-def compile_value(declared: Type, scope: Scope) -> TypedCodec:
-    """The codec of a result, or of a container's entries."""
-    try:
-        return TypedCodec(_Compiler(scope).compile(declared))
-    except _Unsupported:
-        return NO_CODEC
+class Compiler:
+    """Compiles the codecs of annotations whose classes are in *scope*."""
+
+    def __init__(self, scope: Scope) -> None:
+        self._values: Final = _Converters(scope, is_for_arguments=False)
+        self._arguments: Final = _Converters(scope, is_for_arguments=True)
+
+    def value(self, declared: Type) -> TypedCodec:
+        """The codec of a result, or of a container's entries."""
+        return TypedCodec(self._values.of(declared))
+
+    def fields(self, types: Mapping[str, Type]) -> TypedCodec:
+        """The codec of an object's fields. Msgspec skips unknown fields, so a reader must check their number first."""
+        fields = self._values.of_all(types)
+        schema = cast(Any, TypedDict)("Fields", {name: one.schema for name, one in fields.items()})
+        return TypedCodec(_fields(fields, has_schema=True), msgspec.msgpack.Decoder(schema).decode)
+
+    def arguments(self, types: Mapping[str, Type], defaults: Mapping[str, Any]) -> TypedCodec:
+        """The codec that reads a method's arguments by name."""
+        parameters, required = self._arguments.of_all(types), types.keys() - defaults.keys()
+
+        def lift(node: Any) -> Any:
+            if type(node) is not dict or not node.keys() >= required:
+                raise _Unsupported
+            for name, part in node.items():
+                if type(part) not in parameters[name].atoms:
+                    node[name] = parameters[name].lift(part)
+            return node
+
+        return TypedCodec(_Converter(lift=lift))
 
 
-def compile_fields(types: Mapping[str, Type], scope: Scope) -> TypedCodec:
-    """The codec of an object's fields. Msgspec skips unknown fields, so a reader has to check their number first."""
-    try:
-        fields = _Compiler(scope).compile_all(types)
-    except _Unsupported:
-        return NO_CODEC
-    schema = cast(Any, TypedDict)("Fields", {name: one.schema for name, one in fields.items()})
-    return TypedCodec(_fields(fields, has_schema=True), msgspec.msgpack.Decoder(schema).decode)
+class _Converters:
+    """Makes the converters of annotations. They are cached, as a schema can have very many paths to one record."""
 
-
-def compile_arguments(types: Mapping[str, Type], defaults: Mapping[str, Any], scope: Scope) -> TypedCodec:
-    """The codec that reads a method's arguments by name."""
-    try:
-        parameters = _Compiler(scope, is_for_arguments=True).compile_all(types)
-    except _Unsupported:
-        return NO_CODEC
-    required = types.keys() - defaults.keys()
-
-    def lift(node: Any) -> Any:
-        if type(node) is not dict or not node.keys() >= required:
-            raise _Unsupported
-        for name, part in node.items():
-            if type(part) not in parameters[name].atoms:
-                node[name] = parameters[name].lift(part)
-        return node
-
-    return TypedCodec(_Converter(lift=lift))
-
-
-class _Compiler:
-    """Makes the converters of annotations, or raises _Unsupported."""
-
-    def __init__(self, scope: Scope, *, is_for_arguments: bool = False) -> None:
+    def __init__(self, scope: Scope, *, is_for_arguments: bool) -> None:
         self._scope: Final = scope
         self._is_for_arguments: Final = is_for_arguments
+        self._cache: Final[dict[tuple[Type, int], _Converter]] = {}
+        self._enclosing: Final[set[type]] = set()
+        """The records that are being compiled. A recursive reference gets no converter."""
 
-    def compile_all(self, types: Mapping[str, Type], depth: int = 0) -> dict[str, _Converter]:
-        return {name: self.compile(declared, depth) for name, declared in types.items()}
+    def of_all(self, types: Mapping[str, Type], depth: int = 0) -> dict[str, _Converter]:
+        return {name: self.of(declared, depth) for name, declared in types.items()}
 
-    def compile(self, declared: Type, depth: int = 0) -> _Converter:
-        if depth > _DEPTH_MAX:
-            raise _Unsupported
-        parts = [self.compile(part, depth + 1) for part in declared.parts]
+    def of(self, declared: Type, depth: int = 0) -> _Converter:
+        if (declared, depth) not in self._cache:
+            self._cache[declared, depth] = _NOTHING if depth > _DEPTH_MAX else self._make(declared, depth)
+        return self._cache[declared, depth]
+
+    def _make(self, declared: Type, depth: int) -> _Converter:
+        parts = [self.of(part, depth + 1) for part in declared.parts]
         if declared in (ANY, VARIABLE):
             return _JSON
         if type(declared) is Scalar:
@@ -195,22 +200,24 @@ class _Compiler:
         if type(declared) is Row:
             return _form(tuple, parts)
         if isinstance(declared, Collection) and declared.cls in _COLLECTIONS:
-            if issubclass(declared.cls, Mapping | Set) and any(map(_has_own_hash, classes_of(declared.parts[:1]))):
-                raise _Unsupported
-            return _COLLECTIONS[declared.cls](*parts)
-        if type(declared) is Record:
-            return self._record(declared.cls, self.compile_all(declared.fields, depth + 1))
-        raise _Unsupported
+            keys = declared.parts[:1] if issubclass(declared.cls, Mapping | Set) else ()
+            return _NOTHING if any(map(_has_own_hash, classes_of(keys))) else _COLLECTIONS[declared.cls](*parts)
+        if type(declared) is not Record or declared.cls in self._enclosing:
+            return _NOTHING
+        self._enclosing.add(declared.cls)
+        fields = self.of_all(declared.fields, depth + 1)
+        self._enclosing.remove(declared.cls)
+        return self._record(declared.cls, fields)
 
     def _record(self, cls: type, fields: dict[str, _Converter]) -> _Converter:
         if is_typeddict(cls):
             return _fields(fields, is_mutable=True)
         layout = self._layout(cls)
+        if layout is None or layout.base not in (None, tuple):
+            return _NOTHING
         if layout.base is tuple:
             names = _fields({ITEMS: _literal([" ".join(fields)])})
             return _instance(layout, names, _form(tuple, list(fields.values())))
-        if layout.base is not None:
-            raise _Unsupported
         attributes = _fields(fields | _OF_PYDANTIC if is_model(cls) else fields)
         return _plain_record(layout, attributes) if layout.is_plain_record else _instance(layout, attributes)
 
@@ -219,17 +226,15 @@ class _Compiler:
             return _Converter(atoms, schema=cls if cls in (int, str, bool, NoneType) else Any)
         if cls in _FLAT_FORMS:  # the general codec warns of a float for a Decimal
             return _flat_form(cls, atoms - {float})
-        if issubclass(cls, Enum) and not issubclass(cls, Flag):
-            return _enum(self._layout(cls))
-        raise _Unsupported
+        layout = self._layout(cls) if issubclass(cls, Enum) and not issubclass(cls, Flag) else None
+        return _NOTHING if layout is None else _enum(layout)
 
-    def _layout(self, cls: Any) -> Layout:
+    def _layout(self, cls: Any) -> Layout | None:
+        """None: instances of this class need the general codec."""
         layout = layout_of(cls)
         if layout is None or layout.has_hooks or self._scope.find(layout.name, layout.module) is not layout:
-            raise _Unsupported
-        if self._is_for_arguments and layout.validate is not None:
-            raise _Unsupported
-        return layout
+            return None
+        return None if self._is_for_arguments and layout.validate is not None else layout
 
 
 def _note_mutable(value: Any, mutables: _Mutables) -> None:
@@ -271,7 +276,7 @@ def _enum(layout: Layout) -> _Converter:
     for member in members.values():
         parts = layout.take_apart(member)
         if type(member) is not layout.cls or type(parts.base[0]) not in ATOMS:
-            raise _Unsupported
+            return _NOTHING
         nodes[id(member)] = [TAGS[INSTANCE], parts.name, parts.module, False, parts.attributes, *parts.base]
 
     def lift(node: Any) -> Any:
@@ -285,7 +290,7 @@ def _enum(layout: Layout) -> _Converter:
 
 def _union(parts: list[_Converter]) -> _Converter:
     atoms = frozenset[type]().union(*(one.atoms for one in parts))
-    compound = [one for one in parts if one.lower is not _unsupported] or [_Converter()]
+    compound = [one for one in parts if one.lower is not _unsupported] or [_NOTHING]
     return _Converter(atoms, _first_of([one.lower for one in compound]), _first_of([one.lift for one in compound]))
 
 
@@ -398,6 +403,8 @@ def _dictionary(key: _Converter, item: _Converter) -> _Converter:
 
 def _fields(fields: dict[str, _Converter], *, has_schema: bool = False, is_mutable: bool = False) -> _Converter:
     """For a dictionary with exactly these keys, in this order. *is_mutable*: it is a stored value, a `TypedDict`."""
+    if _NOTHING in fields.values():
+        return _NOTHING
     names = tuple(fields)
     to_lower = [(name, one.atoms, one.lower) for name, one in fields.items()]
     to_lift = [(name, one.atoms, one.lift) for name, one in fields.items() if not has_schema or one.schema is Any]
