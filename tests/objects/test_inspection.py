@@ -15,11 +15,12 @@ from quorate.cli.objects import _call, _parse
 from quorate.core.ports import Context
 from quorate.objects import inspection
 from quorate.objects.calls import Returned, decode_answer, decode_calls, encode_plain
+from quorate.objects.classes import kind_of
 from quorate.objects.inspection import CLASSES, SHOW
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_text
 from quorate.objects.values.scopes import Scope
-from quorate.objects.words import WORDS
+from quorate.objects.words import WORDS, bind_words
 
 EXACT = Decimal("1.123456789012345670")
 WHOLE = {"field": None, "cursor": None, "limit": 20}
@@ -217,6 +218,12 @@ class Market:
 )
 def test_records_are_given_in_their_own_json_form(replica_of, word, expected):
     assert send(replica_of(Market), _call("Market", "a", "echo", {WORDS: [_parse(word)]})) == expected
+
+
+def test_an_unknown_field_is_reported_for_the_record_that_the_tag_names():
+    words = [_parse('order={"type": "Sell", "limit": 2}')]
+    with pytest.raises(TypeError, match="Sell has only these fields: type, amount"):
+        bind_words(kind_of(Market).methods["echo"], words, Scope())
 
 
 def test_values_are_printed_without_their_classes():

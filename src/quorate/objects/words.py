@@ -89,26 +89,28 @@ def _alternatives(declared: Type) -> list[Type]:
 def _convert_items(options: list[Type], items: dict[Any, Any], *, is_array: bool) -> list[Any]:
     """The values of a JSON object, or the items of an array by their indexes. Raises TypeError for a field that the
     record lacks, which msgspec would drop."""
-    candidates = [types for one in options if (types := _item_types(one, items, is_array)).keys() >= items.keys()]
-    if not candidates:
-        for record in (one for one in options if isinstance(one, Record)):
-            raise TypeError(f"{record.name} has only these fields: {', '.join(_json_fields(record))}")
+    candidates = {one: types for one in options if (types := _item_types(one, items, is_array)) is not None}
 
-    def wrong_tags(types: dict[Any, Type]) -> int:
-        return sum(isinstance(types[key], Choice) and not types[key].fits(item) for key, item in items.items())
+    def mismatch(option: Type) -> tuple[int, int]:
+        types = candidates[option]
+        tags = [key for key in items if isinstance(types.get(key), Choice)]
+        return sum(not types[key].fits(items[key]) for key in tags), len(items.keys() - types.keys())
 
-    chosen = min(candidates, key=wrong_tags, default={})
-    return [_from_json(chosen.get(key, ANY), item) for key, item in items.items()]
+    chosen = min(candidates, key=mismatch, default=ANY)
+    types = candidates.get(chosen, {})
+    if isinstance(chosen, Record) and not items.keys() <= types.keys():
+        raise TypeError(f"{chosen.name} has only these fields: {', '.join(_json_fields(chosen))}")
+    return [_from_json(types.get(key, ANY), item) for key, item in items.items()]
 
 
-def _item_types(declared: Type, keys: Iterable[Any], is_array: bool) -> dict[Any, Type]:
-    """The types of the items that *declared* accepts, by key or index."""
+def _item_types(declared: Type, keys: Iterable[Any], is_array: bool) -> dict[Any, Type] | None:
+    """The types of the items that *declared* accepts, by key or index. None: it accepts no such JSON value."""
     if type(declared) is (Collection if is_array else Dictionary):
         return dict.fromkeys(keys, declared.parts[-1])
     if isinstance(declared, Row) and is_array:
         return dict(enumerate(declared.parts))
     if not isinstance(declared, Record):
-        return {}
+        return None
     fields = _json_fields(declared)
     if is_array:
         return dict(enumerate(fields.values()))
