@@ -59,7 +59,7 @@ from quorate.objects.surroundings import has_feature, hash_of, needs_surrounding
 from quorate.objects.values import codec
 from quorate.objects.values.hints import Given, Misfit, Type, are_simple, classes_of, record_of, type_of
 from quorate.objects.values.instances import is_written_out, layout_of, module_of
-from quorate.objects.values.records import annotations_of, class_variables_of, maker_of
+from quorate.objects.values.records import annotations_of, class_variables_of, maker_of, namespace_of
 from quorate.objects.values.scopes import OpenScope, classes_in
 
 _Class = TypeVar("_Class")
@@ -370,7 +370,7 @@ class Kind:
     @cached_property
     def cached_methods(self) -> list[Any]:
         """Those with `functools.cache` or `lru_cache`, also under a property."""
-        members = (member for base in self.cls.__mro__ for member in vars(base).values())
+        members = (member for base in self.cls.__mro__ for member in namespace_of(base).values())
         functions = (member.fget if isinstance(member, property) else member for member in members)
         return [one for one in functions if hasattr(type(one), "cache_clear")]
 

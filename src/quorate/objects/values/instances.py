@@ -28,6 +28,7 @@ from quorate.objects.values.records import (
     is_constant,
     is_frozen,
     is_model,
+    namespace_of,
     private_maker,
 )
 
@@ -98,8 +99,9 @@ class Layout:
         has_identity = base is None and (not is_frozen(cls) or not defines_equality(cls))
         self.is_mutable: Final = has_identity or base not in (None, Enum, *_IMMUTABLE_BASES)
         """Whether it matters that an instance in two places is one."""
-        members = {name: member for one in reversed(cls.__mro__) for name, member in vars(one).items()}
-        own = {name for one in cls.__mro__ if one.__flags__ & _PLAIN_CLASS for name in vars(one)} - _NO_STATE
+        namespaces = [(one, namespace_of(one)) for one in reversed(cls.__mro__)]
+        members = {name: member for _, namespace in namespaces for name, member in namespace.items()}
+        own = {name for one, namespace in namespaces if one.__flags__ & _PLAIN_CLASS for name in namespace} - _NO_STATE
         self.caches: Final = _caches_of(cls, members)
         """What computes each `cached_property`."""
         stored = own - self.caches.keys()

@@ -74,6 +74,11 @@ def _maker(default: Any) -> Callable[[], Any] | None:
     return default.factory if type(default).__name__ == "Factory" else partial(deepcopy, default)
 
 
+def namespace_of(cls: type) -> dict[str, Any]:
+    """A snapshot of `vars(cls)`, to iterate over. Another thread may add to a class: its first `copy` does."""
+    return vars(cls).copy()
+
+
 def annotations_of(cls: type) -> dict[str, Any]:
     """The annotations in the body of a class. They may name classes that are declared below it."""
     if sys.version_info >= (3, 14):  # they are evaluated on demand, and are not among the class's `vars`

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import cache
 
 from quorate.objects.values.instances import EXTRA, FIELDS_SET, PRIVATE, Layout, Parts
+from quorate.objects.values.records import namespace_of
 
 
 def has_renamed_field(layout: Layout, parts: Parts) -> bool:
@@ -18,6 +19,6 @@ def has_renamed_field(layout: Layout, parts: Parts) -> bool:
 @cache
 def _names_in_methods(layout: Layout) -> frozenset[str]:
     """A method such as `__post_init__` may set an attribute that is no field."""
-    members = (member for base in layout.cls.__mro__ for member in vars(base).values())
+    members = (member for base in layout.cls.__mro__ for member in namespace_of(base).values())
     codes = [code for member in members if (code := getattr(member, "__code__", None)) is not None]
     return frozenset(name for code in codes for name in (*code.co_names, *code.co_consts) if type(name) is str)

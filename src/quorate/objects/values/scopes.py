@@ -13,6 +13,7 @@ from types import ModuleType
 from typing import Any, Final
 
 from quorate.objects.values.instances import Layout, Parts, defines_equality, generic_origin_of, layout_of, module_of
+from quorate.objects.values.records import namespace_of
 
 _EXACT: Final = " (of another module)"
 """Behind the name of a class: it is found in its own module only."""
@@ -27,7 +28,7 @@ def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[
         if isinstance(value, type) and (not is_imported or value.__module__ == names.get("__name__")):
             yield value
             inside = f"{value.__qualname__}."
-            inner = {name: one for name, one in vars(value).items() if isinstance(one, type)}
+            inner = {name: one for name, one in namespace_of(value).items() if isinstance(one, type)}
             yield from classes_in({name: one for name, one in inner.items() if one.__qualname__.startswith(inside)})
         elif isinstance(value, ModuleType) and not is_imported:
             yield from classes_in(vars(value), is_imported=True)
