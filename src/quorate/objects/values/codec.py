@@ -59,7 +59,7 @@ _decode: Final = msgspec.msgpack.Decoder().decode
 def write(value: Any, scope: Scope | None = None, owners: Owners | None = None, title: str = "") -> bytes:
     """The bytes of a value. Raises TypeError if it cannot be written, or if *scope* would not find a class again. With
     *owners* it is stored, and is also refused if it would then behave otherwise."""
-    if type(value) in _ALWAYS_FIT or (type(value) is str and value.isascii()):
+    if type(value) in _ALWAYS_FIT or (type(value) is str and value.isascii()) or (type(value) is int and _fits(value)):
         return encode(value)
     written, writer = _write(value, scope, DEPTH_MAX)
     if owners is not None and writer.mutables:
