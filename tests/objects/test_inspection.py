@@ -7,7 +7,6 @@ from enum import Enum
 from typing import Any
 
 import msgspec
-import pydantic
 import pytest
 
 import quorate
@@ -185,10 +184,6 @@ class Ask(msgspec.Struct, tag=2, array_like=True):
     amount: Decimal
 
 
-class Profile(pydantic.BaseModel, extra="allow"):
-    credit: Decimal
-
-
 @quorate.replicated
 class Market:
     def echo(
@@ -196,9 +191,8 @@ class Market:
         order: Buy | Sell | None = None,
         quote: Quote | None = None,
         offer: Bid | Ask | None = None,
-        profile: Profile | None = None,
     ) -> str:
-        return repr(order or quote or offer or profile)
+        return repr(order or quote or offer)
 
 
 @pytest.mark.parametrize(
@@ -213,11 +207,23 @@ class Market:
         ("offer=[1, 1.5]", repr(Bid(1.5))),
         (f"offer=[2, {EXACT}]", repr(Ask(EXACT))),
         ("offer=[1, 1.5, 3]", "TypeError"),
-        (f'profile={{"credit": {EXACT}, "age": 3}}', repr(Profile(credit=EXACT, age=3))),
     ],
 )
 def test_records_are_given_in_their_own_json_form(replica_of, word, expected):
     assert send(replica_of(Market), _call("Market", "a", "echo", {WORDS: [_parse(word)]})) == expected
+
+
+def test_a_model_takes_the_extras_that_it_allows(replica_of):
+    class Profile(pytest.importorskip("pydantic").BaseModel, extra="allow"):
+        credit: Decimal
+
+    @quorate.replicated
+    class Customer:
+        def echo(self, profile: Profile) -> str:
+            return repr(profile)
+
+    call = _call("Customer", "a", "echo", {WORDS: [_parse(f'{{"credit": {EXACT}, "age": 3}}')]})
+    assert send(replica_of(Customer), call) == repr(Profile(credit=EXACT, age=3))
 
 
 def test_an_unknown_field_is_reported_for_the_record_that_the_tag_names():

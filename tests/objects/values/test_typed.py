@@ -15,9 +15,7 @@ from typing import Any, AnyStr, Generic, Literal, NamedTuple, TypedDict
 from unittest.mock import patch
 from uuid import UUID
 
-import attrs
 import msgspec
-import pydantic
 import pytest
 
 import quorate
@@ -73,22 +71,8 @@ class Slotted:
     tags: list[str]
 
 
-@attrs.define
-class Defined:
-    price: Decimal = Decimal(1)
-
-
 class Struct(msgspec.Struct):
     item: Item | None = None
-
-
-class Model(pydantic.BaseModel):
-    number: int = 0
-    tags: list[str] = []
-
-
-class OpenModel(Model, extra="allow"):
-    pass
 
 
 class Pair(NamedTuple):
@@ -101,7 +85,29 @@ class Entry(TypedDict):
     tags: list[str]
 
 
-SCOPE = Scope([Colour, Level, Item, Gift, Point, Checked, Tree, Slotted, Defined, Struct, Model, OpenModel, Pair])
+OF_LIBRARIES = {}
+with suppress(ImportError):  # the runs on other Pythons lack them
+    import attrs
+    import pydantic
+
+    @attrs.define
+    class Defined:
+        price: Decimal = Decimal(1)
+
+    class Model(pydantic.BaseModel):
+        number: int = 0
+        tags: list[str] = []
+
+    class OpenModel(Model, extra="allow"):
+        pass
+
+    OF_LIBRARIES = {
+        Defined: [Defined(), Defined("free")],
+        Model: [Model(), Model(tags=["a"], number=1), Model.model_construct(number="1")],
+        OpenModel: [OpenModel(), OpenModel(note="extra")],
+    }
+
+SCOPE = Scope([Colour, Level, Item, Gift, Point, Checked, Tree, Slotted, Struct, Pair, *OF_LIBRARIES])
 (OTHER_NAN,) = struct.unpack(">d", bytes.fromhex("7ff8000000000001"))
 WITH_EXTRA = Item()
 WITH_EXTRA.note = "extra"
@@ -124,10 +130,8 @@ SAMPLES = {
     Tree: [Tree([]), Tree([Tree([])])],
     Fraction: [Fraction(1, 3), 1],
     Slotted: [Slotted([]), Slotted(["a"]), Slotted([1])],
-    Defined: [Defined(), Defined("free")],
     Struct: [Struct(), Struct(Item()), Struct(1)],
-    Model: [Model(), Model(tags=["a"], number=1), Model.model_construct(number="1")],
-    OpenModel: [OpenModel(), OpenModel(note="extra")],
+    **OF_LIBRARIES,
     Pair: [Pair(1, Colour.RED), Pair(2, Colour.BLUE), Pair(1, None), (1, Colour.RED)],
     Entry: [{"price": Decimal(1), "tags": []}, {"tags": [], "price": Decimal(1)}, {"price": Decimal(1)}],
     Any: [None, 1, "a", 0.5, [1], {"a": None}, {"a": [{2: [], True: {}}]}, [[1]] * 2, [(1,)], {0.5: [Decimal(1)]}],
@@ -214,7 +218,7 @@ def test_a_typed_codec_agrees_with_the_general_one(seed):
         (dict[Literal["a"], Sequence[int]], {"a": [1]}),
         (dict[tuple[str, date], int], {("a", date(2030, 1, 2)): 1}),
         (list[Item | Point], [Point(1, None), Item()]),
-        *((cls, SAMPLES[cls][0]) for cls in (Slotted, Defined, Struct, Model, Pair, Entry, Tree)),
+        *((cls, SAMPLES[cls][0]) for cls in (Slotted, Struct, Pair, Entry, Tree, *list(OF_LIBRARIES)[:2])),
         (tuple[Fraction | None, list[Fraction]], (None, [])),
     ],
 )
