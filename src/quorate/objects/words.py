@@ -27,7 +27,7 @@ from quorate.objects.values.hints import (
     Type,
     type_of,
 )
-from quorate.objects.values.records import is_model
+from quorate.objects.values.records import allows_extras
 from quorate.objects.values.scopes import Scope
 
 WORDS: Final = "*words"
@@ -114,8 +114,7 @@ def _item_types(declared: Type, keys: Iterable[Any], is_array: bool) -> dict[Any
     fields = _json_fields(declared)
     if is_array:
         return dict(enumerate(fields.values()))
-    has_extras = is_model(declared.cls) and declared.cls.model_config.get("extra") == "allow"
-    return dict.fromkeys(keys, ANY) | fields if has_extras else fields
+    return dict.fromkeys(keys, ANY) | fields if allows_extras(declared.cls) else fields
 
 
 def _json_fields(record: Record) -> dict[str, Type]:

@@ -23,6 +23,7 @@ from quorate.objects import descriptors
 from quorate.objects.evolution.outdated import OUTDATED, mark_outdated
 from quorate.objects.values.messages import equal_everywhere
 from quorate.objects.values.records import (
+    allows_extras,
     class_variables_of,
     fields_of,
     is_constant,
@@ -273,7 +274,7 @@ class Layout:
         defaults = self._defaults(missing)
         if FIELDS_SET in defaults:
             defaults[FIELDS_SET] = self.fields.keys() & attributes.keys()
-        if EXTRA in defaults and self.cls.model_config.get("extra") == "allow":
+        if EXTRA in defaults and allows_extras(self.cls):
             defaults[EXTRA] = {}
         return attributes | defaults
 
@@ -286,7 +287,7 @@ class Layout:
 
     def _with_fields_as_extras(self, attributes: dict[str, Any]) -> dict[str, Any]:
         """The other way round, as at an earlier client. A mere attribute would hide the extra that is assigned next."""
-        if self.cls.model_config.get("extra") != "allow":
+        if not allows_extras(self.cls):
             return attributes
         known = {name: one for name, one in attributes.items() if name in self._attributes or name.startswith("_")}
         extras = {name: one for name, one in attributes.items() if name not in known}

@@ -18,6 +18,11 @@ def is_model(cls: type[Any]) -> bool:
     return hasattr(cls, "__pydantic_fields_set__") and hasattr(cls, "model_validate")
 
 
+def allows_extras(cls: type[Any]) -> bool:
+    """Whether it is a pydantic model that keeps unknown fields."""
+    return is_model(cls) and cls.model_config.get("extra") == "allow"
+
+
 def is_constant(make: Any) -> bool:
     """Whether a maker of defaults is sure to give equal values."""
     if isinstance(make, partial):
