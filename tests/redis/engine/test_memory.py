@@ -266,7 +266,7 @@ def test_what_clients_ask_about_memory(oracle: Any, subject: Subject) -> None:
         ["CONFIG", "SET", "maxmemory-policy", "noeviction"],
     ):
         expected = oracle.ask(*words)
-        follows_clock = words[0] == "OBJECT" and expected.startswith(b":")
+        follows_clock = words[:2] == ["OBJECT", "IDLETIME"] and expected.startswith(b":")
         assert subject.ask(*words) == (b":0\r\n" if follows_clock else expected), words
 
 
