@@ -6,7 +6,7 @@ another when they are 970 deep. Then one replica has a result where the other ha
 
 From Python 3.12 on, calls inside C code, such as those of `json.loads`, have a limit of their own that cannot be set.
 It is several thousands, and may differ between replicas. A service has to refuse such deep input itself.
-From 3.13 on, a constructor takes one more frame once Python has specialised its call, which also may differ.
+From 3.13 on, a constructor takes one more frame after warm-up, so a restarted replica may have one frame more left.
 """
 
 from __future__ import annotations

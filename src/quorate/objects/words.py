@@ -87,8 +87,8 @@ def _alternatives(declared: Type) -> list[Type]:
 
 
 def _convert_items(options: list[Type], items: dict[Any, Any], *, is_array: bool) -> list[Any]:
-    """The values of a JSON object, or the items of an array by their indexes. Raises TypeError for a field that the
-    record lacks, which msgspec would drop."""
+    """Convert the items of a JSON object or array by the option that fits best. An array's keys are its indexes.
+    Raises TypeError for a field that the record lacks, which msgspec would drop."""
     candidates = {one: types for one in options if (types := _item_types(one, items, is_array)) is not None}
 
     def mismatch(option: Type) -> tuple[int, int]:
@@ -118,7 +118,7 @@ def _item_types(declared: Type, keys: Iterable[Any], is_array: bool) -> dict[Any
 
 
 def _json_fields(record: Record) -> dict[str, Type]:
-    """A msgspec struct may rename its fields, and may have a tag before them."""
+    """The types of a record's fields by their JSON names. A msgspec struct may rename them, and add a tag first."""
     if not issubclass(record.cls, msgspec.Struct):
         return record.fields
     config = record.cls.__struct_config__

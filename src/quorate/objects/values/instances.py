@@ -121,7 +121,7 @@ class Layout:
         self.has_hooks: Final = self.may_not_read_back or has_getter or bool(self.caches or self._private)
         """Whether the user's code may run when an instance is written or read."""
         self.is_plain_record: Final = base is None and not self._slots
-        """Whether it is a record whose fields are simply the items of its `__dict__`."""
+        """Whether it is a record without slots."""
 
     def take_apart(self, value: Any) -> Parts:
         """The parts of an instance. Equal ones have their attributes in equal order."""

@@ -80,7 +80,8 @@ def _maker(default: Any) -> Callable[[], Any] | None:
 
 
 def namespace_of(cls: type) -> dict[str, Any]:
-    """A snapshot of `vars(cls)`, to iterate over. Another thread may add to a class: its first `copy` does."""
+    """A snapshot of `vars(cls)` that is safe to iterate over. Another thread may change the class: the first copy of
+    an instance adds `__slotnames__` to it."""
     return vars(cls).copy()
 
 

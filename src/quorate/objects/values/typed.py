@@ -295,7 +295,8 @@ def _union(parts: list[_Converter]) -> _Converter:
 
 
 def _first_of(functions: list[Callable[..., Any]]) -> Callable[..., Any]:
-    """A failed attempt needs no rollback: the next one declines any part that was already noted or converted."""
+    """A function that tries these in turn. A failed attempt needs no rollback: the next function declines the parts
+    that it has noted as mutable or changed in place."""
     *others, last = functions
 
     def convert(*arguments: Any) -> Any:
@@ -368,7 +369,7 @@ def _form(cls: type, leading: list[_Converter], *repeated: _Converter) -> _Conve
 
 
 def _set(cls: type, element: _Converter) -> _Converter:
-    """Floats are left to the general codec, which normalises every NaN in a set."""
+    """For a set or a frozenset. It leaves floats to the general codec, which normalises every NaN in a set."""
     return _form(cls, [], msgspec.structs.replace(element, atoms=element.atoms - {float}))
 
 
@@ -392,7 +393,7 @@ def _dictionary(key: _Converter, item: _Converter) -> _Converter:
         if type(node) is not dict:
             return as_pairs.lift(node)
         if not have_types(node, keys):
-            key.lift_all(list(node))
+            key.lift_all(list(node))  # only checks them
         if have_types(node.values(), atoms):
             return node
         return {name: one if type(one) in atoms else item.lift(one) for name, one in node.items()}
@@ -402,7 +403,8 @@ def _dictionary(key: _Converter, item: _Converter) -> _Converter:
 
 
 def _fields(fields: dict[str, _Converter], *, has_schema: bool = False, is_mutable: bool = False) -> _Converter:
-    """For a dictionary with exactly these keys, in this order. *is_mutable*: it is a stored value, a `TypedDict`."""
+    """For a dictionary with exactly these keys, in this order. Set *is_mutable* for a `TypedDict`, which the user
+    can share between values."""
     if _NOTHING in fields.values():
         return _NOTHING
     names = tuple(fields)
