@@ -127,7 +127,7 @@ __all__ = [
     "verify_receipt",
 ]
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 
 forward()
 
