@@ -4,9 +4,9 @@ from array import array
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Protocol
 
-from quorate.call_log import CallLog as CallLog
 from quorate.client.operation_queue import OperationQueue as OperationQueue
 from quorate.client.waiting import Waiting
+from quorate.contract.call_log import CallLog as CallLog
 from quorate.core.ports import Context
 from quorate.errors import RequestFailed
 from quorate.messages.protocol import Reply

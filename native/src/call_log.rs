@@ -1,4 +1,4 @@
-//! `quorate.call_log.CallLog`: what the recent batches have executed, written and returned.
+//! `quorate.contract.call_log.CallLog`: what the recent batches have executed, written and returned.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,4 +1,4 @@
-//! `quorate.headroom`: how many bytes the state may still grow. A `quorate.budget` is shared in the same way.
+//! `quorate.contract.headroom`: how many bytes the state may still grow. A `quorate.contract.budget` is shared in the same way.
 
 use pyo3::buffer::PyBuffer;
 use pyo3::exceptions::PyTypeError;

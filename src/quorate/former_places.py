@@ -77,6 +77,8 @@ PLACES: Final = {
         "quorate.lab.attack",
         "catalogue control course dialects liar measure members namespaces paths replica turncoat verdict workload",
     ),
+    **_moved("quorate", "quorate.contract", "budget call_log error_origin headroom nesting tracking"),
+    **_moved("quorate", "quorate.host", "folder_sync own_command system"),
     **_moved("quorate", "quorate.admin", "founding"),
     **_moved("quorate.cli", "quorate.admin", "standing refusals kept_wishes newcomers added_clients monitors versions"),
     **_moved("quorate.cli", "quorate.admin", "changing watching renewal refounding supervisor listening"),

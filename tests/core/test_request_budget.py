@@ -7,8 +7,8 @@ from random import Random
 import pytest
 
 import quorate
-from quorate.budget import budget_of
 from quorate.config import Settings
+from quorate.contract.budget import budget_of
 from quorate.core.ports import Context
 from quorate.core.replica import Replica
 from quorate.files import tools as files

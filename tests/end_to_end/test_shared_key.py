@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack
 import pytest
 
 import quorate
-from quorate.system import allow_open_files
+from quorate.host.system import allow_open_files
 from support.clusters import eventually, run_quorate
 from support.deadlines import scaled
 

@@ -53,7 +53,7 @@ def python(program):
 
 
 def test_the_names_are_gone():
-    program = "import os, quorate.system as s; print(hasattr(os, 'fdatasync'), s.IS_LINUX, s.thread_statuses(1))"
+    program = "import os, quorate.host.system as s; print(hasattr(os, 'fdatasync'), s.IS_LINUX, s.thread_statuses(1))"
     assert python(program) == "False False {}"
 
 

@@ -7,7 +7,8 @@ from random import Random
 import msgspec
 import pytest
 
-from quorate import StoreService, TableService, call_log
+from quorate import StoreService, TableService
+from quorate.contract import call_log
 from quorate.core.ports import Context
 from quorate.messages.batch_report import BatchReport, CallReport, Output
 from quorate.monitor.answers import Answer

@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 import quorate
+from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
-from quorate.nesting import call_nested
 from quorate.objects.calls import WITH_TYPES, Call, RaisedWithTypes, decode_answer, encode_plain
 from quorate.objects.checks.module_values import ModuleValues
 from quorate.objects.classes import kind_of

@@ -18,45 +18,38 @@ MAY_IMPORT: dict[str, set[str]] = {
     # The pure centre. Arrows point inward only.
     "errors": set(),
     "address": {"errors"},
-    "budget": set(),
-    "call_log": set(),
+    "contract": set(),
     "features": set(),
-    "headroom": set(),
-    "system": set(),
-    "tracking": set(),
+    "host": set(),
     "messages": {"errors"},
     "config": {"errors", "messages"},
-    "nesting": set(),
-    "error_origin": set(),
     "waiters": set(),
-    "core": {"config", "error_origin", "errors", "messages", "nesting"},
+    "core": {"config", "errors", "messages"},
     "wording": set(),
     "generals": {"wording"},
     "native": set(),
-    "folder_sync": set(),
-    "own_command": set(),
     "service_import": set(),
-    "objects": {"core", "errors", "folder_sync", "messages", "native", "nesting", "service_import"},
+    "objects": {"core", "errors", "messages", "native", "service_import"},
     # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
-    "auth": {"config", "core", "errors", "folder_sync", "messages", "native"},
-    "folders": {"auth", "config", "errors", "folder_sync", "messages"},
+    "auth": {"config", "core", "errors", "messages", "native"},
+    "folders": {"auth", "config", "errors", "messages"},
     "net": {"auth", "config", "core", "errors", "messages", "native"},
     "state": {"errors", "messages", "native"},
-    "storage": {"config", "errors", "folder_sync", "messages", "native"},
-    "store": {"errors", "folder_sync", "messages"},
+    "storage": {"config", "errors", "messages", "native"},
+    "store": {"errors", "messages"},
     "services": {
-        *("config", "core", "errors", "folder_sync", "messages", "native", "nesting", "objects", "service_import"),
+        *("config", "core", "errors", "messages", "native", "objects", "service_import"),
         *("state", "store"),
     },
     # Each service has a package. Its engine runs in the replicas.
     "redis": {"services"},
     "redis.rdb": set(),
-    "redis.engine": {"config", "core", "errors", "messages", "native", "nesting", "redis.rdb", "state"},
+    "redis.engine": {"config", "core", "errors", "messages", "native", "redis.rdb", "state"},
     "files": {"files.protocol", "services"},
     "files.protocol": set(),
     "files.engine": {"core", "files.protocol", "services", "store"},
     "proofs": {
-        *("auth", "config", "core", "errors", "folder_sync", "folders", "messages", "objects", "services"),
+        *("auth", "config", "core", "errors", "folders", "messages", "objects", "services"),
         "wording",
     },
     "client": {
@@ -64,12 +57,11 @@ MAY_IMPORT: dict[str, set[str]] = {
         "service_import",
     },
     "runtime": {
-        "own_command",
         *("auth", "compiled_replica", "config", "core", "errors", "folders", "messages", "native", "net", "services"),
-        *("error_origin", "folder_sync", "nesting", "objects", "proofs", "storage", "store"),
+        *("objects", "proofs", "storage", "store"),
     },
     "compiled_replica": {"config", "core", "messages", "native"},
-    "local": {"errors", "own_command"},
+    "local": {"errors"},
     "monitor": {
         "auth",
         "client",
@@ -149,14 +141,14 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
     "backup": {
         *("auth", "client", "config", "core", "errors", "folders", "messages", "runtime", "service_import"),
-        *("folder_sync", "objects", "services", "storage", "store"),
+        *("objects", "services", "storage", "store"),
     },
     "admin": {
         *("auth", "backup", "client", "config", "core", "errors", "folders", "local", "messages", "monitor", "net"),
-        *("objects", "own_command", "runtime", "service_import", "services", "wording"),
+        *("objects", "runtime", "service_import", "services", "wording"),
     },
     "cli": {
-        *("files.fuse", "files.paths", "files.protocol", "admin", "own_command"),
+        *("files.fuse", "files.paths", "files.protocol", "admin"),
         *("auth", "backup", "client", "config", "core", "errors", "folders", "gateways", "generals", "local"),
         *("lab.adversary", "lab.attack", "lab.campaign", "lab.chaos", "lab.classroom", "lab.page"),
         *(
@@ -192,7 +184,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
-COMMON = {"address", "budget", "call_log", "features", "headroom", "system", "tracking", "waiters"}
+COMMON = {"address", "contract", "features", "host", "waiters"}
 """Every part may import these."""
 
 COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")
@@ -372,7 +364,7 @@ def test_the_rules_are_pure() -> None:
     for path in RULE_FILES:
         used = {module.split(".")[0] for module in imports_of(path)}
         assert not used & BANNED_IN_RULES, f"{name_of(path)}: {used & BANNED_IN_RULES}"
-        assert "quorate.system" not in imports_of(path), name_of(path)
+        assert "host" not in {module[0] for module in of_package(path)}, name_of(path)
         third_party = used - {"quorate", "msgspec"} - sys.stdlib_module_names
         assert not third_party, f"{name_of(path)}: {third_party}"
         names = {node.id for node in nodes_of(path) if isinstance(node, ast.Name)}
@@ -439,7 +431,7 @@ def test_source_knows_nothing_of_tests_and_owes_nothing() -> None:
 def test_only_one_module_uses_what_only_linux_has() -> None:
     """`os.fsync` counts too, because on macOS it does not reach the disk."""
     for path in FILES:
-        if part_of(path) in ("system", "files.fuse"):
+        if name_of(path) == "host/system.py" or part_of(path) == "files.fuse":
             continue
         assert not {"ctypes", "termios"} & set(imports_of(path)), name_of(path)
         names = {
@@ -447,9 +439,9 @@ def test_only_one_module_uses_what_only_linux_has() -> None:
             for node in nodes_of(path)
             if isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name)
         }
-        assert not names & {*LINUX_ONLY, "os.fsync"}, f"{name_of(path)}: use quorate.system"
+        assert not names & {*LINUX_ONLY, "os.fsync"}, f"{name_of(path)}: use quorate.host.system"
         constants = (str(node.value) for node in nodes_of(path) if isinstance(node, ast.Constant))
-        assert not any(text.startswith("/proc/") for text in constants), f"{name_of(path)}: use quorate.system"
+        assert not any(text.startswith("/proc/") for text in constants), f"{name_of(path)}: use quorate.host.system"
 
 
 def test_state_formats_are_compared_with_named_features() -> None:

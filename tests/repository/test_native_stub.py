@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from quorate import native
-from quorate.call_log import CallLog
 from quorate.client.operation_queue import OperationQueue
+from quorate.contract.call_log import CallLog
 from quorate.state.table import Table
 from support.needs import NO_NATIVE
 

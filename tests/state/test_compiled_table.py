@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.headroom import NO_LIMIT, new_headroom
+from quorate.contract.headroom import NO_LIMIT, new_headroom
 from quorate.messages.tree import Path
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.values import Entry, EntryCodec, MemberSet

@@ -1,4 +1,4 @@
-"""The substitutes in `quorate.system` do what Linux's own calls do."""
+"""The substitutes in `quorate.host.system` do what Linux's own calls do."""
 
 import errno
 import fcntl
@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from quorate import system
+from quorate.host import system
 
 
 @pytest.fixture(params=[True, False], ids=["own", "substitute"])

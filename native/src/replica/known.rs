@@ -214,7 +214,7 @@ impl Objects {
         let (log, tables, service) = (get!(core, log), get!(core, tables), get!(core, service));
         let (commands, execution) =
             (service.getattr_opt(pyo3::intern!(py, "compiled"))?, service.getattr_opt(pyo3::intern!(py, "execution"))?);
-        let budget = py.import("quorate.budget")?.call_method1("budget_of", (&service,))?;
+        let budget = py.import("quorate.contract.budget")?.call_method1("budget_of", (&service,))?;
         Ok(Objects {
             budget: (!budget.is_none()).then(|| Budget::of(&budget)).transpose()?,
             commands: commands.and_then(|commands| commands.cast_into().ok()).map(Bound::unbind),

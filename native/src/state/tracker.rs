@@ -1,4 +1,4 @@
-//! `quorate.tracking.Tracker`, as a table uses it. It runs no Python code.
+//! `quorate.contract.tracking.Tracker`, as a table uses it. It runs no Python code.
 
 use pyo3::prelude::*;
 use pyo3::types::PySet;
@@ -19,7 +19,7 @@ pub struct Tracker {
 
 impl Tracker {
     pub fn new(py: Python<'_>) -> PyResult<Self> {
-        Self::of(&py.import("quorate.tracking")?.getattr("Tracker")?.call0()?)
+        Self::of(&py.import("quorate.contract.tracking")?.getattr("Tracker")?.call0()?)
     }
 
     pub fn of(tracker: &Object<'_>) -> PyResult<Self> {

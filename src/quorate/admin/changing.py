@@ -17,9 +17,9 @@ from quorate.client.changes import Wish, all_steps, is_same_step, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed
 from quorate.folders.folder import KEY_FILE, client_folder_of, identify
+from quorate.host.own_command import own_name
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
-from quorate.own_command import own_name
 
 
 class Change:

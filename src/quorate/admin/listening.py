@@ -13,8 +13,8 @@ from quorate.admin.start_plan import LocalReplicas, Obstacle
 from quorate.config import Member
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, load_configuration, load_replica_settings
+from quorate.host.own_command import own_name
 from quorate.local.addresses import why_not_free
-from quorate.own_command import own_name
 from quorate.services.registry import Gateway
 
 

@@ -25,10 +25,10 @@ from quorate.client.changes import Wish, check_size, exchange, has_left, replica
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import APPLICATION_FOLDER, AUTHORITY_FOLDER, CLIENT_FOLDER
+from quorate.host.own_command import own_name
 from quorate.messages.access import NAME_RULE
 from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX
-from quorate.own_command import own_name
 from quorate.runtime.lifetime import is_running
 
 RESERVED_NAMES: Final = (CLIENT_FOLDER, APPLICATION_FOLDER, AUTHORITY_FOLDER)

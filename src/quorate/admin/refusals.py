@@ -11,10 +11,10 @@ from quorate.admin.standing import Standing
 from quorate.config import Member, Settings, settings_in
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
+from quorate.host.own_command import own_name
 from quorate.messages.members import Membership
 from quorate.monitor.links import can_form_quorums
 from quorate.net.addresses import addresses_of
-from quorate.own_command import own_name
 from quorate.services import registry
 
 _LOOKUP_SECONDS: Final = 3.0

@@ -16,13 +16,13 @@ from quorate.client.changes import changed_settings, named_replicas, preview
 from quorate.config import ClusterConfiguration, Member, Settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, MalformedMessage, RequestFailed, RequestTimeout
+from quorate.host.own_command import own_name
 from quorate.messages.members import Membership, decode_members
 from quorate.messages.report import NORMAL
 from quorate.monitor.answers import Answer, NoAnswer
 from quorate.monitor.disks import is_full
 from quorate.monitor.health import assess, may_vote
 from quorate.monitor.survey import ask_all
-from quorate.own_command import own_name
 
 GLANCE_SECONDS: Final = 1.0
 """The time for an answer while a change is watched. A dead replica must not slow that down."""

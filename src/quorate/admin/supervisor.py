@@ -29,13 +29,13 @@ from quorate.config import Member
 from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
 from quorate.folders.folder import LEFT, MEMBER_FILE, ClusterFolder, identify
+from quorate.host.own_command import own_name
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.messages.report import CHANGING_VIEW, CONNECTED, LOST_VOTES, RECOVERING
 from quorate.monitor.answers import Answer, NoAnswer
 from quorate.monitor.health import Health, assess, entered_view
 from quorate.monitor.survey import ask_all
-from quorate.own_command import own_name
 from quorate.runtime.disk.durability import STORAGE_FOLDER
 from quorate.runtime.disk.results_file import highest_noted
 from quorate.runtime.lifetime import environment_for, is_running

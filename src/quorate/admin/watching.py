@@ -16,13 +16,13 @@ from quorate.client.changes import is_same_step, named_replicas
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.folders.folder import client_folder_of
+from quorate.host.own_command import own_name
 from quorate.messages.members import Membership
 from quorate.messages.report import JOINING, NORMAL
 from quorate.monitor.divergence import compare_answers
 from quorate.net.handshake import Hello, Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
-from quorate.own_command import own_name
 
 WAIT_SECONDS: Final = 3600.0
 LOOK_SECONDS: Final = 0.2

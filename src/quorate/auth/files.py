@@ -14,9 +14,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from quorate import system
 from quorate.errors import ConfigurationError
-from quorate.folder_sync import sync_folder
+from quorate.host import system
+from quorate.host.folder_sync import sync_folder
 
 LOST_AND_FOUND: Final = "lost+found"
 """A new ext4 disk has this folder. A disk with nothing else on it counts as empty."""

@@ -10,9 +10,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO, Final
 
-from quorate import system
 from quorate.errors import ConfigurationError
-from quorate.folder_sync import sync_folder
+from quorate.host import system
+from quorate.host.folder_sync import sync_folder
 
 _WITHOUT_LINKS: Final = frozenset({errno.EPERM, errno.EOPNOTSUPP, errno.ENOTSUP, errno.ENOSYS})
 """What the system answers where a file cannot have two names: on USB sticks (FAT, exFAT) and many network mounts."""

@@ -11,7 +11,6 @@ from itertools import count
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from quorate import system
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup.latest_members import whole_log
 from quorate.backup.offline import back_up_folders
@@ -24,6 +23,7 @@ from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, ring_bytes
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder, ReplicaFolder, load_configuration, load_replica
+from quorate.host import system
 from quorate.runtime.disk.attempts import read_notes
 from quorate.runtime.disk.durability import storage_of
 from quorate.runtime.disk.results_file import RESULTS_FILE

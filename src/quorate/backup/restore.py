@@ -33,7 +33,6 @@ from quorate.core import approvals, members
 from quorate.core.replica import Replica
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError
-from quorate.folder_sync import sync_folder
 from quorate.folders.folder import (
     CLIENT_FOLDER,
     CLUSTER_FILE,
@@ -49,6 +48,7 @@ from quorate.folders.folder import (
     render_configuration,
     renew_incarnation,
 )
+from quorate.host.folder_sync import sync_folder
 from quorate.messages.access import ACCESS_BYTES_MAX, CLIENTS_MAX, AccessRow, Grant, decode_rows, encode_access
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import Checkpoint

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from quorate.errors import ConfigurationError
-from quorate.folder_sync import sync_folder
+from quorate.host.folder_sync import sync_folder
 
 
 @contextmanager

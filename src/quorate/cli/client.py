@@ -35,8 +35,8 @@ from quorate.folders.folder import (
     load_client_file,
 )
 from quorate.folders.member_folders import NO_KEY, prepare_client
+from quorate.host.own_command import own_name
 from quorate.messages.access import CLIENT_NAME, NAME_RULE, PREFIXES_MAX, AccessRow, conflicts
-from quorate.own_command import own_name
 
 _Answer = TypeVar("_Answer")
 KEY_DIGITS: Final = 16

@@ -45,11 +45,11 @@ from quorate.folders.folder import (
     render_configuration,
 )
 from quorate.folders.member_folders import enter
+from quorate.host.own_command import own_name
 from quorate.messages.approvals import APPROVALS_MAX
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
-from quorate.own_command import own_name
 from quorate.runtime.lifetime import has_started, hold_folder
 from quorate.services.loading import service_named
 from quorate.services.registry import DEFAULT_SERVICE

@@ -34,8 +34,8 @@ from quorate.folders.folder import (
     load_member,
 )
 from quorate.folders.member_folders import NO_KEY, create_member
+from quorate.host.own_command import own_name
 from quorate.messages.protocol import REPLICAS_MAX
-from quorate.own_command import own_name
 from quorate.wording import printable
 
 _files = click.argument("files", nargs=-1, type=click.Path(path_type=Path))

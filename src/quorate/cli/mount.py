@@ -16,7 +16,6 @@ import click
 import uvloop
 
 import quorate
-from quorate import system
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.background import daemon
 from quorate.cli.common.directory import (
@@ -33,6 +32,7 @@ from quorate.files.fuse import device
 from quorate.files.fuse.mount import Wanted, open_volume, serve
 from quorate.files.protocol.limits import LEASE_SECONDS_MAX
 from quorate.files.protocol.operations import DEFAULT_VOLUME
+from quorate.host import system
 from quorate.monitor.service_manager import notify
 from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import FILES, need_service

@@ -9,7 +9,7 @@ import click
 from quorate.cli.common.output import say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.folders.folder import load_replica
-from quorate.own_command import own_name
+from quorate.host.own_command import own_name
 from quorate.runtime.disk.durability import let_recover
 from quorate.runtime.lifetime import hold_folder
 

@@ -24,10 +24,10 @@ from quorate.client.aio import connect
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import client_folder_of, load_client, load_cluster
+from quorate.host.own_command import own_name
 from quorate.monitor.answers import Answer
 from quorate.monitor.divergence import Divergence, compare_answers, differing_batches, distinct, name_call, name_calls
 from quorate.monitor.survey import ask_all
-from quorate.own_command import own_name
 from quorate.wording import printable
 
 DIVERGED: Final = 1

@@ -17,7 +17,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE, REPLICA_FILE, identify, load_configuration, replica_folders
-from quorate.own_command import own_name
+from quorate.host.own_command import own_name
 from quorate.runtime.disk.attempts import Notes, read_notes
 from quorate.runtime.disk.skipped import Batch, read_skipped, write_skipped
 from quorate.runtime.lifetime import LOCK_FILE, is_running

@@ -25,6 +25,7 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
 from quorate.config import ClusterConfiguration
 from quorate.folders.folder import client_folder_of, load_client
+from quorate.host.own_command import own_name
 from quorate.lab.attack.members import is_laboratory
 from quorate.messages.reasons import Code
 from quorate.messages.report import JOINING, LOST_VOTES, NORMAL, RECOVERING, STRANGERS, Progress, Refused
@@ -34,7 +35,6 @@ from quorate.monitor.divergence import Divergence, compare_answers, name_calls
 from quorate.monitor.health import Health, describe_report, may_vote, suggest_disaster_recovery
 from quorate.monitor.survey import days_until, survey
 from quorate.net.tls import credentials_of
-from quorate.own_command import own_name
 from quorate.wording import counted, printable
 
 UNHEALTHY: Final = 1

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import Final, NamedTuple
 
+from quorate.contract.tracking import EVERYTHING, UNTRACKED, Tracker
 from quorate.core.meter import Meter
 from quorate.messages.reads import Await
-from quorate.tracking import EVERYTHING, UNTRACKED, Tracker
 
 AWAITS_MAX: Final = 32_768
 """All clients together may wait for so many answers: more than three gateways that are full of blocked connections.

@@ -9,7 +9,7 @@ RO-9  A client that knows the answer to an operation sends AWAIT. A replica keep
       What a replica says here proves nothing, so the state need not be committed. A replica that has no room for an
       AWAIT says that it cannot tell, and the client polls.
 
-      An answer is compared again only when something that it has read has changed (`quorate.tracking`).
+      An answer is compared again only when something that it has read has changed (`quorate.contract.tracking`).
 
       After a change at most 64 answers are compared in a turn, so ordered requests do not wait for long. While the
       state changes all the time there is one such turn in 10 milliseconds. After a quiet second a hundred follow each

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Final
 
 from quorate import features
 from quorate.config import ClusterConfiguration, Settings
+from quorate.contract.headroom import headroom_of
+from quorate.contract.tracking import tracker_of
 from quorate.core.access import AccessTable
 from quorate.core.awaited import Awaits
 from quorate.core.effects import Broadcast, Effect, Persist, Send, SendReply, Trace
@@ -45,7 +47,6 @@ from quorate.core.tables import ReplicatedTables
 from quorate.core.vouchers import Target
 from quorate.core.waiting import WaitingReads, WaitingRequests
 from quorate.errors import AuthenticationFailed
-from quorate.headroom import headroom_of
 from quorate.messages.protocol import (
     BackupPieces,
     Commit,
@@ -54,7 +55,6 @@ from quorate.messages.protocol import (
 )
 from quorate.messages.reads import ReadReply
 from quorate.messages.records import BatchRecord, Record
-from quorate.tracking import tracker_of
 
 if TYPE_CHECKING:
     from quorate.core.transfer import Transfer

@@ -8,9 +8,9 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta, Struct
 
+from quorate.contract.headroom import NO_LIMIT, Headroom, new_headroom
 from quorate.core.quorum import quorums_of
 from quorate.errors import MalformedMessage
-from quorate.headroom import NO_LIMIT, Headroom, new_headroom
 from quorate.messages.protocol import Natural, Request
 
 NEW_CLUSTER_BATCHES: Final = 1024

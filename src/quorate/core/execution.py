@@ -15,7 +15,8 @@ from __future__ import annotations
 from typing import Final
 
 from quorate import features
-from quorate.budget import UNITS_PER_WORK_MS, Budget, budget_of
+from quorate.contract.budget import UNITS_PER_WORK_MS, Budget, budget_of
+from quorate.contract.nesting import equal_nesting
 from quorate.core import checkpoints, epochs, guard, reconfiguration
 from quorate.core.context import Core
 from quorate.core.disk_table import DiskReport
@@ -32,7 +33,6 @@ from quorate.core.tables import ReplicatedTables, Results, Verdict
 from quorate.errors import InvariantViolation, require
 from quorate.messages.access import Grant
 from quorate.messages.protocol import Outcome, Request
-from quorate.nesting import equal_nesting
 
 NEVER: Final = 2**63 - 1
 

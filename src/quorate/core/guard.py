@@ -15,7 +15,7 @@ GUARD-4  If the process died several times during a batch, the batch is not exec
          skipped. Then its operations have no results at any replica, as if the service had raised.
 GUARD-5  Python limits how deep calls are nested. Each batch may nest its calls equally deep, however deep the stack
          is already. Otherwise an operation could fail at one replica and succeed at another. See
-         `quorate/nesting.py`.
+         `quorate/contract/nesting.py`.
 GUARD-6  If the service's `revert` fails, its state is lost. What differs from the others' newest checkpoint is
          fetched.
 GUARD-7  If the service's `fetch` fails, this replica has nothing to give to others and nothing to compare. If
@@ -27,8 +27,8 @@ from __future__ import annotations
 import errno
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
+from quorate.contract.error_origin import raising_module
 from quorate.core.ports import Context
-from quorate.error_origin import raising_module
 from quorate.errors import InvariantViolation, NotReady
 from quorate.messages.tree import Path
 

@@ -31,7 +31,7 @@ from zlib import crc32
 import msgspec
 
 if TYPE_CHECKING:
-    from quorate.call_log import CallLog
+    from quorate.contract.call_log import CallLog
     from quorate.core.state import Execution
 
 _NOTE: Final = Struct("<Q16sI")

@@ -15,6 +15,7 @@ import msgspec
 from msgspec import Struct
 
 from quorate import features
+from quorate.contract.headroom import Headroom
 from quorate.core.access import AccessTable, access_digest
 from quorate.core.administration import administer
 from quorate.core.agreed_time import AgreedTime
@@ -24,7 +25,6 @@ from quorate.core.members import Members
 from quorate.core.recoveries import Recoveries
 from quorate.core.sessions import SessionHistory, Timestamps, sessions_max
 from quorate.errors import MalformedMessage, UnknownStateFormat
-from quorate.headroom import Headroom
 from quorate.messages.access import (
     STATE_FORMAT,
     Refused,

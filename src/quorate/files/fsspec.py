@@ -16,7 +16,6 @@ from pathlib import PurePosixPath
 from stat import S_IFDIR, S_IFMT, S_IFREG
 from typing import Any, Final
 
-from quorate import system
 from quorate.client.aio import CONNECT_SECONDS
 from quorate.client.timeouts import checked
 from quorate.errors import ConfigurationError
@@ -26,6 +25,7 @@ from quorate.files.paths.local import Local, Stat, names_descriptor
 from quorate.files.paths.remote import Remote, Volume
 from quorate.files.paths.streams import is_draft_name
 from quorate.files.protocol.operations import DEFAULT_VOLUME, FOUND, NOW, SetAttributes
+from quorate.host import system
 
 try:
     from fsspec.callbacks import DEFAULT_CALLBACK

@@ -19,14 +19,12 @@ from typing import Final
 import msgspec
 import tomli_w
 
-from quorate import system
 from quorate.auth.chain import must_leave
 from quorate.auth.files import is_free, new_folder, replace_file, write_new
 from quorate.auth.keyfile import new_salt, render_key
 from quorate.auth.keys import SEED_BYTES, KeyPair
 from quorate.config import NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
-from quorate.folder_sync import sync_folder
 from quorate.folders.folder import (
     CLIENT_FILE,
     CLUSTER_FILE,
@@ -40,6 +38,8 @@ from quorate.folders.folder import (
     load_configuration,
     render_configuration,
 )
+from quorate.host import system
+from quorate.host.folder_sync import sync_folder
 
 NO_KEY: Final = "0" * 64
 """Stands for a public key that is still to be made."""

@@ -9,8 +9,8 @@ import socket
 from contextlib import ExitStack, closing
 from typing import Final, NamedTuple
 
-from quorate import system
 from quorate.errors import ConfigurationError
+from quorate.host import system
 
 LOOPBACK: Final = "127.0.0.1"
 _TEXTS: Final = {errno.EADDRINUSE: "it is taken by another program", errno.EACCES: "this user may not listen there"}

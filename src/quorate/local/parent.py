@@ -6,7 +6,7 @@ import os
 import sys
 from typing import Final
 
-from quorate import system
+from quorate.host import system
 
 VARIABLE: Final = "QUORATE_PARENT"
 """The environment variable in which a parent gives its children its process id."""

@@ -9,8 +9,8 @@ from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from quorate.host.own_command import own_command
 from quorate.local.parent import environment_of_child
-from quorate.own_command import own_command
 
 STOP_SECONDS: Final = 5.0
 """How long a process may take to stop by itself."""

@@ -9,11 +9,11 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from quorate import system
 from quorate.auth.keyfile import PassphraseSource
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder, load_replica
+from quorate.host import system
 from quorate.monitor.disks import is_nearly_full
 from quorate.monitor.doctor import Finding, HangingDisk
 from quorate.monitor.processes import why_stuck

@@ -10,7 +10,7 @@ import time
 from contextlib import suppress
 from typing import Final, Literal
 
-from quorate import system
+from quorate.host import system
 
 _WATCH_SECONDS: Final = 1.0
 _UNINTERRUPTIBLE: Final = "D"

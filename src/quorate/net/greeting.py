@@ -10,8 +10,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, cast
 
-from quorate import system
 from quorate.address import Address
+from quorate.host import system
 from quorate.messages.reasons import Code, Reason
 from quorate.net.connection import Link
 from quorate.net.handshake import (

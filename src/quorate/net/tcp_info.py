@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from typing import Final, NamedTuple
 
-from quorate import system
+from quorate.host import system
 
 _FIELDS: Final = struct.Struct("=52xI64xQ16xII")
 _NOT_MEASURED: Final = 2**32 - 1

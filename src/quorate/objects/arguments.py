@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from quorate import features
-from quorate.nesting import with_equal_nesting
+from quorate.contract.nesting import with_equal_nesting
 from quorate.objects.lock_queues import TICKET, has_queue, is_ticket
 from quorate.objects.methods import Method
 from quorate.objects.stored import StoredClass

@@ -4,7 +4,7 @@ It gives the same answers, rows and charges as `objects.execution`. If anything 
 done, and `objects.execution` executes the operation.
 
 User code must have the same recursion limit on both paths (GUARD-5). The typed codecs run none. Any other step that can
-run some has to be a function that both paths share, and that sets the limit (`quorate.nesting`).
+run some has to be a function that both paths share, and that sets the limit (`quorate.contract.nesting`).
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from typing import Any, Final, NamedTuple, NoReturn
 
 from msgspec import Raw
 
+from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
-from quorate.nesting import call_nested
 from quorate.objects.arguments import read_arguments
 from quorate.objects.calls import Call
 from quorate.objects.checks.class_values import Baseline

@@ -126,7 +126,7 @@ class Execution:
 
     @property
     def work(self) -> int:
-        """The charge to `quorate.budget`. Reading a container is free, since logging may do it at one replica only."""
+        """The charge to the budget. Reading a container is free, since logging may do it at one replica only."""
         return self._load_work + ROW_WORK * len(self._rows.changed)
 
     def call(self, call: Call, *, has_types: bool) -> bytes:

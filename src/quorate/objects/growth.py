@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from itertools import starmap
 from typing import Final
 
+from quorate.contract.headroom import NO_LIMIT
 from quorate.core.ports import Context
-from quorate.headroom import NO_LIMIT
 from quorate.objects.calls import Call
 from quorate.objects.classes import DELETE
 from quorate.objects.execution import method_of

@@ -12,7 +12,7 @@ from typing import Any, Final, NoReturn, cast, get_type_hints
 import msgspec
 
 from quorate import features
-from quorate.nesting import call_nested
+from quorate.contract.nesting import call_nested
 from quorate.objects import calls
 from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec

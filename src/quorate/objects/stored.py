@@ -19,8 +19,8 @@ from typing import Any, Final
 import msgspec
 
 from quorate import features
+from quorate.contract.nesting import call_nested, with_equal_nesting
 from quorate.errors import NotReady
-from quorate.nesting import call_nested, with_equal_nesting
 from quorate.objects.checks.floats import warn_of_floats
 from quorate.objects.classes import Kind, no_field
 from quorate.objects.containers import Log, Map

@@ -9,7 +9,7 @@ from typing import Final
 
 from quorate.config import ClusterConfiguration
 from quorate.errors import QuorateError
-from quorate.folder_sync import sync_folder
+from quorate.host.folder_sync import sync_folder
 from quorate.messages.proofs import EVIDENCE_MAX, NAME_PATTERN, PIECE_BYTES
 from quorate.proofs.evidence import KIND, Evidence, prefix_of, verify
 from quorate.proofs.files import read_file, write_file

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
-from quorate.call_log import CallLog
 from quorate.compiled_replica import CompiledReplica, replica_for
+from quorate.contract.call_log import CallLog
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, ring_bytes, stored_by
 from quorate.core.replica import Replica

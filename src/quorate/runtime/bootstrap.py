@@ -11,7 +11,6 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import Any, Final
 
-from quorate import system
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay
@@ -19,6 +18,7 @@ from quorate.core.sessions import connections_max
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.folders.folder import HasLeft, ReplicaFolder
 from quorate.folders.member_folders import enter, forget_left
+from quorate.host import system
 from quorate.net.addresses import host_name
 from quorate.net.framing import results_max
 from quorate.net.links import Dialer, Identity, LinkLimits, Listener, Rate, listen

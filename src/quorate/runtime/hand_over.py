@@ -14,9 +14,9 @@ from typing import Final
 
 import msgspec
 
-from quorate import system
 from quorate.core.ports import Service
 from quorate.core.replica import Replica
+from quorate.host import system
 from quorate.messages.records import Forget, Record
 from quorate.messages.tree import Path
 from quorate.runtime.disk.changed_leaves import SearchedLeaves

@@ -11,9 +11,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NoReturn
 
-from quorate import system
 from quorate.errors import ConfigurationError
-from quorate.own_command import own_command
+from quorate.host import system
+from quorate.host.own_command import own_command
 from quorate.services.registry import BUILT_IN
 from quorate.storage.log_file import rename_durably
 

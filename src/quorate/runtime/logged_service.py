@@ -15,10 +15,11 @@ from threading import Event, Thread
 from typing import Final, NamedTuple, ParamSpec, TypeVar
 
 from quorate import native
-from quorate.budget import budget_of
-from quorate.call_log import OPERATION, RESULT, CallLog
+from quorate.contract.budget import budget_of
+from quorate.contract.call_log import OPERATION, RESULT, CallLog
+from quorate.contract.headroom import headroom_of
+from quorate.contract.tracking import tracker_of
 from quorate.core.ports import Context, Service, stored_tree_of
-from quorate.headroom import headroom_of
 from quorate.messages.tree import Path
 from quorate.objects.naming import Target
 from quorate.objects.surroundings import current_surroundings
@@ -27,7 +28,6 @@ from quorate.runtime.divergence.reports import title_of
 from quorate.runtime.divergence.slow_call import SlowCall
 from quorate.runtime.service_exits import raise_as_exception
 from quorate.runtime.telemetry import Telemetry
-from quorate.tracking import tracker_of
 
 P = ParamSpec("P")
 R = TypeVar("R")

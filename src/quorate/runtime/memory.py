@@ -6,8 +6,8 @@ import gc
 from contextlib import suppress
 from typing import Final
 
-from quorate import system
 from quorate.core.ports import Service
+from quorate.host import system
 from quorate.runtime.collector import Freezer
 from quorate.runtime.disk.durable_service import KeptService
 from quorate.services.emptying import emptied

@@ -11,8 +11,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, TextIO
 
+from quorate.contract.nesting import call_nested
 from quorate.folders.folder import ReplicaFolder
-from quorate.nesting import call_nested
 from quorate.objects.output import OUTPUT, Line
 from quorate.objects.surroundings import Surroundings, current_surroundings, surround
 from quorate.runtime.disk.durability import storage_of

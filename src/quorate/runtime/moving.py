@@ -9,11 +9,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, TypeVar
 
-from quorate import system
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.ports import Service
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE
+from quorate.host import system
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe
 from quorate.net.tls import Credentials

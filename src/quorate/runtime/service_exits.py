@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorate.contract.error_origin import raising_module
 from quorate.core.ports import Service
-from quorate.error_origin import raising_module
 from quorate.errors import QuorateError
 from quorate.runtime.crashes import is_panic
 

@@ -15,14 +15,15 @@ from zlib import crc32
 import msgspec
 
 from quorate import features, native
-from quorate.budget import new_budget
-from quorate.call_log import TIMER
 from quorate.config import Settings
+from quorate.contract.budget import new_budget
+from quorate.contract.call_log import TIMER
+from quorate.contract.nesting import call_nested
+from quorate.contract.tracking import EVERYTHING, Tracker, has_own_state
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.access import STATE_FORMAT
 from quorate.messages.tree import Path
-from quorate.nesting import call_nested
 from quorate.objects import timers
 from quorate.objects.calls import (
     WITH_TYPES,
@@ -56,7 +57,6 @@ from quorate.objects.tracebacks import portable_frames
 from quorate.objects.values.messages import equal_everywhere, without_addresses
 from quorate.services.registry import Description
 from quorate.services.table import TableService
-from quorate.tracking import EVERYTHING, Tracker, has_own_state
 
 DESCRIPTION: Final = Description(service="quorate.batteries")
 """The built-in service `objects`: the classes that come with Quorate, and no others."""
@@ -302,7 +302,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     @property
     def read_tracker(self) -> Tracker | None:
-        """See `quorate.tracking`."""
+        """See `quorate.contract.tracking`."""
         return None if has_own_state(self, ObjectsService) else self.table.tracker
 
     def revert(self) -> None:

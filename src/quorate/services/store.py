@@ -7,14 +7,14 @@ from collections.abc import Callable, Collection, Mapping
 from functools import wraps
 from typing import ClassVar, ParamSpec, Self, TypeVar
 
-from quorate.budget import Budget, has_deterministic_access
+from quorate.contract.budget import Budget, has_deterministic_access
+from quorate.contract.headroom import Headroom
+from quorate.contract.tracking import Tracker, has_own_state
 from quorate.core.ports import Context, Service, stored_tree_of
-from quorate.headroom import Headroom
 from quorate.messages.tree import Path
 from quorate.services.table import _NeedsOrder, _QueryContext
 from quorate.store import Store
 from quorate.store.tree import Tree
-from quorate.tracking import Tracker, has_own_state
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -93,17 +93,17 @@ class StoreService:
 
     @property
     def disk_headroom(self) -> Headroom:
-        """See `quorate.headroom`."""
+        """See `quorate.contract.headroom`."""
         return self.store.tree.headroom
 
     @property
     def read_tracker(self) -> Tracker | None:
-        """See `quorate.tracking`."""
+        """See `quorate.contract.tracking`."""
         return None if has_own_state(self, StoreService) else self.store.tracker
 
     @property
     def request_budget(self) -> Budget:
-        """See `quorate.budget`."""
+        """See `quorate.contract.budget`."""
         return self.store.budget
 
     def checkpoint(self, sequence_number: int) -> bytes | None:

@@ -20,11 +20,11 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any, Final, Self
 
+from quorate.contract.headroom import Headroom, new_headroom
+from quorate.contract.tracking import Tracker, has_own_state
 from quorate.core.ports import Context
-from quorate.headroom import Headroom, new_headroom
 from quorate.messages.tree import Path
 from quorate.state import HASHED_A_CALL, ImmutableCodec, Shape, Table
-from quorate.tracking import Tracker, has_own_state
 
 _HASHED_AT_ONCE: Final = 1000
 """If no more keys or leaves have changed, `checkpoint` hashes them all."""
@@ -121,7 +121,7 @@ class TableService:
 
     @property
     def read_tracker(self) -> Tracker | None:
-        """See `quorate.tracking`."""
+        """See `quorate.contract.tracking`."""
         return None if has_own_state(self, TableService) else self.table.tracker
 
     def checkpoint(self, sequence_number: int) -> bytes | None:

@@ -22,14 +22,14 @@ from typing import Any, Final, Generic
 
 import msgspec
 
-from quorate.call_log import WRITE, CallLog
+from quorate.contract.call_log import WRITE, CallLog
+from quorate.contract.tracking import EVERYTHING, KEY_SET, Tracker
 from quorate.errors import require
 from quorate.messages.tree import EMPTY, Path, leaf_digest
 from quorate.state.changes import Changes, Index
 from quorate.state.codec import Codec, Value
 from quorate.state.compaction import compact
 from quorate.state.tree import HashTree, Shape
-from quorate.tracking import EVERYTHING, KEY_SET, Tracker
 
 _decode_leaf = msgspec.msgpack.Decoder(list).decode
 _KEYS_A_LEAF: Final = 3
@@ -119,7 +119,7 @@ class Table(Generic[Value]):
             self.call_log.add(WRITE, key, self._encode(value))
 
     def count_growth(self, headroom: array[int]) -> None:
-        """From now on subtract added bytes from *headroom*, and give removed ones back (`quorate.headroom`)."""
+        """From now on subtract added bytes from *headroom*, and give removed ones back (`contract.headroom`)."""
         self._headroom = headroom
 
     def _size_of(self, key: bytes, value: Value | None) -> int:

@@ -11,9 +11,9 @@ from threading import Lock
 from typing import Final, NamedTuple
 from zlib import crc32
 
-from quorate import system
 from quorate.errors import ConfigurationError, StorageDamaged
-from quorate.folder_sync import sync_folder
+from quorate.host import system
+from quorate.host.folder_sync import sync_folder
 from quorate.storage.sectors import SECTOR, decode_sectors, encode_group
 from quorate.storage.segments import decode_segments
 

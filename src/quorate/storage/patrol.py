@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from quorate import system
+from quorate.host import system
 from quorate.storage.log_file import Kind, check_header
 from quorate.storage.sectors import SECTOR, group_numbers
 from quorate.storage.segments import Stretch

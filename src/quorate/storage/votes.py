@@ -9,8 +9,8 @@ from typing import Final
 
 import msgspec
 
-from quorate import system
-from quorate.folder_sync import sync_folder
+from quorate.host import system
+from quorate.host.folder_sync import sync_folder
 from quorate.messages.records import Record
 from quorate.storage.log_file import ROOM_BYTES, VOTES, LogFile, Owner, damaged, read_log_file, rename_durably
 from quorate.storage.patrol import Damage, Patrol

@@ -13,7 +13,7 @@ from typing import Final
 
 import lmdb
 
-from quorate.folder_sync import sync_folder
+from quorate.host.folder_sync import sync_folder
 from quorate.store.engine import Changes, Unreadable
 
 STORE_FILE: Final = "store.mdb"

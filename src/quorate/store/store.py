@@ -8,18 +8,18 @@ from contextlib import contextmanager
 from typing import Final
 from zlib import crc32
 
-from quorate.budget import new_budget
-from quorate.call_log import WRITE, CallLog
+from quorate.contract.budget import new_budget
+from quorate.contract.call_log import WRITE, CallLog
+from quorate.contract.tracking import Tracker
 from quorate.messages.tree import leaf_digest
 from quorate.store import layout
 from quorate.store.changes import NetChanges
 from quorate.store.tree import Tree
-from quorate.tracking import Tracker
 
 _BLOCK: Final = b"block %d"
 _ACCESS_WORK: Final = 25_000
 _BYTE_WORK: Final = 5
-"""What an access costs (`quorate.budget`), whether its leaf is in memory or on disk."""
+"""What an access costs (`quorate.contract.budget`), whether its leaf is in memory or on disk."""
 _NESTED_CALLS: Final = 32
 """No method of a store nests its calls deeper."""
 

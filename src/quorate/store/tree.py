@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
-from quorate.headroom import new_headroom
+from quorate.contract.headroom import new_headroom
 from quorate.messages.tree import EMPTY, Path, leaf_digest
 from quorate.store.changes import ChangedLeaves, NetChanges, rebuild
 from quorate.store.engine import Engine, MemoryEngine

@@ -15,8 +15,8 @@ from string import Template
 
 import pytest
 
-from quorate import system
 from quorate.files.fuse import device
+from quorate.host import system
 from support.clusters import eventually, is_alive
 from support.files.rig import SECONDS, Rig, need_fuse, unmount
 from support.members import done

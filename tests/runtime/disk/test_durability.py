@@ -8,7 +8,6 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate import system
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import (
@@ -19,6 +18,7 @@ from quorate.folders.folder import (
     load_replica,
     renew_incarnation,
 )
+from quorate.host import system
 from quorate.messages.records import (
     CheckpointRecord,
     DecidedRecord,

@@ -26,6 +26,7 @@ from quorate.client.aio import connect
 from quorate.config import Settings
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.folders.folder import create_cluster
+from quorate.host.own_command import own_command
 from quorate.lab.attack import namespaces
 from quorate.lab.attack.catalogue import ATTACKS, Attack, find_attack
 from quorate.lab.attack.course import BEFORE_SECONDS, Course
@@ -40,7 +41,6 @@ from quorate.local.stopping import until_stopped
 from quorate.messages.report import CONNECTED, NORMAL
 from quorate.monitor.answers import Answer
 from quorate.monitor.survey import ask_all
-from quorate.own_command import own_command
 
 BAD: Final = 1
 INCOMPLETE: Final = 4

@@ -18,9 +18,9 @@ import msgspec
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-from quorate import system
 from quorate.cli.common.output import print_json, say
 from quorate.errors import ConfigurationError
+from quorate.host import system
 from quorate.lab.adversary.registry import CLIENT_STRATEGIES, REPLICA_STRATEGIES
 from quorate.lab.campaign.crew import assemble
 from quorate.lab.campaign.record import REPORT, RESULTS, Record

@@ -25,6 +25,7 @@ from quorate.config import Settings, for_new_cluster
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.folders.folder import DEFAULT_DURABILITY
+from quorate.host.own_command import own_command
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
 from quorate.lab.chaos.course import Course, Work
@@ -39,7 +40,6 @@ from quorate.lab.sites import SHAPES, draw_lines
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.stopping import until_stopped
 from quorate.messages.protocol import REPLICAS_MAX
-from quorate.own_command import own_command
 from quorate.services.loading import service_named
 from quorate.services.registry import DEFAULT_SERVICE, describe
 

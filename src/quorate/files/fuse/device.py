@@ -12,10 +12,10 @@ import subprocess
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from quorate import system
 from quorate.errors import ConfigurationError
 from quorate.files.fuse.wire import TRANSFER_BYTES
 from quorate.files.mount_points import need_empty
+from quorate.host import system
 
 DEVICE: Final = "/dev/fuse"
 _HELPER: Final = "fusermount3"

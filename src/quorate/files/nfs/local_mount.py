@@ -15,10 +15,10 @@ from pathlib import Path
 from subprocess import DEVNULL, PIPE
 from typing import Final
 
-from quorate import system
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.files.mount_points import need_empty
 from quorate.files.nfs.directions import Directions
+from quorate.host import system
 
 _COMMAND_SECONDS: Final = 60
 _SYMLINKS_MAX: Final = 40

@@ -15,11 +15,11 @@ from functools import cached_property
 from stat import S_IMODE, S_IRWXU, S_ISFIFO
 from typing import Final, NamedTuple, Self
 
-from quorate import system
 from quorate.files.client import refusal
 from quorate.files.paths.connection import about
 from quorate.files.paths.places import Status, copied_mode
 from quorate.files.paths.streams import draft_name, is_hole
+from quorate.host import system
 
 _BLOCK_BYTES: Final = 1 << 20
 _LINKS_MAX: Final = 40

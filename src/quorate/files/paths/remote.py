@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from stat import S_IMODE, S_IRWXU, S_ISDIR, S_ISLNK, S_ISREG
 from typing import Final, Self
 
-from quorate import system
 from quorate.errors import ConfigurationError
 from quorate.files.client import refusal, this_process
 from quorate.files.paths import streams
@@ -21,6 +20,7 @@ from quorate.files.protocol import operations as op
 from quorate.files.protocol.limits import STEPS_MAX
 from quorate.files.protocol.operations import FOUND
 from quorate.files.protocol.results import Attributes, Space
+from quorate.host import system
 
 DOTS: Final = (b".", b"..")
 _LINKS_MAX: Final = 40

@@ -20,8 +20,8 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta, Struct
 
-from quorate import system
 from quorate.errors import QuorateError
+from quorate.host import system
 from quorate.runtime.lifetime import LOCK_FILE
 
 SOCKET_FILE: Final = "lab.sock"

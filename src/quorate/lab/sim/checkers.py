@@ -12,10 +12,10 @@ from collections.abc import Callable
 from traceback import format_exception
 from typing import Any, NamedTuple
 
+from quorate.contract.headroom import NO_LIMIT
 from quorate.core.admission import ORDINARY
 from quorate.core.context import Core
 from quorate.core.ports import Context
-from quorate.headroom import NO_LIMIT
 from quorate.lab.sim.linearizability import END_OF_TIME, Call, is_linearizable, unexplained_prefix
 from quorate.lab.sim.register import key_of
 from quorate.lab.sim.revocations import Revocations

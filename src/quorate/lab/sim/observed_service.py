@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from quorate.budget import budget_of
+from quorate.contract.budget import budget_of
+from quorate.contract.headroom import NO_LIMIT, headroom_of, new_headroom
+from quorate.contract.tracking import tracker_of
 from quorate.core.ports import Context, Service
 from quorate.errors import NotReady
-from quorate.headroom import NO_LIMIT, headroom_of, new_headroom
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.disk import Disk, leaves_of
 from quorate.lab.sim.plan import RotKind
@@ -17,7 +18,6 @@ from quorate.lab.sim.rot import damage, hashed, is_whole
 from quorate.lab.sim.stored import WatchedTree, is_whole_on, rot_node
 from quorate.messages.tree import Path
 from quorate.services.store import tree_of
-from quorate.tracking import tracker_of
 
 
 class Seen(NamedTuple):

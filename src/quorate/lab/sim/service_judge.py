@@ -12,8 +12,8 @@ from collections import Counter
 from collections.abc import Callable
 from typing import NamedTuple
 
+from quorate.contract.headroom import headroom_of, new_headroom
 from quorate.core.ports import Context, Service
-from quorate.headroom import headroom_of, new_headroom
 from quorate.lab.sim.checkers import Attempt, Details, Execution, Judge
 
 

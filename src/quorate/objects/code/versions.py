@@ -25,9 +25,9 @@ from pathlib import Path
 from types import ModuleType
 from typing import Final
 
-from quorate import system
 from quorate.errors import NotReady
-from quorate.folder_sync import sync_folder
+from quorate.host import system
+from quorate.host.folder_sync import sync_folder
 from quorate.objects.classes import Kind, namesakes_in
 from quorate.objects.code.kept_files import KeptFiles
 from quorate.objects.code.modules import Modules, taken_names

@@ -13,7 +13,7 @@ from typing import Any, Final, Self
 
 import msgspec
 
-from quorate.nesting import with_equal_nesting
+from quorate.contract.nesting import with_equal_nesting
 from quorate.objects.checks.floats import warn_of_floats
 from quorate.objects.evolution.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard

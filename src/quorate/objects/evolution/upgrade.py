@@ -10,7 +10,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from quorate.nesting import call_nested
+from quorate.contract.nesting import call_nested
 from quorate.objects.classes import Kind
 from quorate.objects.containers.base import Container
 from quorate.objects.descriptors import unreadable

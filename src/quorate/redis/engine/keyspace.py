@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sized
 from typing import Any, Final, TypeVar, cast
 
 from quorate import features
+from quorate.contract.tracking import EVERYTHING, KEY_SET, Tracker
 from quorate.messages.tree import Path
 from quorate.redis.engine.changes import Changes
 from quorate.redis.engine.clock import Clock
@@ -34,7 +35,6 @@ from quorate.redis.engine.watcher import Watcher, wanted_events
 from quorate.redis.engine.work import A_LOOK_AT_A_DEADLINE, LONG_STRING, Work
 from quorate.state import Forest, PlainCodec, Shape, Table
 from quorate.state.compaction import compact
-from quorate.tracking import EVERYTHING, KEY_SET, Tracker
 
 Kind = TypeVar("Kind")
 

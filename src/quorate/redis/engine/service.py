@@ -8,8 +8,9 @@ from contextlib import suppress
 from typing import Self
 
 from quorate import features
-from quorate.budget import has_deterministic_access
 from quorate.config import Settings
+from quorate.contract.budget import has_deterministic_access
+from quorate.contract.tracking import Tracker, has_own_state
 from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
 from quorate.messages.tree import Path
@@ -73,7 +74,6 @@ from quorate.redis.engine.turns import answer_turn, take_in_turn
 from quorate.redis.engine.watcher import Watcher
 from quorate.redis.engine.work import A_QUERY, cost_of_compiled
 from quorate.state import HASHED_A_CALL
-from quorate.tracking import Tracker, has_own_state
 
 _MICROSECONDS = 1000
 _ASKED = ("execute", "query", "only_reads")
@@ -324,7 +324,7 @@ class RedisService:
 
     @property
     def read_tracker(self) -> Tracker | None:
-        """See `quorate.tracking`."""
+        """See `quorate.contract.tracking`."""
         return None if has_own_state(self, RedisService) else self._keyspace.tracker
 
     def checkpoint(self, sequence_number: int) -> bytes | None:

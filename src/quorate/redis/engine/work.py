@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from quorate.budget import new_budget
-from quorate.headroom import new_headroom
+from quorate.contract.budget import new_budget
+from quorate.contract.headroom import new_headroom
 from quorate.redis.engine.errors import OutOfHeadroom
 
 A_MILLISECOND: Final = 1_000_000

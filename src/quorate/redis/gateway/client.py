@@ -9,11 +9,11 @@ from contextlib import suppress
 from time import perf_counter
 from typing import Final, Protocol, cast
 
-from quorate import system
 from quorate.address import Address
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.gateways.ports import Invoker, bulk_of, is_throttled
 from quorate.gateways.weight import Weight
+from quorate.host import system
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.blocking import Place, is_nothing

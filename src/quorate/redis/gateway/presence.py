@@ -11,7 +11,7 @@ import socket
 from contextlib import suppress
 from typing import Final
 
-from quorate import system
+from quorate.host import system
 
 _PATIENCE_SECONDS: Final = 5.0
 _LOOK_SECONDS: Final = 0.002

@@ -10,11 +10,11 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from quorate import system
 from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.gateways.ports import Invoker
 from quorate.gateways.traffic import Traffic
+from quorate.host import system
 from quorate.redis.engine.operation import Change
 from quorate.redis.gateway.client import Client
 from quorate.redis.gateway.express import Express, express_for

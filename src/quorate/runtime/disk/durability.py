@@ -13,8 +13,8 @@ from quorate.core.effects import Trace
 from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, InvariantViolation, StorageDamaged
-from quorate.folder_sync import sync_folder
 from quorate.folders.folder import ReplicaFolder
+from quorate.host.folder_sync import sync_folder
 from quorate.messages.records import KeyRecord, Record, RecoveryRecord, StableRecord
 from quorate.messages.tree import Path as TreePath
 from quorate.net.framing import frame_bytes_max_of

@@ -7,14 +7,14 @@ from concurrent.futures import Future
 from itertools import islice
 from typing import Final
 
-from quorate.budget import budget_of
+from quorate.contract.budget import budget_of
+from quorate.contract.headroom import headroom_of
+from quorate.contract.tracking import tracker_of
 from quorate.core.ports import Service
 from quorate.errors import require
-from quorate.headroom import headroom_of
 from quorate.messages.tree import DIGEST_SIZE, EMPTY, NodeKind, Path, kind_of_node
 from quorate.runtime.disk.changed_leaves import changed_leaves_of
 from quorate.services.emptying import emptied
-from quorate.tracking import tracker_of
 
 NODES_A_CALL: Final = 32
 """One call of `digest` looks at so many nodes of the tree. That takes about a millisecond."""

@@ -16,9 +16,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from quorate import system
 from quorate.core.replay import Replay, ring_bytes
 from quorate.errors import ConfigurationError
+from quorate.host import system
 from quorate.runtime.crashes import raise_if_failed
 from quorate.runtime.disk.environment import probable_cause
 from quorate.storage.conditions import Period

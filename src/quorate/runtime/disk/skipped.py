@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from quorate.auth.files import read_text, replace_file
 from quorate.errors import ConfigurationError
-from quorate.folder_sync import sync_folder
+from quorate.host.folder_sync import sync_folder
 
 FILE: Final = "skipped"
 _LINE: Final = re.compile(r"([0-9a-f]{32}) ([0-9]{1,19}) ([0-9a-f]{64})")

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from quorate import system
 from quorate.errors import ConfigurationError
-from quorate.folder_sync import sync_folder
+from quorate.host import system
+from quorate.host.folder_sync import sync_folder
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
 from quorate.messages.tree import EMPTY
 from quorate.messages.tree import Path as TreePath

@@ -27,7 +27,7 @@ from quorate.services.store import StoreService
 from quorate.services.table import TableService
 
 if TYPE_CHECKING or not native.is_used:
-    from quorate.call_log import CallLog
+    from quorate.contract.call_log import CallLog
 else:
     from quorate_native import CallLog
 

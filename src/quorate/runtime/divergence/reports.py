@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
-from quorate.call_log import OPERATION, RESULT, TIMER, WRITE, Record, decode_records
+from quorate.contract.call_log import OPERATION, RESULT, TIMER, WRITE, Record, decode_records
 from quorate.core.replay import Replay
 from quorate.messages.batch_report import TEXT_MAX, BatchReport, CallReport, Output
 from quorate.messages.protocol import Request

@@ -17,7 +17,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from quorate import system
+from quorate.host import system
 from quorate.messages.report import Disk
 
 PROBE_SECONDS: Final = 5.0

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from quorate import system
+from quorate.host import system
 from quorate.objects.calls import Returned, decode_answer
 from quorate.services.conformance.plan import Plan, Step, new_service
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from quorate.budget import budget_of, new_budget
+from quorate.contract.budget import budget_of, new_budget
 from quorate.core.ports import Service
 from quorate.messages.tree import Path
 from quorate.services.conformance.plan import Finding, Plan, Transcript, new_service

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable
 
+from quorate.contract.tracking import UNTRACKED
 from quorate.redis.engine.arguments import range_argument
 from quorate.redis.engine.command import ALL_KEYS, NO_KEYS, TWO_KEYS, Call, Command, Kind
 from quorate.redis.engine.errors import (
@@ -24,7 +25,6 @@ from quorate.redis.engine.settings import POLICY
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Stream
 from quorate.redis.engine.values import Entry, MemberSet, kind_of, type_name
-from quorate.tracking import UNTRACKED
 
 _CANDIDATES = 16
 """RANDOMKEY chooses among so many neighbours, so that keys with large gaps before them are not chosen much more

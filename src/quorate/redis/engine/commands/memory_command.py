@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate.contract.tracking import UNTRACKED
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind, subcommand_of
 from quorate.redis.engine.errors import SYNTAX, CommandError
 from quorate.redis.engine.memory import size_of
 from quorate.redis.engine.reply import OK, bulk, integer, lines
-from quorate.tracking import UNTRACKED
 
 _ARITIES: Final = {b"doctor": 2, b"help": 2, b"malloc-stats": 2, b"purge": 2, b"stats": 2, b"usage": -3}
 _HELP: Final = (

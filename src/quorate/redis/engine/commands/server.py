@@ -4,6 +4,7 @@ process."""
 from __future__ import annotations
 
 from quorate import features
+from quorate.contract.tracking import UNTRACKED
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
 from quorate.redis.engine.commands.keys import database_argument
 from quorate.redis.engine.errors import SYNTAX, CommandError, unknown_subcommand, wrong_arity
@@ -11,7 +12,6 @@ from quorate.redis.engine.glob import paid_matcher
 from quorate.redis.engine.operation import DATABASES
 from quorate.redis.engine.reply import EMPTY_ARRAY, OK, ZERO, array, bulk, bulks, integer
 from quorate.redis.engine.settings import MEMORY, POLICY, parse_settings
-from quorate.tracking import UNTRACKED
 
 REDIS_VERSION = "7.0.15"
 """The version whose commands, replies and errors these are."""

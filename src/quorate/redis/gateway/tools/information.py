@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from quorate import system
+from quorate.host import system
 from quorate.redis.engine.commands.server import readable
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.listening import CHANNEL, PATTERN

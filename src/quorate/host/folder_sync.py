@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from quorate import system
+from quorate.host import system
 
 
 def sync_folder(folder: Path) -> None:
