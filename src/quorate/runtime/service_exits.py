@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorate.contract.budget import budget_of
 from quorate.contract.error_origin import raising_module
 from quorate.core.ports import Service
 from quorate.errors import QuorateError
@@ -34,6 +35,7 @@ class WithoutExits:
 
     def __init__(self, service: Service) -> None:
         self._service = service
+        self.request_budget = budget_of(service)
 
     def __getattr__(self, name: str) -> Any:
         method = getattr(self._service, name)

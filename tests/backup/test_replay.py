@@ -1,0 +1,49 @@
+"""A restore executes decided batches exactly as the replicas did."""
+
+from random import Random
+
+import pytest
+
+from quorate.backup.gathering import digest_of, nodes_of
+from quorate.backup.replay import Executor, State, first_tables
+from quorate.backup.supplement import Ordered, Tail
+from quorate.backup.tail import batches_above
+from quorate.config import Settings
+from quorate.messages.records import Forget
+from quorate.messages.tree import NodeKind
+from quorate.redis.engine import RedisService
+from support.core.group import Group
+from support.core.redis_group import operation
+from support.core.services import Blocks, objects
+
+
+def restored(group, new_service):
+    """The state after all batches of the group, from an empty service."""
+    empty = new_service()
+    nodes = nodes_of(empty, 0, digest := digest_of(empty, 0))
+    leaves = {node.path: node.data for node in nodes if node.kind is NodeKind.LEAF}
+    executor = Executor(group.configuration, new_service(), State(0, first_tables(group.configuration), digest, leaves))
+    batches = batches_above(0, [record for record in group.records[0] if not isinstance(record, Forget)])
+    executor.execute(Tail(tuple(Ordered(batch.data) for batch in batches), (), 0), (), lambda number: None)
+    return executor.state()
+
+
+def assert_equal_to_replica(state, group):
+    core = group.core(0)
+    assert state.sequence_number == core.last_executed
+    assert state.service_digest == digest_of(core.service, core.last_executed + 1)
+    assert state.tables == core.tables.snapshot()
+
+
+@pytest.mark.parametrize("service", [RedisService, objects, Blocks])
+def test_a_request_ends_where_its_budget_ended_it(service):
+    group, random = Group(4, Settings(operation_work_ms=2), service=service), Random(0)
+    sample = getattr(service(), "sample_operation", lambda _: operation(b"RPUSH a x", b"LRANGE a 0 -1"))
+    session, waiting, requests = group.open_session(0, 1), tuple(sample(random) for _ in range(100)), 0
+    while waiting:
+        requests += 1
+        group.submit(group.request(waiting, session, requests))
+        results = next(reply.results for _, reply in reversed(group.replies) if isinstance(reply.results, tuple))
+        waiting = waiting[len(results) :]
+    assert requests > 1
+    assert_equal_to_replica(restored(group, service), group)
