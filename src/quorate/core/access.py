@@ -1,5 +1,4 @@
-"""The access table (ACCESS-1 to ACCESS-5): who may use the cluster, and for what. It is part of the replicated
-tables.
+"""The replicated access table: clients and their permissions (ACCESS-1 to ACCESS-5).
 
 It begins with the clients of the configuration. Only ordered operations change it, so it changes at every correct
 replica at the same sequence number. Permissions never change. A revoked key keeps its row, so it never comes back,
@@ -40,12 +39,12 @@ class AccessTable:
 
     def __init__(self, grants: Iterable[Grant], members: frozenset[bytes] = frozenset()) -> None:
         self._members = members
-        """The keys of the replicas. They are no clients."""
+        """The replicas' keys, which cannot be added as clients."""
         self._rows = {grant.public_key: AccessRow(grant) for grant in grants}
         self._encoded = self._encode()
 
     def grant(self, client: bytes) -> Grant | None:
-        """What the client may do; None: nothing, as it is not known or was revoked."""
+        """Return the client's permissions, or None if it is unknown or revoked."""
         row = self._rows.get(client)
         return None if row is None or row.revoked_at else row.grant
 
@@ -114,7 +113,7 @@ class AccessTable:
         return self._encoded
 
     def restore(self, encoded: bytes) -> None:
-        """Become what `encode` returned. Raises MalformedMessage."""
+        """Load the output of `encode`. Raises MalformedMessage."""
         self._rows = {row.grant.public_key: row for row in decode_rows(encoded)}
         self._encoded = encoded
 

@@ -81,7 +81,7 @@ def administer(tables: Tables, client: bytes, operation: bytes, sequence_number:
     except MalformedMessage as error:
         return Refused(str(error))
     if isinstance(decoded, ResetTime) and tables.state_format < features.TIME_RESET:
-        return Refused(NO_OPERATION)  # as replicas do that cannot decode it
+        return Refused(NO_OPERATION)  # same result as on older replicas, which cannot decode it
     if tables.state_format < features.APPROVALS:
         is_format = isinstance(decoded, RaiseStateFormat)
         return (
@@ -100,8 +100,11 @@ def administer(tables: Tables, client: bytes, operation: bytes, sequence_number:
 
 
 def change_if_approved(tables: Tables, client: bytes, operation: AccessOperation, number: int) -> AccessResult:
-    """ACCESS-6: all changes but those of ordinary clients need the approvals of enough administrators. So does a new
-    client once the access table is half full: its rows stay for good, and a full one takes no new administrator."""
+    """ACCESS-6: apply an operation once enough administrators have approved it.
+
+    Adding or revoking an ordinary client needs no approvals. The exception is adding one once the access table is half
+    full: rows are permanent, and a full table has no room for a new administrator.
+    """
     before = _governed(tables)
     action, result = _action_of(tables, operation), _apply(tables, operation, number)
     if (after := _governed(tables)) == before:

@@ -1,7 +1,7 @@
-"""Admission: which messages the rules listen to. One pure predicate a message type.
+"""Admission checks for incoming messages: one pure predicate per message type.
 
-Each docstring lists the paper's conditions; each returns None when all hold, else the reason why not. A refused
-message leaves the state as it was. That the sender is who it says is checked before, by `auth`.
+Each docstring lists the paper's conditions. A predicate returns None if they all hold, or else the reason for refusal.
+A refused message leaves the state unchanged. `auth` has already authenticated the sender.
 """
 
 from __future__ import annotations
@@ -38,12 +38,12 @@ from quorate.messages.protocol import (
 )
 
 Reason = str | None
-"""None: accepted. Otherwise why not."""
+"""The reason for refusing a message, or None if it is accepted."""
 
 EARLY: Final = "for a view that is not entered yet"
 BEYOND: Final = "above the high watermark"
 LAGS: Final = frozenset({EARLY, BEYOND, AHEAD})
-"""After these refusals a replica says what it has (STATUS): it may be the one that lags."""
+"""Refusals that trigger a STATUS, because this replica may be lagging."""
 LEFT: Final = "for a view that was entered or left"
 DONE: Final = "at or below the low watermark"
 KNOWN: Final = "already accepted"
@@ -58,31 +58,31 @@ NO_ADMINISTRATOR: Final = "of a client that is no administrator"
 TOO_MUCH: Final = "asks for more than its allowance"
 FAR_AHEAD: Final = "too large to be held so far ahead"
 BATCHES_AHEAD: Final = 16
-"""As many of the largest batches may be held that cannot be executed yet."""
+"""Limit on batches held ahead of execution, in multiples of `batch_bytes_max`."""
 SMALL_PART: Final = 16
-"""Batches smaller than this part of the largest are not counted: a window full of them is no more."""
+"""Batches of up to `batch_bytes_max / SMALL_PART` bytes are exempt from that limit: the window bounds their total."""
 _PAST: Final = {LEFT, DONE, KNOWN, OLDER, OUTDATED, RECOVERED, SAID_BEFORE, OUT_OF_TURN}
 ORDINARY: Final = LAGS | _PAST | {FAR_AHEAD, UNWANTED, NOT_HELD, OWN, TOO_MUCH, UNSIGNED, NEW_FORM}
-"""Refusals that an honest network brings about. All others are incidents: somebody is wrong, or lies."""
+"""Refusals that can occur without a faulty sender. All others count as incidents."""
 
 CARRIERS: Final = frozenset({PrePrepare, NewView, Batches, StatePieces})
-"""Messages beside which something travels."""
+"""Message types that may have attachments."""
 FIXED: Final = frozenset({PrePrepare, Prepare, Commit, Checkpoint, NewConfiguration})
-"""Messages without lists, which certificates and NEW-VIEWs pass on."""
+"""Message types of bounded size, which are embedded in certificates and NEW-VIEWs."""
 FIXED_BYTES_MAX: Final = 128
 ENVELOPE_BYTES_MAX: Final = 16
-"""What an envelope adds to a payload and its authentication."""
+"""Maximum envelope overhead beyond payload and authentication."""
 
 
 def refuse(core: Core, message: FromReplica, reason: str) -> None:
-    """Note a refusal; after one that shows a lag, say soon what is here."""
+    """Record a refusal, and schedule a STATUS if it suggests that this replica is lagging."""
     if reason in LAGS:
         core.ask_soon()
     note_refusal(core, type(message).__name__, reason, message.replica)
 
 
 def note_refusal(core: Core, kind: str, reason: str, sender: object) -> None:
-    """Tell of a refusal; what an honest network brings about is no incident."""
+    """Record a refusal. It counts as an incident unless its reason is in `ORDINARY`."""
     if reason in ORDINARY:
         core.pass_over(kind, reason, sender)
     else:
@@ -90,11 +90,11 @@ def note_refusal(core: Core, kind: str, reason: str, sender: object) -> None:
 
 
 def accept_frame(opened: Opened) -> Reason:
-    """FRAME-1: a frame is looked at if it is no longer than what it says. What is kept here is passed on, in
-    certificates and NEW-VIEWs, and those have to fit the frame limit whatever f liars send:
+    """FRAME-1: reject padded frames. Stored frames are embedded in certificates and NEW-VIEWs, which must fit the frame
+    limit whatever f faulty replicas send. So:
 
-    - nothing travels beside a message that carries nothing, nor behind its envelope;
-    - the payload of a vote or a VIEW-CHANGE is in its shortest form.
+    - only `CARRIERS` may have attachments, or bytes after the envelope;
+    - the payload of a vote or a VIEW-CHANGE must use the shortest encoding.
     """
     message, envelope = opened.message, opened.envelope
     kind = type(message)
@@ -111,10 +111,11 @@ def accept_frame(opened: Opened) -> Reason:
 
 
 def accept_form(core: Core, request: Opened) -> Reason:
-    """REQ-6: a request that is authenticated by its digest counts once no replica of an older version can take part.
-    Such a replica finds it forged. If the others took it before, a client could end the view of any primary.
+    """REQ-6: accept a request authenticated by its digest only once the state format excludes older replicas.
 
-    A replica that has not yet executed the change of the format refuses it for that long. It comes again."""
+    An older replica would consider it forged, so accepting it earlier would let a client force a view change. A replica
+    that has not yet executed the format change refuses the request, and the client retransmits it.
+    """
     return NEW_FORM if request.is_by_digest and not core.takes_digests else None
 
 
@@ -137,13 +138,14 @@ def _lacks_operations(core: Core, request: Request) -> bool:
 
 
 def may_wait(core: Core, message: Request, frame: bytes) -> Reason:
-    """A request waits for its execution, and starts a timer, if
+    """Check whether a request may be queued for execution, which starts the view-change timer.
 
-    - it is signed, where its client is not believed without: its MACs may hold here alone (REQ-3);
-    - by the access table as it is executed here its client is known and not revoked, and is an administrator where it
-      changes the table (ACCESS-3). Execution judges again, for good; but as nobody is demoted, a client that is no
-      administrator never was one, and is told so at once. A replica may ask to recover (REC-1), or report on its
-      disk (SPACE-1). A newcomer may say that it is ready (MEMBER-2).
+    - A suspected client must sign it, because its MACs may be valid at this replica only (REQ-3).
+    - The local access table must list the client as active, and as an administrator if the request changes the table
+      (ACCESS-3). Execution makes the final check. Clients are never demoted, so a non-administrator never was one and
+      is told at once.
+    - A replica may request recovery (REC-1) or report on its disk (SPACE-1). A newcomer may report that it is ready
+      (MEMBER-2).
     """
     if message.client in core.doubted and not core.auth.is_signed_request(frame):
         return UNSIGNED
@@ -185,7 +187,7 @@ def accept_pre_prepare(core: Core, message: PrePrepare) -> Reason:
 
 
 def accept_batch(core: Core, digest: bytes, batch: OpenBatch | Slim) -> Reason:
-    """PP-2: the batch beside a PRE-PREPARE
+    """PP-2: accept the batch attached to a PRE-PREPARE if it
 
     - has the digest that the PRE-PREPARE names;
     - orders no more, and no larger, requests than the cluster's limits allow (P13).
@@ -203,9 +205,10 @@ def accept_batch(core: Core, digest: bytes, batch: OpenBatch | Slim) -> Reason:
 
 
 def accept_ahead(core: Core, sequence_number: int, size: int) -> Reason:
-    """PP-6: bodies of batches that cannot be executed yet take a bounded amount of memory and disk. Only
-    large ones count. What is refused comes again when STATUS says that it is missing. The next batch to execute is
-    never refused."""
+    """PP-6: limit the memory and disk used by large batches that cannot be executed yet.
+
+    A refused batch is retransmitted when STATUS reports it missing. The next batch to execute is never refused.
+    """
     limit = core.settings.batch_bytes_max
     if size <= limit // SMALL_PART or sequence_number <= core.last_executed + 1:
         return None
@@ -214,8 +217,10 @@ def accept_ahead(core: Core, sequence_number: int, size: int) -> Reason:
 
 
 def first_unauthentic_request(core: Core, batch: OpenBatch, begin: int = 0) -> int | None:
-    """PP-3: the requests of a batch are authentic: held from their client already, or with a valid signature or MAC
-    (facts 2.2). Returns the place of the first that is not. Those before *begin* are not looked at."""
+    """PP-3: return the index of the first request, from *begin* on, that fails authentication, or None.
+
+    A request passes if it was already received from its client, or has a valid signature or MAC (facts 2.2).
+    """
     for place in range(begin, len(batch.requests)):
         request = batch.requests[place]
         held = core.waiting.get(*key_of(request))
@@ -248,16 +253,21 @@ def accept_vote(core: Core, message: Prepare | Commit) -> Reason:
 
 
 def accept_epoch(core: Core, replica: int, epoch: int, reached: int | None = None) -> Reason:
-    """EPOCH-1: what a replica signs about its votes counts if its recovery epoch is the one in the tables here; if it
-    lies above all that was executed here, this replica lags. It says nothing before *reached* is its recovery point."""
+    """EPOCH-1: accept a signed message about votes only if *epoch* is its sender's recovery epoch in the local tables.
+
+    An epoch above the last executed sequence number means that this replica is lagging. *reached*, the sender's
+    sequence number, must not be below the epoch's recovery point.
+    """
     if epoch and reached is not None and reached < recovery_point(epoch, core.settings):
         return "of a recovery epoch whose recovery point is not reached"
     return core.tables.recoveries.doubt_epoch(replica, epoch, core.last_executed)
 
 
 def accept_checkpoint(core: Core, message: Checkpoint) -> Reason:
-    """CP-2: a CHECKPOINT is recorded if its sequence number is a multiple of K above the low watermark, and its epoch
-    is its sender's, or may be for all that a laggard knows: it needs the CHECKPOINT to catch up."""
+    """CP-2: accept a CHECKPOINT at a multiple of K above the low watermark, in its sender's recovery epoch.
+
+    An epoch that is not known here yet is accepted too, because a lagging replica needs the CHECKPOINT to catch up.
+    """
     reason = accept_epoch(core, message.replica, message.epoch, message.sequence_number)
     if reason not in (None, AHEAD):
         return reason
@@ -302,8 +312,11 @@ def possible_view_change(core: Core, message: ViewChange) -> Reason:
 
 
 def has_certificate(core: Core, claim: PreparedClaim) -> bool:
-    """VC-4: the certificate of an element (n, d, v) of P: a PRE-PREPARE(v, n, d) of v's primary and quorum - 1
-    PREPARE(v, n, d) of distinct backups, all signed, and nothing else. With early proposals, a quorum of PREPAREs."""
+    """VC-4: whether an element (n, d, v) of P has a valid prepared certificate.
+
+    That is exactly one PRE-PREPARE(v, n, d) from v's primary and quorum - 1 PREPARE(v, n, d) from distinct backups, all
+    signed. With early proposals it is a quorum of PREPAREs.
+    """
     if len(claim.certificate) != core.quorums.quorum:
         return False
     primary = primary_of(claim.view, core.replica_count)
@@ -365,14 +378,14 @@ def accept_decided(core: Core, message: Decided) -> Reason:
 
 
 def accept_fetch(core: Core, message: FetchBatches) -> Reason:
-    """FETCH-1: batches are sent to a replica that names them by digests, each once."""
+    """FETCH-1: accept a request for batches unless it repeats a digest."""
     if len(set(message.digests)) != len(message.digests):
         return "names a digest twice"
     return None
 
 
 def accept_batches(core: Core, message: Batches, envelope: Envelope) -> Reason:
-    """FETCH-2: bodies are looked at only while some are missing."""
+    """FETCH-2: accept fetched batches only while some are missing."""
     return None if core.missing else UNWANTED
 
 

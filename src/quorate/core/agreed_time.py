@@ -1,4 +1,4 @@
-"""The agreed time: what a service takes for the present (OSDI'99 6.2). Pure.
+"""The agreed time: the deterministic clock that services see (OSDI'99 6.2). Pure.
 
 TIME-1  It is the time that the primary proposes with a batch, or a microsecond more than the last one. So it never goes
         back by itself.
@@ -34,14 +34,14 @@ STEP_BACK_MAX: Final = 600 * SECOND
 
 
 class AgreedTime(NamedTuple):
-    """Part of the replicated state, in microseconds since 1970."""
+    """The replicated clock, in microseconds since 1970."""
 
     now: int
     proposed: int = 0
     """The latest time that was proposed since the clocks were set back; 0: agreed time and clocks are equal."""
 
     def is_halted(self, wall: int) -> bool:
-        """Whether the clocks were set back, and no batch has said so yet. Until then the agreed time stands still."""
+        """Whether the agreed time is stalled because the clocks were set back and no batch has shown that yet."""
         return not self.proposed and self.now - wall > AHEAD_MAX
 
     def has_jumped(self, wall: int) -> bool:
@@ -49,12 +49,11 @@ class AgreedTime(NamedTuple):
         return not -STEP_BACK_MAX <= wall - self.proposed <= STEP_MAX
 
     def until_tick(self, wall: int) -> int:
-        """In how many microseconds a batch has to show the clocks, which were set back, so that no pause is taken for
-        a jump."""
+        """Return the microseconds until a tick is needed, so that TIME-3 does not mistake an idle period for a jump."""
         return 0 if self.has_jumped(wall) else max(0, self.proposed + STEP_MAX // 2 - wall)
 
     def reset(self) -> AgreedTime:
-        """TIME-4. A lying primary cannot choose the new time, because of `is_doubtful`."""
+        """TIME-4: reset to the latest proposed time. `is_doubtful` keeps a faulty primary from choosing that time."""
         return AgreedTime(self.proposed) if self.proposed else self
 
     def after(self, proposed: int, state_format: int) -> AgreedTime:

@@ -1,8 +1,8 @@
-"""How much a replica sends to a peer or a client that asks for it (B21).
+"""Rate limits on the data that a replica sends on request to a peer or client (B21).
 
-Questions are small, and the answers with batches and state are large. Without a limit one liar could keep a replica
-busy with nothing else (facts 2.6, point 10). The same holds for a request that is sent again: its reply may be a
-hundred thousand times as large, and anybody who has seen the request can send it again.
+Fetch requests are small and their responses large, so without a limit one faulty peer could monopolise a replica (facts
+2.6, point 10). The same holds for a retransmitted request: its reply may be a hundred thousand times larger, and anyone
+who has seen the request can replay it.
 """
 
 from __future__ import annotations
@@ -12,22 +12,23 @@ from typing import Final
 from quorate.core.context import Core
 
 WINDOW: Final = 100_000
-"""The allowance of a peer is for so many microseconds."""
+"""Length of a peer's rate-limit window, in microseconds."""
 BYTES_MAX: Final = 8 << 20
-"""The allowance in bytes. It is more than an honest peer can use, with the few questions that it has under way."""
+"""Bytes per peer and window. A correct peer has too few fetches in flight to reach it."""
 PIECE_BYTES: Final = 1024
-"""Looking up one batch or one node counts as at least so many bytes."""
+"""Minimum charge for looking up one batch or node."""
 
 REPEATED_A_MICROSECOND: Final = 20
-"""So many bytes of repeated replies a client gets for each microsecond: 20 MB a second."""
+"""Rate limit on resent replies per client, in bytes per microsecond (20 MB/s)."""
 REPEATED_BURST: Final = 2_000
 """Burst allowance in microseconds, as a client's processes all ask at once after a failure."""
 REPEATED_CLIENTS_MAX: Final = 4096
 
 
 def may_repeat(core: Core, client: bytes, size: int) -> bool:
-    """REQ-4: whether a reply of this size is repeated to a client. After a large one the client gets none for a
-    while. It can ask again, and another replica may have answered it meanwhile.
+    """REQ-4: whether the client's rate limit allows resending a reply. If so, charge *size* bytes.
+
+    A client that is refused can retry, and another replica may answer it meanwhile.
     """
     paid_until = max(core.now, core.repeated_until.get(client, 0))
     if paid_until > core.now + REPEATED_BURST:
@@ -45,7 +46,7 @@ def may_answer(core: Core, peer: int) -> bool:
 
 
 def charge(core: Core, peer: int, pieces: int, size: int) -> None:
-    """Count an answer of so many pieces and bytes."""
+    """Charge a response of *pieces* items and *size* bytes to the peer's allowance."""
     since, spent = core.answered_bytes.get(peer, (core.now, 0))
     if core.now >= since + WINDOW:
         since, spent = core.now, 0

@@ -27,8 +27,10 @@ class Executed(NamedTuple):
 
 
 def look_up(core: Core, question: Attest) -> Executed | int:
-    """The request that a client asks about, or why it is `Declined`. The caller signs it once `last_executed` has
-    reached its number. So a COMMIT no longer waits for another message to travel with (COM-3)."""
+    """Return the executed request that a client wants attested, or a `Declined` code.
+
+    The caller signs once `last_executed` reaches its sequence number, so delayed COMMITs are sent now (COM-3).
+    """
     if not _trusts_its_state(core):
         return Declined.LATER
     row = core.tables.session(question.client, question.session)
@@ -46,7 +48,7 @@ def look_up(core: Core, question: Attest) -> Executed | int:
 
 
 def stands(core: Core, question: Attest, executed: Executed) -> bool:
-    """Whether the table still has a request at the same place. It has not if its tentative execution was undone."""
+    """Whether the client table still matches *executed*. False after a tentative execution was rolled back."""
     row = core.tables.session(question.client, question.session)
     return _trusts_its_state(core) and row is not None and (row.request, row.sequence_number, row.time) == executed[:3]
 

@@ -1,4 +1,4 @@
-"""The questions whose answers clients wait for (RO-9), as a table with bounds."""
+"""The bounded table of pending AWAITs: reads whose results clients are watching (RO-9)."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from quorate.core.meter import Meter
 from quorate.messages.reads import Await
 
 AWAITS_MAX: Final = 32_768
-"""All clients together may wait for so many answers: more than three gateways that are full of blocked connections.
-Beyond that the client that waits for most loses its oldest, and is told so."""
+"""Maximum number of AWAITs across all clients, enough for three gateways full of blocked connections. Beyond that, the
+client with the most loses its oldest and is notified."""
 DEPENDENCIES_MAX: Final = 131_072
 DEPENDENCIES_GUARANTEED: Final = 8
 """Once all AWAITs together have `DEPENDENCIES_MAX`, one with more than this many is compared after every batch."""
@@ -23,7 +23,7 @@ class Awaited(NamedTuple):
 
     message: Await
     until: int
-    """When it is forgotten. The client asks again before that."""
+    """Expiry time. The client renews the AWAIT before then."""
 
 
 _Id = tuple[bytes, int]
@@ -53,14 +53,13 @@ class Awaits:
         """The sequence number of the last change that `take` has seen."""
         self._sweep_at = 0
         self.due = 0
-        """When the next ones may be compared."""
+        """Earliest time for the next round of comparisons."""
 
     def __len__(self) -> int:
         return self._count
 
     def add(self, awaited: Awaited) -> Awaited | None:
-        """Keep an AWAIT in place of the one with its nonce, and let it be compared. Returns the one that had to make
-        room for it, if any."""
+        """Add an AWAIT as stale, replacing any with the same nonce. Return the one evicted to make room, if any."""
         client, nonce = awaited.message.client, awaited.message.nonce
         self.remove(client, nonce)
         dropped = self._drop_one() if self._count >= AWAITS_MAX else None
@@ -90,7 +89,7 @@ class Awaits:
         return bool(self._stale or self.tracker.changed) or has_untracked_change or now >= self._sweep_at
 
     def take(self, changed_at: int, now: int) -> Awaited | None:
-        """The next one to be compared; None: none may run now. The caller goes on with `depend` or `remove`."""
+        """Pop the next stale AWAIT, or return None if none may run now. The caller then calls `depend` or `remove`."""
         if now >= self._sweep_at:
             self._sweep(now)
         if changed_at != self._compared_at:
@@ -122,11 +121,12 @@ class Awaits:
             self._dependents.setdefault(dependency, set()).add(watch)
 
     def invalidate(self) -> None:
-        """Compare all again: something has changed that the service does not track."""
+        """Mark all AWAITs stale, after a change that the service does not track."""
         self.tracker.change(EVERYTHING)
 
     def _collect_changes(self) -> None:
-        """A dependency is reported once, so further writes cost nothing until its watches have run again."""
+        """Mark the dependents of changes stale. Each dependency fires once, so further writes cost nothing until its
+        watches have run again."""
         for dependency in sorted(self.tracker.changed):
             self.tracker.watched.discard(dependency)
             for client, nonce in sorted(self._dependents.pop(dependency, ())):
@@ -147,7 +147,7 @@ class Awaits:
                     self.tracker.watched.discard(dependency)
 
     def _sweep(self, now: int) -> None:
-        """Forget the expired ones."""
+        """Remove expired AWAITs."""
         self._sweep_at = now + _SWEEP_MICROSECONDS
         for client, by_nonce in list(self._by_client.items()):
             while by_nonce and (oldest := next(iter(by_nonce.values()))).until <= now:

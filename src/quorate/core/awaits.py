@@ -1,4 +1,4 @@
-"""Waiting for another answer: a client need not ask again and again.
+"""Watches: notify a client when the result of a read changes, so that it need not poll.
 
 RO-9  A client that knows the answer to an operation sends AWAIT. A replica keeps it for 20 seconds, and says once that
       its own answer is another one. The client asks again when f + 1 replicas have said so: one of them is correct.
@@ -32,11 +32,11 @@ KEPT: Final = 20_000 * MILLISECOND
 COMPARED_MAX: Final = 64
 PAUSE: Final = 10 * MILLISECOND
 SAVED_MAX: Final = 1000 * MILLISECOND
-"""So much time without comparisons counts as pauses that were made in advance."""
+"""Maximum idle time that is credited towards a burst of comparisons."""
 
 
 def on_await(core: Core, opened: Opened) -> None:
-    """AWAIT: keep it, if its client may use the cluster."""
+    """Handle AWAIT: register the watch if its client is authorised."""
     message = opened.message
     assert isinstance(message, Await)
     if not core.tables.may_use(message.client):
@@ -54,7 +54,7 @@ def are_behind(core: Core) -> bool:
 
 
 def settle(core: Core) -> None:
-    """Compare some of the known answers with the present ones."""
+    """Re-evaluate a bounded number of stale watches."""
     if core.now < core.awaits.due or not are_behind(core):
         return
     core.awaits.due = max(core.awaits.due, core.now - SAVED_MAX) + PAUSE
@@ -69,7 +69,7 @@ def settle(core: Core) -> None:
 
 
 def compare(core: Core, message: Await) -> int:
-    """Tell the client if the answer is another one than it knows. Returns the size of the answer."""
+    """Re-evaluate a watch, and notify the client if the result has changed. Return the result's size."""
     grant = core.tables.access.grant(message.client)
     if grant is None:
         core.awaits.remove(message.client, message.nonce)
@@ -84,7 +84,7 @@ def compare(core: Core, message: Await) -> int:
 
 
 def look(core: Core, message: Await, context: Context) -> Answer | None:
-    """The present answer. What the service reads for it becomes the AWAIT's dependencies."""
+    """Run the watched read, and record what it accesses as the AWAIT's dependencies."""
     began = core.meter.now()
     core.awaits.tracker.start()
     try:

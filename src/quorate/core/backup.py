@@ -1,7 +1,7 @@
-"""Handing a checkpoint to an administrator who makes a backup of a running cluster (docs/operations/backup.md).
+"""Serves a checkpoint to an administrator who backs up a running cluster (docs/operations/backup.md).
 
-He gets the same as a peer that fetches a state: the nodes of a held checkpoint. It costs the replica no more. A
-quorum vouches for the digest of each node, so the reader need not believe who sends them.
+The reader gets the same tree nodes as a peer during state transfer, at the same cost. A quorum vouches for their
+digests, so the reader need not trust the sender.
 """
 
 from __future__ import annotations
@@ -17,13 +17,11 @@ from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import BackupAnswer, BackupPieces, Checkpoint, FetchBackup
 
 READER: Final = -1
-"""The backup's id among the peers that fetch something. So there is one backup at a time."""
+"""The pseudo peer id of the backup reader. There is only one, so backups run one at a time."""
 
 
 def on_fetch_backup(core: Core, opened: Opened) -> None:
-    """BACKUP-1: only an administrator gets the checkpoint, by the access table as it is executed here. Other clients
-    are told so.
-    """
+    """BACKUP-1: serve a checkpoint if the local access table lists the client as an administrator, else refuse."""
     message = opened.message
     assert isinstance(message, FetchBackup)
     if not core.tables.may_administer(message.client):
@@ -44,8 +42,9 @@ def on_fetch_backup(core: Core, opened: Opened) -> None:
 
 
 def take_turn(core: Core, message: FetchBackup) -> bool:
-    """BACKUP-2: one backup is served at a time, within an allowance of bytes. Its checkpoint is kept for a bounded
-    time after its last question. Until then another backup has to wait.
+    """BACKUP-2: claim the single backup slot. Return False if another backup holds it, or the rate limit is reached.
+
+    A backup keeps the slot, and its checkpoint pinned, for a bounded time after its last request.
     """
     backup = (message.client, message.nonce)
     pinned = core.pins.get(READER)
@@ -72,8 +71,11 @@ def give(core: Core, message: FetchBackup, sequence_number: int, held: HeldCheck
 
 
 def vouching_for(core: Core, target: Target) -> tuple[bytes, ...]:
-    """The CHECKPOINTs that are known here for exactly this checkpoint. It may be stable here by a certificate for
-    later ones (CP-5). Then others know more of them, and the reader puts together what all know."""
+    """Return the known CHECKPOINT frames for exactly this checkpoint.
+
+    They may be fewer than a quorum, if later checkpoints made it stable here (CP-5). The reader therefore merges those
+    of all replicas.
+    """
     frames = set(core.checkpoints.vouchers.frames(target))
     for frame in core.checkpoints.stable_certificate:
         message = decode(decode_envelope(frame).payload)
@@ -84,7 +86,7 @@ def vouching_for(core: Core, target: Target) -> tuple[bytes, ...]:
 
 
 def refuse(core: Core, message: FetchBackup, why: int) -> None:
-    """Say why nothing is given."""
+    """Reply with the `BackupAnswer` code *why* and no data."""
     core.reply(
         BackupPieces(message.client, message.nonce, message.sequence_number, message.paths, why, core.replica_id)
     )

@@ -1,4 +1,5 @@
-"""What a replica does about the space on its disk (SPACE-1, SPACE-4, SPACE-6). The runtime measures it."""
+"""Disk reports and forced checkpoints, driven by the runtime's measurements of free space (SPACE-1, SPACE-4,
+SPACE-6)."""
 
 from __future__ import annotations
 
@@ -27,7 +28,7 @@ def grown_on_disk(core: Core) -> int:
 
 
 def usable_room(core: Core, space: Space) -> int:
-    """Negative while this replica votes for the alarm. A low disk needs a margin, so that the alarm does not flap."""
+    """Return the usable bytes; negative means a vote for the alarm. A low disk needs a margin, to prevent flapping."""
     is_low = core.tables.disks.row(core.auth.public_key).report.is_low
     return space.room - (space.reserve // RESERVED_INTERVALS if is_low else 0)
 
@@ -56,8 +57,11 @@ def on_space(core: Core, space: Space) -> None:
 
 
 def force_checkpoint(core: Core, space: Space) -> None:
-    """SPACE-4: deleted data leaves the disk only after a checkpoint, which an idle cluster would never reach. During
-    the alarm even an unchanged state gets checkpoints, as they drive compaction."""
+    """SPACE-4: propose empty batches up to the next checkpoint, if one is due.
+
+    Deleted data leaves the disk only after a checkpoint, which an idle cluster would never reach. During the alarm even
+    an unchanged state gets checkpoints, as they drive compaction.
+    """
     alarm, has_changed = core.tables.disks.alarm, core.reads.changed_at > core.log.low_watermark
     pause = SHORT_PAUSE if has_changed and (alarm or _has_grown_much(core, space)) else LONG_PAUSE
     if core.next_sequence_number > core.log.low_watermark + core.settings.checkpoint_interval:
@@ -69,12 +73,12 @@ def force_checkpoint(core: Core, space: Space) -> None:
 
 
 def _forces_checkpoints(core: Core, space: Space) -> bool:
-    """Also near the alarm: it may end in the middle of a cleanup, whose rest has to show too."""
+    """Whether to force checkpoints. That includes being near the alarm, which may clear in the middle of a cleanup."""
     return core.is_primary and (core.tables.disks.alarm or space.room < space.reserve or _has_grown_much(core, space))
 
 
 def _has_grown_much(core: Core, space: Space) -> bool:
-    """Only a checkpoint shows what the growth really takes, and so renews the headroom."""
+    """Whether growth calls for a checkpoint. Only that reveals the real disk usage, and so renews the headroom."""
     table = core.tables.disks
     return space.grown is not None and table.grown - space.grown > table.headroom[0] // 3
 

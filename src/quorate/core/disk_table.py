@@ -57,7 +57,10 @@ def decode_table(encoded: bytes) -> tuple[dict[bytes, DiskRow], int]:
 
 
 class DiskTable:
-    """Rows are kept by public key, so the alarm survives a reconfiguration. Only those of present members count."""
+    """The latest disk report of each replica. Only current members count.
+
+    Rows are keyed by public key, so the alarm survives a reconfiguration.
+    """
 
     def __init__(self, members: Sequence[bytes], headroom: Headroom | None = None) -> None:
         self._members: Final = tuple(members)
@@ -85,7 +88,7 @@ class DiskTable:
         return self._limit - self.headroom[0]
 
     def row(self, key: bytes) -> DiskRow:
-        """A member that has never reported has enough space."""
+        """Return a member's row. One that has never reported is assumed to have enough space."""
         return self._rows.get(key, DiskRow())
 
     def next_request(self, key: bytes, report: DiskReport) -> Request:
@@ -93,7 +96,8 @@ class DiskTable:
         return Request(key, 0, self.row(key).number + 1, (msgspec.msgpack.encode(report),))
 
     def is_next(self, request: Request) -> bool:
-        """Numbers have no gaps, so a compromised replica cannot use them up."""
+        """Whether this is its sender's next report. Gaps are refused, so a faulty replica cannot exhaust the
+        numbers."""
         return request.timestamp == self.row(request.client).number + 1
 
     def updated(self, key: bytes, report: DiskReport, sequence_number: int) -> DiskReport:

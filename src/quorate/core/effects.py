@@ -1,5 +1,7 @@
-"""What the rules want done, in order. Whoever drives the core does it in that order: a record in a `Persist` is on
-disk before the bytes of a later `Send` leave."""
+"""Effects: the I/O that the core asks its driver to perform.
+
+The driver keeps their order: the record of a `Persist` is on disk before a later `Send` is transmitted.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ from quorate.messages.records import Record
 
 
 class Persist(NamedTuple):
-    """Keep this record."""
+    """Write this record to stable storage."""
 
     record: Record
 
@@ -34,7 +36,7 @@ class Send(NamedTuple):
 
 
 class SendReply(NamedTuple):
-    """Send this reply, these answers, or these pieces of a backup, to the client that they name."""
+    """Send this frame to the client named in `message`."""
 
     message: Reply | ReadReply | BackupPieces
     frame: bytes
@@ -47,13 +49,13 @@ class CloseLinks(NamedTuple):
 
 
 class Move(NamedTuple):
-    """This core has ended. Go on in a later configuration, with a new one. It is its last effect."""
+    """Replace this core by one for a later configuration. Always a core's last effect."""
 
     configuration: ClusterConfiguration
 
 
 class Trace(NamedTuple):
-    """Something that an operator or a test may want to know. The protocol never needs it."""
+    """A diagnostic event for operators and tests. The protocol never depends on it."""
 
     event: str
     details: dict[str, object]

@@ -1,5 +1,7 @@
-"""Recovery epochs (docs/internals/recovery.md): what a replica signed about its votes before it recovered does not
-count afterwards. It may have been broken into then."""
+"""Recovery epochs (docs/internals/recovery.md).
+
+Messages about votes that a replica signed before its recovery no longer count, as it may have been compromised.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ from quorate.messages.recoveries import Recovery
 
 
 def rise(core: Core, row: Recovery) -> None:
-    """EPOCH-2: a replica has recovered. Forget what it signed in older epochs, and use its new session keys."""
+    """EPOCH-2: advance a recovered replica's epoch. Discard its older signed messages, and use its new session keys."""
     replica = row.replica
     if replica == core.replica_id:
         return
@@ -30,7 +32,7 @@ def rise(core: Core, row: Recovery) -> None:
 
 
 def rise_to_fetched(core: Core, before: dict[int, Recovery]) -> None:
-    """EPOCH-2 for all replicas that recovered during what a fetched state has passed."""
+    """Apply EPOCH-2 to every recovery that a state transfer has skipped over."""
     for replica, row in sorted(core.tables.recoveries.rows.items()):
         if before.get(replica) != row:
             rise(core, row)
@@ -63,8 +65,9 @@ def highest_proved(core: Core, message: NewView) -> int:
 
 
 def who_is_kept_out(core: Core) -> int | None:
-    """EPOCH-5: a replica that has recovered and cannot enter this view. The NEW-VIEW of the view has a VIEW-CHANGE
-    from before its recovery, so nobody can enter by it any more.
+    """EPOCH-5: return a recovered replica that cannot enter the current view, or None.
+
+    That happens if the NEW-VIEW contains a VIEW-CHANGE from before its recovery, and so is no longer accepted.
     """
     if core.mode is not Mode.NORMAL:
         return None

@@ -1,4 +1,4 @@
-"""How long the network takes: the one estimator of round trip and bandwidth, for replicas and for clients. Pure.
+"""Estimates round-trip time and bandwidth, for replicas and clients. Pure.
 
 Every wait is a fixed time from the settings, which is enough within one site, plus what an `Estimate` says. Times are
 microseconds, and `timeout` is `view_change_timeout_ms`.
@@ -21,16 +21,16 @@ NEAR: Final = 5_000
 """A link is within one site if a round trip takes less than this, and so does a block."""
 SAMPLES: Final = 4
 SAMPLE_BYTES: Final = 4 * BLOCK_BYTES
-"""So many bytes are needed to measure a bandwidth. With fewer, a hitch of a machine would look like a narrow link."""
+"""Minimum size of a bandwidth sample. With less, a brief stall would look like a slow link."""
 BANDWIDTH_LASTS: Final = 60_000_000
 """A bandwidth is forgotten after this time, as large answers are too rare to correct it."""
 CARRYING_TIMEOUTS: Final = 4
 UNEVEN: Final = 16
-"""Round trips of 20 ms and of 300 ms fit into one cluster."""
+"""Maximum ratio of one link's estimate to the usual one. It allows round trips of 20 ms and 300 ms in one cluster."""
 
 
 class Estimate(NamedTuple):
-    """How much time the network is given."""
+    """The network delay to add to a timeout."""
 
     round_trip: int = 0
     block_time: int = 0
@@ -38,16 +38,16 @@ class Estimate(NamedTuple):
     carrying_max: int = 0
 
     def carrying(self, size: int) -> int:
-        """The time for so many bytes."""
+        """Return the time to transfer *size* bytes."""
         return min(size * self.block_time // BLOCK_BYTES, self.carrying_max)
 
     def answering(self, size: int) -> int:
-        """The time for a question and its answer, which have so many bytes."""
+        """Return the time for a request and its response, of *size* bytes in total."""
         return self.round_trip + self.carrying(size)
 
 
 NEARBY: Final = Estimate()
-"""Within one site, or not measured."""
+"""The zero estimate, for local or unmeasured links."""
 
 
 class _Carried(NamedTuple):
@@ -57,7 +57,7 @@ class _Carried(NamedTuple):
 
 
 class Estimator:
-    """Turns the times that answers took into an estimate (LINK-2)."""
+    """Derives an `Estimate` from response times (LINK-2)."""
 
     def __init__(self, timeout: int) -> None:
         self._timeout = timeout
@@ -68,7 +68,7 @@ class Estimator:
         self.estimate = NEARBY
 
     def note(self, took: int, size: int, now: int) -> None:
-        """An answer has come after this time. So many bytes had to travel for it."""
+        """Record a response that took *took* microseconds and transferred *size* bytes."""
         if size < SAMPLE_BYTES:
             self._round_trips.append(took)
             self.shortest = min(self._round_trips)
@@ -90,7 +90,7 @@ class Estimator:
 
 
 def believed(measured: Mapping[int, Estimate], faults: int) -> tuple[Estimate, dict[int, Estimate]]:
-    """LINK-3: the estimate for the others in general, and by peer the one for whatever depends on that peer too."""
+    """LINK-3: return the (f + 1)-th slowest estimate, and each peer's own, clamped to 1 to `UNEVEN` times that."""
     if len(measured) <= faults:
         return NEARBY, {}
     columns = [sorted(column, reverse=True) for column in zip(*measured.values(), strict=True)]

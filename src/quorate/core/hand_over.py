@@ -1,7 +1,8 @@
-"""A primary that ends its own view although nothing is wrong with it. Its backups follow at once (VC-7).
+"""Leadership transfer: a healthy primary starts a view change, and its backups follow at once (VC-7).
 
-A replica that left its view alone cannot go back: anyone may show its VIEW-CHANGE later, which says that nothing else
-has prepared there. So the others come to it. This only calls VC-1, as a timer does, and so it cannot harm agreement.
+A replica that left a view alone cannot return to it: its VIEW-CHANGE, which anyone may present later, says that nothing
+else prepared there. So the others move to its view. This only invokes VC-1, as a timer would, and so cannot affect
+safety.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from quorate.messages.protocol import Status
 from quorate.messages.records import ProposingRecord
 
 TIMEOUTS: Final = 4
-"""A replica waits alone for so many first timeouts. If it was right, the others' timers ring meanwhile."""
+"""Base timeouts to wait before handing over to join a lone replica. If it was right, the others time out meanwhile."""
 
 
 def heard_status(core: Core, message: Status) -> None:
@@ -36,14 +37,14 @@ def heard_status(core: Core, message: Status) -> None:
 
 
 def step_down(core: Core) -> None:
-    """VC-9: this replica is about to stop. If it is the primary, the others need not find that out by their timers."""
+    """VC-9: hand over before shutting down, if this is the primary, so that the backups need not time out."""
     if core.is_primary:
         hand_over(core, "the primary is asked to stop")
 
 
 def after_crash(core: Core) -> bool:
-    """EARLY-3: a primary that may have forgotten a proposal cannot know which number is free. So it hands over. Returns
-    whether it did.
+    """EARLY-3: hand over if a crash may have lost a proposal, as the next free sequence number is then unknown. Return
+    whether a view change was started.
 
     It first replays its log. Else its VIEW-CHANGE would lack checkpoints that only it and one other replica have."""
     if not core.may_have_lost_proposals or core.checkpoints.hashing is not None:
@@ -53,7 +54,8 @@ def after_crash(core: Core) -> bool:
 
 
 def stop_cleanly(core: Core) -> list[Effect]:
-    """EARLY-3: this record follows those of all proposals. So whoever finds it has them all, and may go on."""
+    """EARLY-3: return the effect that records a clean shutdown. The record follows those of all proposals, so a primary
+    that finds it on restart may keep its view."""
     view, core.hand_overs.proposing = core.hand_overs.proposing, None
     return [Persist(ProposingRecord(core.view, True))] if view == core.view else []
 

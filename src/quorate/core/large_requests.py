@@ -1,4 +1,4 @@
-"""Large requests travel apart from their PRE-PREPARE (OSDI'99 4.2, 5.1; facts 3.5).
+"""Separate transmission of large requests, outside their PRE-PREPARE (OSDI'99 4.2, 5.1; facts 3.5).
 
 The agreement does not change: a batch's digest covers the digests of its requests. A replica votes only when it has the
 requests themselves. So for whatever is prepared f + 1 correct replicas have them (A2, A3), and a view change never
@@ -32,9 +32,9 @@ from quorate.messages.digests import DIGEST_BYTES
 from quorate.messages.protocol import SEPARATE_BYTES, Batch, Request
 
 SENT_ALONG: Final = 100
-"""After a backup had to fetch a client's request, so many of its next large ones travel with their PRE-PREPARE."""
+"""Number of a client's large requests to inline in PRE-PREPAREs after a backup had to fetch one."""
 UNREACHED_MAX: Final = 1024
-"""For so many clients that is remembered."""
+"""Maximum number of clients in `Core.unreached`."""
 
 
 def is_separate(core: Core, frame: bytes) -> bool:
@@ -43,7 +43,7 @@ def is_separate(core: Core, frame: bytes) -> bool:
 
 
 def beside_proposal(core: Core, requests: list[Waiting]) -> bytes:
-    """What travels beside the PRE-PREPARE of these requests (SEP-1)."""
+    """Encode the batch to attach to a PRE-PREPARE, with digests in place of large requests (SEP-1)."""
     return encode_batch(Batch(core.wall, tuple([frame_or_digest(core, waiting) for waiting in requests])))
 
 
@@ -91,8 +91,8 @@ def may_hold(core: Core, slot: Slot, batch: OpenBatch) -> bool:
 
 
 def fill_in(core: Core, slim: Slim) -> OpenBatch | None:
-    """The batch, put together from what came beside the PRE-PREPARE and from what clients sent here; None if something
-    is missing, or if it breaks a limit."""
+    """Rebuild a batch from a PRE-PREPARE's attachment and the requests received from clients. Return None if a request
+    is missing or the batch exceeds a limit."""
     present = zip(slim.requests, slim.frames, strict=True)
     requests: list[Request] = []
     frames: list[bytes] = []
@@ -139,11 +139,12 @@ def time_for_requests(core: Core, slot: Slot) -> int:
 
 
 def take_body(core: Core, batch: OpenBatch) -> bool:
-    """A batch that was missing came: use it for the parked proposals that need it. Returns False if it is not only for
-    them.
+    """Give a fetched batch to the parked proposals that need it. Return False if the caller must handle it instead,
+    because there are none or it is also needed elsewhere.
 
-    Until its requests are authentic here, or others vouch for them, the other replicas are asked too: whoever sent it
-    may have spoilt the authentication."""
+    Fetching continues until its requests are authenticated or vouched for, as the sender may have corrupted their
+    authenticators.
+    """
     slots = [slot for slot in core.log.slots.values() if slot.parked is not None and slot.parked.digest == batch.digest]
     if not slots or is_needed_anyway(core, batch.digest):
         return False
@@ -169,8 +170,8 @@ def is_needed_anyway(core: Core, digest: bytes) -> bool:
 
 
 def note_fetched(core: Core, digests: tuple[bytes, ...]) -> None:
-    """A backup asks this primary for batches without which it cannot vote. Perhaps their clients do not reach all
-    replicas. So their next requests travel with the PRE-PREPARE (SEP-1)."""
+    """On the primary, note that a backup had to fetch these batches. Their clients may not reach all replicas, so their
+    next requests are inlined in the PRE-PREPARE (SEP-1)."""
     for digest in digests if core.is_primary else ():
         held = core.log.batches.get(digest)
         slot = None if held is None else core.log.slots.get(held.sequence_number)
@@ -184,7 +185,7 @@ def note_fetched(core: Core, digests: tuple[bytes, ...]) -> None:
 
 
 def receive(core: Core, waiting: Waiting, is_new: bool) -> None:
-    """A request came to this backup. Pass it on to the primary, unless the primary most likely has it (SEP-4)."""
+    """On a backup, forward a request to the primary unless the primary probably has it (SEP-4)."""
     is_large = is_separate(core, waiting.frame)
     if is_large:
         core.touched.update(core.parked)
@@ -197,15 +198,15 @@ def receive(core: Core, waiting: Waiting, is_new: bool) -> None:
 
 
 def keeps_back_for(core: Core) -> int:
-    """How long a request is kept back from the primary at the moment (SEP-4): half of the longest gap that TIMER-5
-    allows, while the primary is idle; half of the view-change timeout otherwise."""
+    """Return the current delay before forwarding a request (SEP-4): half the view-change timeout, and while the primary
+    is idle at most half the gap that TIMER-5 allows."""
     half = core.timers.timeout // 2
     allowed = None if slow_primary.is_busy(core) else slow_primary.allowed(core)
     return half if allowed is None else min(half, allowed // 2)
 
 
 def pass_on_at(core: Core) -> int | None:
-    """When the first request that is kept back is passed on to the primary; None: there is none."""
+    """Return when the next delayed request is due to be forwarded to the primary, or None."""
     since = core.waiting.kept_back_since
     if since is None or core.timers.timed is None or core.is_primary or core.mode is not Mode.NORMAL:
         return None
@@ -215,7 +216,7 @@ def pass_on_at(core: Core) -> int | None:
 
 
 def settle(core: Core) -> None:
-    """Pass on the requests whose time has come (SEP-4)."""
+    """Forward the delayed requests that are due (SEP-4)."""
     due = pass_on_at(core)
     if due is not None and core.now >= due:
         then = core.now - keeps_back_for(core) - core.network.answering(core.waiting.total_bytes)

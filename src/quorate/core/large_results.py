@@ -1,4 +1,4 @@
-"""REQ-5: the large results of executed requests, for clients that ask again.
+"""REQ-5: a cache of large results, for answering retransmitted requests.
 
 The replicated tables keep the last results of every session, and every checkpoint contains them. With large results
 these tables could grow to a gibibyte for each client. So the tables have only the digests of large results, and the
@@ -25,10 +25,10 @@ class LargeResults:
         """By client and session: the digest, and the results."""
         self._bytes = 0
         self._repeats: dict[tuple[bytes, int], tuple[int, int]] = {}
-        """How often these were asked for again, and from when on that counts anew."""
+        """By client and session: the number of retransmissions, and the earliest time at which another counts."""
 
     def put(self, request: Request, digest: bytes, results: Results) -> None:
-        """Keep the last results of a session. The oldest ones make room."""
+        """Cache a session's latest results, evicting the oldest entries if necessary."""
         key = (request.client, request.session)
         self._drop(key)
         self._kept[key] = (digest, results)
@@ -37,13 +37,13 @@ class LargeResults:
             self._drop(next(iter(self._kept)))
 
     def whole(self, request: Request, results: Results | bytes) -> Results | bytes:
-        """The results. If only their digest is given, and they are not here any more, it is the digest."""
+        """Resolve a digest to its cached results. Return *results* unchanged if it is no digest, or not cached."""
         digest, kept = self._kept.get((request.client, request.session), (b"", ()))
         return kept if results == digest else results
 
     def count_repeat(self, request: Request, now: int, pause: int) -> int | None:
-        """The request has come again. Returns how often it has; 0 if its results are not kept here. None: it does not
-        count, as the last one that did came less than *pause* ago."""
+        """Count a retransmission, and return the count. Return 0 if its results are not cached, and None if it came
+        within *pause* of the last one counted."""
         key = (request.client, request.session)
         if key not in self._kept:
             return 0
@@ -54,7 +54,7 @@ class LargeResults:
         return repeats + 1
 
     def take_over(self, earlier: LargeResults, bytes_max: int) -> None:
-        """Begin with the results of the configuration before, but for those that no link would carry."""
+        """Copy the previous configuration's cache, except for results larger than *bytes_max*."""
         self._kept = {key: one for key, one in earlier._kept.items() if results_bytes(one[1]) <= bytes_max}
         self._bytes = sum(results_bytes(results) for _, results in self._kept.values())
 

@@ -1,4 +1,4 @@
-"""What a replica knows of its links to the others. Data; the rules are in `pings`."""
+"""State of the links to other replicas. The rules are in `pings`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from quorate.core.estimates import NEARBY, Estimate, Estimator, believed
 
 UNDER_WAY_MAX: Final = 1024
-"""So many questions are remembered for one link, and so many things that its peer lacks."""
+"""Maximum number of entries in `Link.asked`, and in `Link.lacked`."""
 
 Subject = bytes | tuple[int, ...]
 """What is asked for or lacking: a batch's digest, (view,) for a NEW-VIEW, (view, sequence number) for a slot, or
@@ -15,36 +15,36 @@ Subject = bytes | tuple[int, ...]
 
 
 class Sent(NamedTuple):
-    """Something that was sent, or may have been."""
+    """A message that may still be in flight."""
 
     stamp: int
-    """The stamp of a PING behind it."""
+    """The stamp of a PING sent after it."""
     size: int
     """Its bytes, or those of the largest answer to it."""
     received: int = 0
-    """For a question: the bytes that had come by the link before."""
+    """For a fetch: `Link.received` at the time it was sent."""
 
 
 class Link:
-    """One connection to a peer. It delivers in order, so a PONG proves that all before its PING has arrived, and has
-    been answered, or never will be."""
+    """One connection to a peer. Delivery is ordered, so a PONG proves that nothing sent before its PING, nor any
+    response to that, is still in flight."""
 
     def __init__(self, timeout: int) -> None:
         self.estimator: Final = Estimator(timeout)
         self.pinged = 0
         """The stamp of the last PING: the time at which it was sent. Stamps grow."""
         self.first_pinged = 0
-        """The stamp of the first."""
+        """The stamp of the first PING."""
         self.ponged = 0
         """The stamp of the last PONG; 0: none has come, as from an older version."""
         self.brought = 0
-        """The bytes of batches and state that have come since."""
+        """Bytes of batches and state received since the last PONG."""
         self.received = 0
-        """All bytes that have come by it, also those of an incomplete frame. It stays 0 if nobody counts them."""
+        """Total bytes received, including an incomplete frame. Stays 0 if the driver does not count them."""
         self.asked: dict[Subject, Sent] = {}
-        """What the peer was asked for, until the PONG behind the question comes."""
+        """Outstanding fetches. Each is removed when the PING sent after it is answered."""
         self.lacked: dict[Subject, Sent] = {}
-        """What the peer says that it lacks, and when it was sent last."""
+        """Items that the peer reports missing, and when each was last sent."""
 
     def next_stamp(self, now: int) -> int:
         """The stamp that the next PING will have."""
@@ -67,17 +67,17 @@ class Links:
         return link if link is not None and link.ponged else None
 
     def to(self, peer: int) -> Estimate:
-        """The time that is given to a peer, and to the others whose votes are needed with it (LINK-3)."""
+        """Return the delay to allow for a peer, and for the others whose votes are also needed (LINK-3)."""
         return self._believed.get(peer, self._usual)
 
     def reconsider(self, faults: int) -> None:
-        """A link has another estimate."""
+        """Recompute the estimates after a link's measurement has changed."""
         measured = {peer: link.estimator.estimate for peer, link in self.opened.items() if link.ponged}
         self._usual, self._believed = believed(measured, faults)
 
 
 def remember(table: dict[Subject, Sent], subject: Subject, sent: Sent) -> None:
-    """Enter something into a table of a link. If that is full, the oldest entry goes."""
+    """Add an entry to a link's table, evicting the oldest if it is full."""
     table.pop(subject, None)
     table[subject] = sent
     if len(table) > UNDER_WAY_MAX:

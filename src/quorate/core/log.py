@@ -16,7 +16,7 @@ from quorate.messages.digests import DIGEST_BYTES, NULL_DIGEST, batch_digest, re
 from quorate.messages.protocol import Batch, PreparedClaim, Request
 
 HISTORY_BYTES_MAX: Final = 64 << 20
-"""So many bytes of batches below the low watermark are kept for replicas that lag."""
+"""Maximum bytes of batches kept below the low watermark for lagging replicas."""
 NO_VIEW: Final = -1
 
 
@@ -31,25 +31,25 @@ class OpenBatch:
     frames: tuple[bytes, ...]
     digests: tuple[bytes, ...]
     size: int
-    """Its bytes as it came. `data` is in the shortest form, and may have fewer."""
+    """Size as received. `data` uses the shortest encoding, and may be smaller."""
     decoded: tuple[Request, ...] | None = field(default=None, compare=False)
     """The requests, from their first use to their execution."""
 
     @property
     def requests(self) -> tuple[Request, ...]:
-        """What the frames say."""
+        """The decoded requests."""
         if self.decoded is None:
             self.decoded = tuple([_request_of(decode_envelope(frame).payload) for frame in self.frames])
         return self.decoded
 
     @property
     def data(self) -> bytes:
-        """The bytes that travel and are stored."""
+        """The encoded batch, for the network and for storage."""
         return encode_batch(Batch(self.time, self.frames))
 
 
 class Slim(NamedTuple):
-    """What travelled beside a PRE-PREPARE, decoded, if digests stand in the place of large requests (SEP-1)."""
+    """A decoded PRE-PREPARE attachment in which digests replace large requests (SEP-1)."""
 
     digest: bytes
     time: int
@@ -57,14 +57,14 @@ class Slim(NamedTuple):
     """Requests and digests, in order."""
     requests: tuple[Request, ...]
     frames: tuple[bytes, ...]
-    """The requests that are there."""
+    """The inlined requests."""
     digests: tuple[bytes, ...]
     """The digests of all requests."""
     data: bytes
 
     @property
     def size(self) -> int:
-        """Its bytes, without the requests that travel apart."""
+        """Size in bytes, excluding separately transmitted requests."""
         return len(self.data)
 
 
@@ -77,7 +77,7 @@ def open_batch(data: bytes) -> OpenBatch:
 
 
 def open_proposal(data: bytes) -> OpenBatch | Slim:
-    """Decode what travels beside a PRE-PREPARE (SEP-1). Raises MalformedMessage."""
+    """Decode a PRE-PREPARE's attachment (SEP-1). Raises MalformedMessage."""
     batch = decode_batch(data)
     requests: list[Request] = []
     frames: list[bytes] = []
@@ -157,7 +157,7 @@ class Slot:
         """The digest that is committed, as this replica concluded or as f + 1 others claimed. It stays when the view
         changes."""
         self.committed: bytes | None = None
-        """The same, if this replica concluded it. Every later view keeps it."""
+        """The digest that reached committed-local here. Every later view keeps it."""
         self.claims: dict[int, bytes] = {}
 
     def prepared_by(self, digest: bytes) -> set[int]:
@@ -185,10 +185,10 @@ class Parked(NamedTuple):
     batch: OpenBatch | Slim
     frame: bytes
     since: int
-    """When it came."""
+    """Arrival time."""
     reconsider_at: int | None = None
     authentic: int = 0
-    """So many of its first requests are authentic here. They need not be verified again."""
+    """Number of leading requests that are already authenticated."""
 
 
 class HeldBatch(NamedTuple):
@@ -203,8 +203,8 @@ class PastBatch(NamedTuple):
 
     digest: bytes
     size: int
-    """What it counts in the history. The digest does not say: it covers neither the authentication of the requests nor
-    what stands beside them, so the batch may be held in a longer form later, or arrive only later."""
+    """Bytes charged to the history. Stored because the digest does not determine the size: it covers neither
+    authenticators nor attachments, so a longer encoding may be held later, or the batch may arrive only later."""
 
 
 class MessageLog:
@@ -228,7 +228,7 @@ class MessageLog:
         """By sequence number the digest that the NEW-VIEW of the current view chose; with it the primary's
         PRE-PREPARE, where everything is signed."""
         self.covered = 0
-        """The highest sequence number that this NEW-VIEW speaks of. The PRE-PREPAREs of the view have higher ones."""
+        """The highest sequence number that the NEW-VIEW covers (max-s). The view's PRE-PREPAREs start above it."""
         self.batches: dict[bytes, HeldBatch] = {}
         self.history: dict[int, PastBatch] = {}
         """The batches that were decided at and below the low watermark, the oldest first. For replicas that lag."""
@@ -254,18 +254,18 @@ class MessageLog:
         return slot
 
     def choose(self, covered: int, chosen: dict[int, tuple[bytes, bytes]]) -> None:
-        """Begin a view with this choice. Nothing else is accepted for its numbers in this view (NV-7)."""
+        """Install a NEW-VIEW's digests. No others are accepted for those sequence numbers in this view (NV-7)."""
         kept = all(slot.committed is None or number <= covered for number, slot in self.slots.items())
         require(kept, "a new view covers what committed here")
         self.covered = covered
         self.chosen = chosen
 
     def admit_chosen(self) -> list[int]:
-        """Give the slots of the window the digests that were chosen for them. Returns the numbers that had none yet.
+        """Assign the NEW-VIEW's digests to the slots in the window. Return the newly assigned sequence numbers.
 
-        A slot may already have a decision that DECIDED claims told of, and the choice may be another digest: the
-        view was entered late, or its primary signed two NEW-VIEWs. Then this replica says nothing against the
-        decision."""
+        A slot is skipped if DECIDED claims gave it another digest, so that this replica never votes against a decision.
+        That can happen if the view was entered late, or its primary signed two NEW-VIEWs.
+        """
         admitted: list[int] = []
         for sequence_number, (digest, proposal) in self.chosen.items():
             if not self.in_window(sequence_number):
@@ -290,8 +290,7 @@ class MessageLog:
         return None if held is None else held.batch
 
     def body_bytes(self, slot: Slot) -> int:
-        """How large the batch of a slot is, as far as it is here. The slot's frame may have it in a longer form than
-        the one that is held under its digest."""
+        """Return the bytes held for a slot's batch. Its frame may use a longer encoding than the stored batch."""
         if slot.parked is not None:
             return slot.parked.batch.size
         return 0 if slot.digest is None else max(self._bytes_of(slot.digest), len(slot.frame))

@@ -22,11 +22,12 @@ from quorate.messages.members import Membership, decode_members, encode_members,
 from quorate.messages.protocol import Request
 
 READY_LASTS: Final = 30_000_000
-"""A newcomer counts as ready for so many microseconds of the agreed time."""
+"""How long a newcomer counts as ready, in microseconds of agreed time."""
 FORMER_MAX: Final = 1024
-"""So many keys of replicas that left are remembered."""
+"""Maximum number of former replicas' keys to remember."""
 INTERVALS_MAX: Final = 16
-"""The border is a multiple of the old and the new checkpoint interval, and at most so many times the larger one."""
+"""Limit on the least common multiple of the old and new checkpoint intervals, relative to the larger one. The border
+must be a multiple of both."""
 SAID_BEFORE: Final = "of a newcomer, and not newer than what was executed"
 
 
@@ -40,7 +41,7 @@ class Readiness(Struct, frozen=True, array_like=True):
 
 
 class Change(Struct, frozen=True, array_like=True):
-    """A change that was accepted."""
+    """An accepted membership change."""
 
     membership: bytes
     since: int
@@ -68,7 +69,7 @@ def border_after(sequence_number: int, interval: int, next_interval: int) -> int
 
 
 class Members:
-    """The table of one configuration."""
+    """The membership table of one configuration."""
 
     def __init__(self, configuration: ClusterConfiguration) -> None:
         transition = configuration.transition
@@ -80,7 +81,7 @@ class Members:
 
     @property
     def number(self) -> int:
-        """Of the configuration."""
+        """The configuration number."""
         return self._rows.number
 
     @property
@@ -89,7 +90,7 @@ class Members:
         return self._rows.change
 
     def readiness(self, key: bytes) -> Readiness | None:
-        """None: this is no newcomer's key."""
+        """Return a newcomer's row, or None if the key is not a newcomer's."""
         change = self._rows.change
         return None if change is None else next((row for row in change.newcomers if row.key == key), None)
 
@@ -148,7 +149,7 @@ class Members:
         return Accepted(sequence_number)
 
     def doubt_request(self, request: Request) -> str | None:
-        """Why a newcomer's request may not be executed; None: it may."""
+        """Return the reason to refuse a newcomer's request, or None if it may be executed."""
         row = self.readiness(request.client)
         if row is None or ready_in(request) is None:
             return "of a newcomer, and does not say that it is ready"
@@ -174,12 +175,13 @@ class Members:
         self._rows = replace(self._rows, former=former, change=change)
 
     def encode(self) -> bytes:
-        """As a checkpoint holds it. It is empty until the first change, so the digests of older versions stay."""
+        """Encode the table for a checkpoint. It is empty until the first change, to preserve older versions'
+        digests."""
         return b"" if self._rows == _Rows() else encode_members(self._rows)
 
     def restore(self, encoded: bytes) -> bool:
-        """Become what `encode` returned. Returns whether that was in this configuration. Of an earlier one only the
-        former keys are kept. Raises MalformedMessage, and ConfigurationError for a later one."""
+        """Load the output of `encode`, and return whether it belongs to this configuration. From an earlier one, only
+        the former keys are kept. Raises MalformedMessage, or ConfigurationError for a later configuration."""
         rows = _decode(encoded)
         if rows.number > self.number:
             raise ConfigurationError(

@@ -12,11 +12,11 @@ WATCH_SLOWDOWN: Final = 6
 """The watches of throttled clients get 1 / WATCH_SLOWDOWN of the time. That is half of their share, so their
 messages still get through."""
 WATCH_CREDIT: Final = 10_000
-"""Microseconds in which they did not run that they may catch up on."""
+"""Maximum idle time, in microseconds, that throttled watches may catch up on."""
 
 
 class Meter:
-    """The core has no clock, so nothing is measured until a runtime sets `clock`. It then has to empty `charges`."""
+    """Accounts service time to clients. Inactive until a runtime sets `clock`; that runtime must drain `charges`."""
 
     def __init__(self) -> None:
         self.clock: Callable[[], int] | None = None
@@ -26,11 +26,11 @@ class Meter:
         self._watches_resume_at = 0
 
     def now(self) -> int:
-        """Microseconds. Unlike `Core.now`, they advance during a turn."""
+        """Return the time in microseconds. Unlike `Core.now`, it advances during a turn."""
         return 0 if self.clock is None else self.clock()
 
     def charge(self, client: bytes, kind: int, number: int, operations: int, began: int) -> None:
-        """The service has worked on a message since *began*."""
+        """Charge a client for the time spent on its message since *began*."""
         if self.clock is None:
             return
         work = self.clock() - began

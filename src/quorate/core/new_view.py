@@ -1,5 +1,5 @@
-"""What follows from a set S of VIEW-CHANGEs: one pure function, called by the new primary that makes a NEW-VIEW and by
-every backup that checks it (OSDI'00 section 4; facts 2.4 to 2.6).
+"""The view-change decision procedure: a pure function of a set S of VIEW-CHANGEs. The new primary calls it to build a
+NEW-VIEW, and every backup to check it (OSDI'00 section 4; facts 2.4 to 2.6).
 
 Why it is safe. Any quorum S shares a correct replica with the quorum that committed a digest, and P of that replica
 names it. A1 says that no other digest can have committed in a later view; A2 that a correct replica really
@@ -26,7 +26,7 @@ class Choice(NamedTuple):
 
     @property
     def covered(self) -> int:
-        """The highest sequence number that the choice speaks of."""
+        """The highest sequence number that the choice covers (max-s)."""
         return self.chosen[-1].sequence_number if self.chosen else self.checkpoint.sequence_number
 
 
@@ -37,7 +37,7 @@ class Undecided(NamedTuple):
 
 
 def impossibility(message: ViewChange, window: int, checkpoint_interval: int) -> str | None:
-    """The part of VC-3 that needs no replica: why C, P or Q cannot be a correct replica's. None: they can."""
+    """Return why C, P or Q cannot come from a correct replica, or None. This is the stateless part of VC-3."""
     low = message.low_watermark
     numbers = [claim.sequence_number for claim in message.checkpoints]
     if low not in numbers or len(set(numbers)) != len(numbers):
@@ -132,7 +132,7 @@ def _allows_null(sequence_number: int, known: _Known, quorums: Quorums) -> bool:
 
 
 def _remembering(sequence_number: int, known: _Known) -> int:
-    """How many senders still remember the number. One that claims it in P does (VC-3)."""
+    """Count the senders with h < n. That includes every sender with n in P (VC-3)."""
     return sum(1 for low_watermark in known.low_watermarks if low_watermark < sequence_number)
 
 

@@ -22,11 +22,11 @@ from quorate.messages.members import ready_request
 from quorate.messages.protocol import BackupAnswer, BackupPieces, Checkpoint, FetchBackup, FetchState, StatePieces
 
 READY_INTERVALS: Final = 20
-"""So many status intervals pass before a newcomer says again that it is ready, unless that would expire before."""
+"""Status intervals between a newcomer's ready reports, unless its readiness would expire sooner."""
 RECENT_INTERVALS: Final = 50
-"""A checkpoint that was fetched no longer ago is recent, unless it was the first: that one may have taken hours."""
+"""Status intervals for which a fetched checkpoint counts as recent. The first never does: it may have taken hours."""
 BUSY_INTERVALS: Final = 20
-"""A replica that has not answered a newcomer's question gets no other for so long. The answer may be on its way."""
+"""Status intervals to wait before asking an unresponsive replica again. Its response may still be in flight."""
 
 
 def on_fetch_backup(core: Core, opened: Opened) -> None:
@@ -54,7 +54,7 @@ def on_fetch_backup(core: Core, opened: Opened) -> None:
 
 
 def on_state_pieces(core: Core, opened: Opened) -> None:
-    """What a newcomer has asked for: nodes, or CHECKPOINTs."""
+    """Handle the response to a newcomer's fetch: tree nodes or CHECKPOINTs."""
     message = opened.message
     assert isinstance(message, StatePieces)
     if message.sequence_number:
@@ -74,7 +74,7 @@ def on_state_pieces(core: Core, opened: Opened) -> None:
 
 
 def learn(core: Core) -> None:
-    """MEMBER-2: all that a newcomer does."""
+    """MEMBER-2: run one turn of a newcomer. Fetch the latest checkpoint, and report ready once caught up."""
     learning, before = core.succession.learning, core.last_executed
     if core.now >= core.timers.status_due:
         core.timers.status_due = core.now + core.status_interval
@@ -94,7 +94,7 @@ def learn(core: Core) -> None:
 
 
 def say_ready(core: Core) -> None:
-    """Have it ordered, if the checkpoint names this newcomer. The checkpoint is on disk before the request leaves.
+    """Submit a ready request, if the fetched checkpoint lists this newcomer. The checkpoint is persisted first.
 
     One that may have lost votes is never ready (MEMBER-11): its recovery would need a quorum without it."""
     learning, key, change = core.succession.learning, core.auth.public_key, core.tables.members.change
@@ -110,8 +110,10 @@ def say_ready(core: Core) -> None:
 
 
 def join(core: Core) -> None:
-    """MEMBER-9: all that a member does until it has the state of its configuration. It executes nothing and casts no
-    vote. Then it takes part as one that lags; or it recovers, if it has lost votes (MEMBER-11)."""
+    """MEMBER-9: run one turn of a member that lacks its configuration's initial state. It neither executes nor votes.
+
+    Once it has the state it continues as a lagging replica, or recovers if it has lost votes (MEMBER-11).
+    """
     checkpoints.hash_some(core)
     if not reconfiguration.has_joined(core):
         state_transfer.settle(core)
@@ -124,7 +126,7 @@ def join(core: Core) -> None:
 
 
 def mode_of_member(core: Core) -> Mode:
-    """How a member begins that has a state. One that lost its votes and cannot recover stays silent (DISK-3)."""
+    """Return the initial mode of a member with state. One that lost votes and cannot recover stays silent (DISK-3)."""
     if not core.succession.has_lost_votes:
         return Mode.NORMAL
     return Mode.RECOVERING if core.quorums.faults > 0 and core.entropy is not None else Mode.LOST_VOTES

@@ -32,12 +32,11 @@ from quorate.messages.protocol import (
 from quorate.messages.records import DecidedRecord, PreparedRecord, PrePreparedRecord, ProposingRecord
 
 FILL_MAX: Final = 128
-"""So many empty batches are proposed at once, so that their votes fit into the queues of links (CP-6)."""
+"""Maximum number of empty batches proposed at once, so that their votes fit the links' queues (CP-6)."""
 
 
 def on_request(core: Core, opened: Opened) -> None:
-    """REQUEST: answer it if it was executed already. Otherwise it waits here, and a backup passes it on to the primary
-    (OSDI'99 4.1)."""
+    """Handle REQUEST: resend the reply if it was executed, else queue it. A backup also forwards it (OSDI'99 4.1)."""
     request = opened.message
     assert isinstance(request, Request)
     reason = admission.accept_form(core, opened) or admission.accept_request(core, request, opened.frame)
@@ -72,7 +71,7 @@ def answer_executed(core: Core, request: Request) -> bool:
 
 
 def propose(core: Core) -> None:
-    """The primary orders what waits, if it has room for another batch (OSDI'99 4.2; facts 3.4)."""
+    """On the primary, propose queued requests while there is room for another batch (OSDI'99 4.2; facts 3.4)."""
     while core.is_primary and core.waiting.has_ready and has_room(core):
         settings = core.settings
         propose_batch(core, core.waiting.take(settings.batch_requests_max, settings.batch_bytes_max))
@@ -81,8 +80,8 @@ def propose(core: Core) -> None:
 
 
 def fill_interval(core: Core) -> None:
-    """CP-6: many bytes were proposed since the last checkpoint. Give the numbers up to the next one to empty batches,
-    so that it comes now and the bodies can go. Backups need no rule for that, so those of any version take part.
+    """CP-6: propose empty batches up to the next checkpoint, so that large batches are garbage-collected sooner.
+    Backups need no rule for this, so it works with those of any version.
 
     Example: K is 128, and batches have 1 MiB. Numbers 33 to 128 are filled, and a window holds 64 MiB, not 256."""
     after = core.next_sequence_number - 1
@@ -104,10 +103,11 @@ def has_room(core: Core) -> bool:
 
 
 def propose_batch(core: Core, requests: list[Waiting]) -> None:
-    """PRE-PREPARE for the next sequence number. A batch without requests is a tick: it advances the agreed time.
+    """Send the PRE-PREPARE for the next sequence number. An empty batch is a tick: it advances the agreed time.
 
-    EARLY-1: an early proposal stands before its records, so the backups sync while the primary does. The primary's vote
-    is a PREPARE, which stands behind them."""
+    EARLY-1: an early proposal is sent before it is persisted, so that the backups sync in parallel with the primary.
+    The primary then votes with a PREPARE, which is sent after the sync.
+    """
     sequence_number = core.next_sequence_number
     core.next_sequence_number += 1
     frames = tuple(waiting.frame for waiting in requests)
@@ -139,7 +139,7 @@ def note_proposing(core: Core) -> None:
 
 
 def count_bytes(core: Core, sequence_number: int, size: int) -> None:
-    """Add a proposed batch to its interval (CP-6)."""
+    """Add a proposed batch's size to the total of its checkpoint interval (CP-6)."""
     start, counted, filled_after, filled_until = core.interval
     checkpoint = sequence_number - 1 - (sequence_number - 1) % core.settings.checkpoint_interval
     core.interval = Interval(checkpoint, size + (counted if checkpoint == start else 0), filled_after, filled_until)
@@ -220,7 +220,7 @@ def reconsider(core: Core, slot: Slot) -> None:
         place = admission.first_unauthentic_request(core, batch, parked.authentic)
         if place is not None:
             slot.parked = parked._replace(reconsider_at=None, authentic=place)
-            core.missing.setdefault(parked.digest, 0)  # perhaps only these copies of its requests are spoilt
+            core.missing.setdefault(parked.digest, 0)  # only this copy's authenticators may be corrupt
             core.incidents["PRE-PREPARE: a request is not authentic here"] += 1
             return
     slot.parked = None
@@ -233,8 +233,7 @@ def reconsider(core: Core, slot: Slot) -> None:
 
 
 def accept(core: Core, slot: Slot, batch: OpenBatch, frame: bytes) -> None:
-    """PP-5: the slot is pre-prepared. A backup sends PREPARE. The primary sends none, unless its proposals are no
-    votes (EARLY-1)."""
+    """PP-5: pre-prepare the slot and send PREPARE. The primary sends one only with early proposals (EARLY-1)."""
     record_pre_prepare(core, slot, batch, frame)
     for request in batch.requests:
         core.waiting.mark_ordered(request)
@@ -243,7 +242,7 @@ def accept(core: Core, slot: Slot, batch: OpenBatch, frame: bytes) -> None:
 
 
 def send_prepare(core: Core, slot: Slot) -> None:
-    """Vote for the digest that is pre-prepared. The COMMITs that were held back travel along (COM-3)."""
+    """Broadcast PREPARE for the slot's digest, and piggyback any delayed COMMITs (COM-3)."""
     assert slot.digest is not None
     sealed = core.broadcast(Prepare(core.view, slot.sequence_number, slot.digest, core.replica_id))
     send_commits(core)
@@ -251,7 +250,7 @@ def send_prepare(core: Core, slot: Slot) -> None:
 
 
 def wait_for_execution(core: Core, batch: OpenBatch) -> None:
-    """The requests of an accepted batch start the view-change timer too (facts 1.7), if they are authentic here."""
+    """Queue the authenticated requests of an accepted batch, so that they start the view-change timer (facts 1.7)."""
     for request, digest, frame in zip(batch.requests, batch.digests, batch.frames, strict=True):
         if admission.may_wait(core, request, frame) is None and not is_executed(core, request):
             core.waiting.add(Waiting(request, digest, frame), is_ordered=True)
@@ -296,9 +295,7 @@ def on_vote(core: Core, opened: Opened) -> None:
 
 
 def keep_early(core: Core, message: Prepare | Commit, vote: Vote) -> None:
-    """VOTE-1: a vote for a view that is not entered yet counts when the NEW-VIEW comes. Only the newest view of each
-    sender is kept.
-    """
+    """VOTE-1: buffer a vote for a future view until its NEW-VIEW arrives. Only each sender's newest view is kept."""
     slot = core.log.slot(message.sequence_number)
     early = slot.early_prepares if type(message) is Prepare else slot.early_commits
     present = early.get(message.replica)
@@ -307,7 +304,7 @@ def keep_early(core: Core, message: Prepare | Commit, vote: Vote) -> None:
 
 
 def advance(core: Core, slot: Slot) -> None:
-    """Move a slot on as far as its certificates allow. Only this function draws conclusions."""
+    """Advance a slot through the phases as far as its votes allow. Handlers only record the votes."""
     if core.mode is not Mode.NORMAL:
         return
     if slot.parked is not None and slot.digest is None:
@@ -400,7 +397,7 @@ def prepared_certificate(core: Core, slot: Slot) -> tuple[bytes, ...]:
 
 
 def decide(core: Core, slot: Slot, digest: bytes) -> None:
-    """A digest is committed for this sequence number, for good."""
+    """Record and persist the final digest of a slot."""
     require(slot.decided in (None, digest), f"one digest is decided for sequence number {slot.sequence_number}")
     if slot.decided is None:
         slot.decided = digest

@@ -1,4 +1,4 @@
-"""A node that is too large for one message, on its way here in parts (`messages.tree`). Pure.
+"""Reassembles a state tree node that is too large for one message (`messages.tree`). Pure.
 
 Only the digest of the whole node is vouched for, so each source sends a list of the digests of its parts. If f + 1
 sources send the same list, one of them is correct, and this replica follows that list. Until then it tries each list
@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from quorate.messages.tree import DIGEST_SIZE, EMPTY, PARTS, PARTS_A_QUESTION, Path, child_digests, leaf_digest
 
 ALONE_MAX: Final = 1024
-"""So many parts of a node, 256 MiB of them, are taken in if fewer than f + 1 sources sent the same list."""
+"""Maximum number of parts (256 MiB) in a list that fewer than f + 1 sources have sent."""
 
 
 class Parted(NamedTuple):
@@ -25,7 +25,7 @@ class Parted(NamedTuple):
     path: Path
     data: bytes
     digests: bytes
-    """The list of its parts."""
+    """The concatenated digests of its parts."""
 
 
 class PartedNode:
@@ -36,7 +36,7 @@ class PartedNode:
         self.weak: Final = weak
         """f + 1."""
         self._lists: dict[int, bytes] = {}
-        """By source the digests of the parts, as it says."""
+        """The part digests that each source claims."""
         self.liars: set[int] = set()
         """The sources that sent something wrong. They are not asked any more."""
         self._followed = b""
@@ -44,7 +44,7 @@ class PartedNode:
         self._wanted: dict[int, bytes] = {}
         """The parts of that list that are not here: numbers and digests."""
         self._asked: dict[int, tuple[int, ...]] = {}
-        """By source what it was asked for and has not sent yet."""
+        """Outstanding part numbers, by source."""
         self._here: dict[bytes, bytes] = {}
         """Parts by their digests."""
         self._turn = 0
@@ -55,11 +55,11 @@ class PartedNode:
         return len(self._wanted) if self._followed else 1
 
     def has_list_of(self, source: int) -> bool:
-        """Whether a source has said what the parts are."""
+        """Whether a source has sent its list of part digests."""
         return source in self._lists
 
     def take(self, source: int) -> tuple[Path, ...]:
-        """What to ask a source for now: its list, or a few parts that nobody else was asked for."""
+        """Return the paths to request from a source next: its list, or a few parts, which are then assigned to it."""
         if source in self.liars:
             return ()
         if source not in self._lists:
@@ -74,11 +74,11 @@ class PartedNode:
         return tuple((*self.path, PARTS, number) for number in numbers)
 
     def end_question(self, source: int) -> None:
-        """The source has answered, or is late. What it did not send may be asked of others."""
+        """Release the parts assigned to a source that has answered or timed out."""
         self._asked.pop(source, None)
 
     def put(self, source: int, path: Path, data: bytes) -> bool:
-        """A list or a part came. Returns False if it is wrong. Then its sender is not asked any more."""
+        """Store a received list or part. If it is invalid, exclude its sender and return False."""
         if source in self.liars:
             return True
         is_right = self._put_list(source, data) if path[-1] == PARTS else self._put_part(source, path, data)
@@ -93,14 +93,14 @@ class PartedNode:
         return b"".join([self._here[digest] for digest in child_digests(self._followed)])
 
     def refute(self) -> set[int]:
-        """It was the wrong node, so whoever sent its list has lied."""
+        """Exclude and return the senders of the current list, after the assembled node failed verification."""
         liars = {source for source, digests in self._lists.items() if digests == self._followed}
         self._convict(liars)
         return liars
 
     def turn_over(self) -> None:
-        """Nothing has come for a while. Try another list, unless f + 1 sources agree on this one. If nobody is left
-        to ask, all may be asked again."""
+        """After a stall, try another list unless f + 1 sources agree on this one. If none is left, retry all
+        sources."""
         self._turn += 1
         if not self._lists:
             self.liars.clear()
@@ -125,7 +125,7 @@ class PartedNode:
         return True
 
     def _convict(self, liars: set[int]) -> None:
-        """Believe these sources no more, nor what they said."""
+        """Exclude these sources, and discard their lists."""
         self.liars |= liars
         for source in liars:
             self._lists.pop(source, None)

@@ -1,4 +1,4 @@
-"""What NEW-VIEWs of past views prove (NV-8, NV-9). With them Q can be bounded, and the group still goes on.
+"""Uses NEW-VIEWs of past views to refute stale claims in P, which preserves liveness with a bounded Q (NV-8, NV-9).
 
 Why it is needed. Suppose that replica 3 of four is cut off right after batch d has prepared there for number 2, in
 view 0. The others go on through many views, and each proposes another batch for number 2, of which none prepares. Q is
@@ -36,9 +36,11 @@ from quorate.messages.records import PrePreparedRecord
 
 
 def revise(core: Core) -> None:
-    """NV-8: bring P and Q up to the NEW-VIEW by which this replica last entered a view, before telling others what is
-    known here. Claims that it refutes leave P. What it chose enters Q, if the batch is here. The batch of a digest
-    that Q has forgotten always is."""
+    """NV-8: update P and Q from the last NEW-VIEW entered, before sending a VIEW-CHANGE.
+
+    Claims that it refutes are removed from P. Its chosen digests are added to Q if their batches are held, which is
+    always the case for a digest that was evicted from Q.
+    """
     message = last_entered(core)
     if message is None:
         return
@@ -56,8 +58,10 @@ def revise(core: Core) -> None:
 
 
 def answer(core: Core, view_change: ViewChange) -> None:
-    """NV-9: if the NEW-VIEW by which this replica last entered a view refutes a claim of a VIEW-CHANGE, its sender
-    gets that NEW-VIEW, within its allowance (B21). If it is lost, the next VIEW-CHANGE has the claim again."""
+    """NV-9: send the last NEW-VIEW entered to the sender of a VIEW-CHANGE whose claims it refutes.
+
+    This is rate-limited (B21). If the message is lost, the next VIEW-CHANGE repeats the claim.
+    """
     peer, message = view_change.replica, last_entered(core)
     if message is not None and refuted(view_change.prepared, message) and allowance.may_answer(core, peer):
         allowance.charge(core, peer, 1, len(core.views.new_view_frame))
@@ -65,8 +69,10 @@ def answer(core: Core, view_change: ViewChange) -> None:
 
 
 def learn(core: Core, message: NewView) -> None:
-    """NV-8: strike from P what a valid NEW-VIEW of a past view refutes. It is not kept: after a restart the claims
-    are back, and others answer them again."""
+    """NV-8: remove from P the claims that a valid NEW-VIEW of a past view refutes.
+
+    This is not persisted: after a restart the claims return, and peers refute them again.
+    """
     highest = epochs.highest_proved(core, message)
     for number in refuted(core.log.prepared_claims.values(), message):
         if number <= highest:

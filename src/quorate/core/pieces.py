@@ -1,7 +1,7 @@
-"""The nodes of a held checkpoint that are sent to a peer or a backup that fetches it (ST-2; `messages.tree`).
+"""Serves the tree nodes of a checkpoint, for state transfer and backups (ST-2; `messages.tree`).
 
-An answer has a mebibyte of nodes, or a single larger one. If a node is too large for a frame, the answer is the list
-of its parts, and the asker fetches these.
+A response holds up to 1 MiB of nodes, or a single larger one. For a node that does not fit a frame it holds the list of
+its parts, which the requester then fetches.
 """
 
 from __future__ import annotations
@@ -19,24 +19,24 @@ from quorate.core.tables import encode_snapshot
 from quorate.messages.tree import PARTS, ROOT_ENTRY, Path, list_of_parts, may_have_parts, part_of, parted_node_of
 
 PIECES_BYTES_MAX: Final = 1 << 20
-"""So many bytes are sent in answer to one message. What does not fit is asked for again."""
+"""Maximum bytes of nodes per response. The requester asks again for the rest."""
 
 RootEntry = Callable[[], tuple[bytes, ...]]
-"""Returns the pieces that stand above the root of the tree."""
+"""Returns a checkpoint's root entry: the data above the root of the service's tree."""
 
 
 class Found(NamedTuple):
-    """An answer."""
+    """The contents of a response to a fetch."""
 
     paths: tuple[Path, ...]
     """Without paths, the pieces are the root entry."""
     pieces: tuple[bytes, ...]
     size: int
-    """The bytes that were put together for it."""
+    """Bytes read to build the response, for rate limiting."""
 
 
 class Piece(NamedTuple):
-    """One of its pieces."""
+    """One item of a response: a node, a part of one, or a list of parts."""
 
     path: Path
     data: bytes
@@ -56,7 +56,7 @@ def largest_piece(core: Core) -> int:
 
 
 def look_up(core: Core, asker: int, sequence_number: int, paths: tuple[Path, ...], root_entry: RootEntry) -> Found:
-    """As many of the nodes as one message may hold. Without paths it is the root entry."""
+    """Return as many of the nodes at *paths* as fit one message, or the root entry if *paths* is empty."""
     if not paths:
         pieces = root_entry()
         size = sum(map(len, pieces))
@@ -99,8 +99,10 @@ def find(core: Core, asker: int, sequence_number: int, path: Path, root_entry: R
 
 
 def known_parts(core: Core, asker: int, sequence_number: int, node: Path) -> Parted | None:
-    """The parts of a node that were made for an earlier question, as parts are asked for one after the other. Each
-    asker has a root entry of its own, since that of a backup has more in it."""
+    """Return a large node's cached parts, if an earlier request has split it.
+
+    Root entries are not shared between requesters, because that of a backup contains more.
+    """
     for other, parted in core.parted.items():
         is_shared = other == asker or node != ROOT_ENTRY
         if is_shared and (parted.sequence_number, parted.path) == (sequence_number, node):

@@ -1,4 +1,4 @@
-"""Measuring the links between replicas, and sending nothing again that is still on its way.
+"""Measures the links between replicas, and suppresses retransmission of data that is still in flight.
 
 LINK-1  A replica sends a PING to a peer about once a second, and behind each question and each repetition. The PONG
         says how long the link takes (`estimates`), and that everything before the PING has arrived and was answered.
@@ -32,33 +32,33 @@ from quorate.messages.protocol import FetchBatches
 _STAMP_BYTES: Final = 8
 PING: Final = b"PING".ljust(24, b"\0")
 PONG: Final = b"PONG".ljust(24, b"\0")
-"""With a stamp behind them they have the length of a digest."""
+"""Prefixes that have the length of a digest once a stamp is appended."""
 PING_INTERVALS: Final = 9
-"""So many status intervals lie between two PINGs that only measure. An idle peer sends its STATUS after ten."""
+"""Status intervals between periodic PINGs. An idle peer sends a STATUS every ten."""
 EARNED_TIMEOUTS: Final = 20
-"""An answer earns at most so many timeouts. By default three frames of the largest size take that at 20 Mbit/s."""
+"""Maximum LINK-9 extension, in timeouts. By default that covers three frames of maximum size at 20 Mbit/s."""
 STATE: Final[Subject] = ()
-"""The subject of every question for nodes of the state: a peer has one at a time."""
+"""The subject of every state fetch. At most one is outstanding per peer."""
 CERTIFICATE: Final[Subject] = b"certificate"
 """The subject of any stable checkpoint's certificate. A busy group has the next one before a pause is over."""
 
 
 def opened(core: Core, peer: int) -> None:
-    """A link has opened. What was on the one before is lost, and the peer may run another version now."""
+    """Reset a link's state on connection. Data in flight is lost, and the peer may now run another version."""
     core.links.opened[peer] = Link(core.settings.view_change_timeout_ms * MILLISECOND)
     core.links.reconsider(core.quorums.faults)
 
 
 def heard(core: Core, peer: int) -> None:
-    """A peer is there, and knows this replica's keys. Measure its link if that is due."""
+    """Send a PING if one is due. Called once a peer has shown that it is up and knows this replica's keys."""
     link = core.links.opened.get(peer)
     if link is not None and (not link.pinged or core.now >= link.pinged + PING_INTERVALS * core.status_interval):
         _ping(core, peer, link)
 
 
 def measure_first(core: Core, peer: int) -> None:
-    """A question is about to be sent. The first PONG of a link must not wait behind its answer, or the peer would be
-    taken for an older version meanwhile, and asked again and again."""
+    """Send a link's first PING ahead of a fetch. If the PONG queued behind the response, the peer would be mistaken for
+    an older version, and asked repeatedly."""
     link = core.links.opened.get(peer)
     if link is not None and not link.pinged:
         _ping(core, peer, link)
@@ -89,12 +89,12 @@ def _ping(core: Core, peer: int, link: Link) -> None:
 
 
 def is_ping_or_pong(message: FetchBatches) -> bool:
-    """Whether this asks for no batch."""
+    """Whether this FETCH-BATCHES is really a PING or PONG."""
     return len(message.digests) == 1 and message.digests[0].startswith((PING, PONG))
 
 
 def on_ping_or_pong(core: Core, opened: Opened) -> None:
-    """LINK-1: answer a PING, and learn from a PONG. A liar can name any stamp: that is as if it had waited."""
+    """LINK-1: answer a PING, or update the estimate from a PONG. A false stamp gains no more than a delay would."""
     message = opened.message
     assert isinstance(message, FetchBatches)
     if not is_ping_or_pong(message) or message.replica == core.replica_id:
@@ -118,7 +118,7 @@ def on_ping_or_pong(core: Core, opened: Opened) -> None:
 
 
 def asked(core: Core, peer: int, subjects: Iterable[Subject], size: int) -> None:
-    """A peer was just asked for this. Its answer has at most so many bytes."""
+    """Record a fetch just sent to a peer, whose response has at most *size* bytes, and follow it with a PING."""
     link = core.links.opened.get(peer)
     if link is not None:
         _ping(core, peer, link)
@@ -127,24 +127,25 @@ def asked(core: Core, peer: int, subjects: Iterable[Subject], size: int) -> None
 
 
 def answered(core: Core, peer: int, pieces: Iterable[bytes]) -> None:
-    """These batches or nodes have come from a peer. The next PONG had to wait for them."""
+    """Count received batches or nodes towards the bandwidth sample of the next PONG, which they have delayed."""
     link = core.links.opened.get(peer)
     if link is not None:
         link.brought += sum(map(len, pieces))
 
 
 def note_received(core: Core, peer: int, total: int) -> None:
-    """So many bytes have come by the link to a peer since it opened."""
+    """Record the total bytes received from a peer since its link opened."""
     link = core.links.opened.get(peer)
     if link is not None:
         link.received = total
 
 
 def time_earned(core: Core, peer: int, subject: Subject) -> int:
-    """LINK-9: how much longer a peer's answer may take, for the bytes that it has sent since the question.
+    """LINK-9: return the extension of a fetch's deadline, for the bytes that the peer has sent since the request.
 
-    A byte is given the time of the links in general, which no liar can stretch, and at least a microsecond. That is
-    multiplied by the number of peers that owe an answer, as they may share one line. Within one site it is nothing."""
+    Each byte earns the usual time per byte, which no faulty peer can inflate, and at least a microsecond. That is
+    multiplied by the number of peers with outstanding fetches, as they may share bandwidth. Within one site it is 0.
+    """
     link, block_time = core.links.measured(peer), core.links.to(core.replica_id).block_time
     sent = None if link is None else link.asked.get(subject)
     if link is None or sent is None or not block_time:
@@ -161,14 +162,14 @@ def may_still_answer(core: Core, peer: int, subject: Subject) -> bool:
 
 
 def is_expected(core: Core, subject: Subject) -> bool:
-    """Whether somebody's answer may be on its way, and is not overdue."""
+    """Whether a fetch for *subject* is outstanding at some peer, and not overdue."""
     return any(
         subject in link.asked and not _is_overdue(core, peer, subject) for peer, link in core.links.opened.items()
     )
 
 
 def is_late(core: Core, peer: int) -> bool:
-    """Whether the oldest answer that a peer owes is overdue. A further question would wait behind that."""
+    """Whether a peer's oldest outstanding fetch is overdue. Another would queue behind it."""
     link = core.links.measured(peer)
     return link is not None and bool(link.asked) and _is_overdue(core, peer, next(iter(link.asked)))
 
@@ -207,7 +208,7 @@ def may_pass_on(core: Core, peer: int, subject: Subject, size: int, pauses: int 
 
 
 def passing_pause(core: Core) -> int:
-    """The pause of LINK-7. It leaves half a timeout for what is then passed on."""
+    """Return the delay before relaying a signed message (LINK-7). It is at most half a base timeout."""
     return min(max(0, core.quorums.faults - 1) * core.status_interval, core.timers.base) // 2
 
 

@@ -1,8 +1,8 @@
-"""The clients whose requests wait: who has most, and whose turn it is (facts 1.7; C7, P7).
+"""Round-robin order and counts of the clients with pending requests (facts 1.7; C7, P7).
 
-Each client has one place in the queue that the view-change timer follows, however many sessions it has. Example:
-client A has a hundred requests here, and B came later with one. The timer runs for A's first request. When that
-session gets on, A goes to the back, and the timer runs for B's.
+The view-change timer follows a queue in which each client has one entry, however many sessions it has. Example: client
+A has a hundred pending requests, and B arrives later with one. The timer runs for A's first request. Once that session
+makes progress, A moves to the back and the timer runs for B.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 
 class Turn(NamedTuple):
-    """The session of a client that has to get on next. The view-change timer runs for it."""
+    """The session that must make progress next. The view-change timer runs for it."""
 
     client: bytes
     session: int
@@ -24,13 +24,13 @@ class Places:
 
     def __init__(self) -> None:
         self._sessions: dict[bytes, dict[int, int]] = {}
-        """By client its sessions in the order in which their requests came, with the timestamps of these."""
+        """Client -> session -> timestamp of its pending request, in arrival order."""
         self._crowds: dict[int, dict[bytes, None]] = {}
-        """By number of requests the clients that have so many."""
+        """Clients, grouped by their number of pending requests."""
         self._most = 0
         """No client has more requests than this."""
         self._turns: dict[bytes, Turn] = {}
-        """By client its turn. The client that has waited longest is first."""
+        """Each client's turn, longest-waiting client first."""
 
     def count(self, client: bytes) -> int:
         """How many requests of a client wait."""
@@ -45,7 +45,7 @@ class Places:
         return next(iter(self._sessions[client]))
 
     def crowded(self) -> bytes:
-        """A client that has as many requests here as any other. There must be one."""
+        """Return a client with the most pending requests. At least one request must be pending."""
         while not self._crowds.get(self._most):
             self._most -= 1
         return next(iter(self._crowds[self._most]))
@@ -55,7 +55,7 @@ class Places:
         return next(iter(self._turns.values()), None)
 
     def take(self, client: bytes, session: int, timestamp: int) -> None:
-        """A request waits from now on, perhaps in the place of an earlier one of its session."""
+        """Register a session's pending request, replacing any earlier one."""
         sessions = self._sessions.setdefault(client, {})
         if sessions.pop(session, None) is None:
             self._move(client, len(sessions), len(sessions) + 1)
@@ -64,7 +64,7 @@ class Places:
             self._turns[client] = Turn(client, session, timestamp)
 
     def leave(self, client: bytes, session: int) -> None:
-        """The request of a session does not wait any more."""
+        """Remove a session's pending request."""
         sessions = self._sessions[client]
         del sessions[session]
         self._move(client, len(sessions) + 1, len(sessions))
@@ -74,14 +74,16 @@ class Places:
             self._pass_turn(client)
 
     def got_on(self, client: bytes, session: int, timestamp: int) -> None:
-        """A session has executed this timestamp, while a newer request of it waits. Repeating what was executed
-        before the turn began is no progress. Otherwise a primary could hold up a client by replays."""
+        """End a session's turn after it executed *timestamp* while a newer request is pending.
+
+        Timestamps from before the turn began do not count, or a primary could starve a client with replays.
+        """
         turn = self._turns.get(client)
         if turn is not None and turn.session == session and turn.timestamp <= timestamp:
             self._pass_turn(client)
 
     def _pass_turn(self, client: bytes) -> None:
-        """The client goes behind all others."""
+        """Move the client to the back of the queue."""
         del self._turns[client]
         session = self.first(client)
         self._turns[client] = Turn(client, session, self._sessions[client][session])

@@ -1,4 +1,4 @@
-"""The arithmetic of quorums: the one place that computes f, f+1 and the quorum, and whose turn it is."""
+"""Quorum sizes and replica roles. No other module computes f, f + 1 or the quorum."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class Quorums(NamedTuple):
 
 
 def quorums_of(replica_count: int) -> Quorums:
-    """The thresholds for n >= 1 replicas (facts 1.1). With n < 4, f is 0: crashes of none, lies of none."""
+    """Return the thresholds for n >= 1 replicas (facts 1.1). With n < 4, f is 0 and no fault is tolerated."""
     require(replica_count >= 1, "a group has at least one replica")
     faults = (replica_count - 1) // 3
     quorum = (replica_count + faults + 2) // 2
@@ -30,8 +30,10 @@ def quorums_of(replica_count: int) -> Quorums:
 
 
 def leavers_max(replica_count: int) -> int:
-    """MEMBER-3: so many replicas can leave in one change, which is f when n = 3f + 1. Then one of the quorum that signs
-    the transition is correct and stays, and the others can fetch the state from it."""
+    """MEMBER-3: return how many replicas may leave in one change; f when n = 3f + 1.
+
+    At least one correct signer of the transition then stays, and the others can fetch the state from it.
+    """
     quorums = quorums_of(replica_count)
     return quorums.quorum - quorums.faults - 1
 
@@ -42,6 +44,5 @@ def primary_of(view: int, replica_count: int) -> int:
 
 
 def designated_of(client: bytes, session: int, timestamp: int, replica_count: int) -> int:
-    """The replica that sends a request's results whole when they are large (OSDI'99 5.1): another one from request to
-    request, so that all send as much."""
+    """Return the replica that sends a request's large results in full (OSDI'99 5.1). It rotates to spread the load."""
     return (int.from_bytes(client[-2:], "big") + session + timestamp) % replica_count

@@ -33,7 +33,7 @@ WORK_MAX: Final = 250 * MILLISECOND
 
 
 def on_read(core: Core, opened: Opened) -> None:
-    """READ: let it wait until the end of the turn, or longer. Decline it if it cannot be answered."""
+    """Handle READ: queue it until at least the end of the turn, or decline it."""
     message = opened.message
     assert isinstance(message, Read)
     reason = accept_read(core, message, opened.frame)
@@ -63,11 +63,10 @@ def accept_read(core: Core, message: Read, frame: bytes) -> admission.Reason:
 
 
 def settle(core: Core) -> None:
-    """RO-2: answer some of the READs that wait, if the state is fit to be read. Decline those that would wait for
-    long.
+    """RO-2: answer queued READs if the state is committed, and decline those that would wait too long.
 
-    MEMBER-10: from the border on all are declined, as the next configuration may have changed the state. A quorum has
-    executed the border before that begins, so the others are too few to be believed.
+    MEMBER-10: from the border on all are declined, as the next configuration may have changed the state. A quorum
+    executes the border before that configuration begins, so the rest are too few to convince a client.
     """
     if not len(core.reads):
         return
@@ -82,14 +81,13 @@ def settle(core: Core) -> None:
 
 
 def can_be_answered(core: Core) -> bool:
-    """Whether READs wait for nothing but their turn (RO-8)."""
+    """Whether READs are queued, and the committed state is recent enough to answer them (RO-8)."""
     return len(core.reads) > 0 and core.last_executed >= core.reads.promised
 
 
 def answer_some(core: Core) -> None:
-    """RO-8: answer READs, of each client in turn, until they have as many operations or bytes of results together as
-    one READ may have, or have taken as long. The others wait for the next turn, which comes at once.
-    """
+    """RO-8: answer READs round-robin by client, until together they reach one READ's limit on operations, result bytes
+    or time. The rest wait for the next turn, which follows at once."""
     operations = size = 0
     until = core.meter.now() + WORK_MAX
     while len(core.reads) and operations < READ_OPERATIONS_MAX and size < room(core) and core.meter.now() < until:
@@ -104,12 +102,12 @@ def room(core: Core) -> int:
 
 
 def answer(core: Core, read: Read) -> int:
-    """READ-REPLY, unless the client was revoked meanwhile. Returns the size of the results. Once there is no room
-    or time left, the remaining operations are declined (RO-8)."""
+    """Execute a READ and send READ-REPLY, unless the client has been revoked. Return the size of the results.
+    Operations beyond the size or time limit are declined (RO-8)."""
     grant = core.tables.access.grant(read.client)
     if grant is None:
         return 0
-    # Equal everywhere: states differ, answers must not.
+    # A constant context, so that replicas at different sequence numbers can give equal answers.
     context = Context(read.client, 0, b"", 0, grant.prefixes, core.tables.state_format)
     answers: list[Answer | None] = []
     size, limit, began = 0, room(core), core.meter.now()
@@ -126,9 +124,11 @@ def answer(core: Core, read: Read) -> int:
 
 
 def look(core: Core, operation: bytes, context: Context) -> Answer | None:
-    """The service's answer to one operation, and since when it has been the same (RO-3). None: the operation has to
-    be ordered. That is so too when the service raises, and then the client gets the answer that every such failure
-    has."""
+    """Query the service, and return the result with the sequence number since which it has held (RO-3).
+
+    Return None if the operation must be ordered instead. That includes a query that raises, so that the client gets the
+    usual error result.
+    """
     try:
         if not only_reads(core, operation):
             core.refuse("READ", WRITES, context.client.hex()[:8])

@@ -19,9 +19,11 @@ RECOVERED: Final = "to recover, and not newer than what was executed"
 
 
 def recovery_point(epoch: int, settings: Settings) -> int:
-    """From this sequence number on a replica counts as correct again, if its recovery request was executed at
-    *epoch*. It is the next checkpoint and a window beyond. What the replica forgot lies below, and whoever votes
-    above has executed its request."""
+    """Return the sequence number from which a replica counts as correct again after a recovery executed at *epoch*.
+
+    That is the next checkpoint plus a window. All its forgotten votes lie below, and any replica that votes above has
+    executed its recovery request.
+    """
     interval = settings.checkpoint_interval
     return -(-epoch // interval) * interval + settings.window
 
@@ -33,7 +35,7 @@ class Recoveries:
         self._replicas: Final = {key: replica for replica, key in enumerate(replica_keys)}
         self._keys: Final = tuple(replica_keys)
         self._pause: Final = pause
-        """Two recoveries of one replica are at least so far apart, in microseconds of the agreed time."""
+        """Minimum time between two recoveries of one replica, in microseconds of agreed time."""
         self._configuration: Final = configuration
         self.rows: dict[int, Recovery] = {}
 
@@ -60,7 +62,7 @@ class Recoveries:
         return 0 if row is None else row.epoch
 
     def doubt_epoch(self, replica: int, epoch: int, last_executed: int) -> str | None:
-        """EPOCH-1: why something that a replica signed in this epoch does not count here; None: it does."""
+        """EPOCH-1: return the reason to refuse a message that a replica signed in *epoch*, or None."""
         present = self.epoch_of(replica)
         if epoch > max(present, last_executed):
             return AHEAD
@@ -69,7 +71,7 @@ class Recoveries:
         return OUTDATED if epoch < present else None
 
     def doubt_request(self, request: Request) -> str | None:
-        """REC-1: why a replica's request may not be executed, by its form and its counter; None: it may."""
+        """REC-1: return the reason to refuse a malformed or stale recovery request, or None."""
         if half_of(request, self._configuration) is None:
             return "of a replica, and none to recover"
         return None if self.is_new(request) else RECOVERED
@@ -99,5 +101,5 @@ class Recoveries:
         return encode_recoveries(tuple(self.rows[replica] for replica in sorted(self.rows)))
 
     def restore(self, encoded: bytes) -> None:
-        """Become what `encode` returned. Raises MalformedMessage."""
+        """Load the output of `encode`. Raises MalformedMessage."""
         self.rows = {row.replica: row for row in decode_recoveries(encoded)}

@@ -1,5 +1,4 @@
-"""Recovery of a replica that has lost its votes, or whose votes cannot be believed (OSDI'00; facts 5;
-docs/internals/recovery.md).
+"""Recovery of a replica whose votes are lost or cannot be trusted (OSDI'00; facts 5; docs/internals/recovery.md).
 
 The replica begins without votes. It sends nothing that counts until its recovery point is stable here. Everything
 that it forgot lies below that point, and all who vote above it ignore what the replica signed before. It does not
@@ -22,11 +21,11 @@ from quorate.messages.records import RecoveryRecord, StableRecord
 from quorate.messages.recoveries import Recovery, recovery_request
 
 ASK_INTERVALS: Final = 3
-"""So many status intervals pass before the recovery request is sent again."""
+"""Status intervals between retransmissions of the recovery request."""
 
 
 def settle(core: Core) -> None:
-    """REC-2: all that a recovering replica does. The other rules rest."""
+    """REC-2: run one turn of a recovering replica. All other rules are suspended."""
     if core.recovery.request is None:
         begin(core)
     session_keys.settle(core)
@@ -39,14 +38,14 @@ def settle(core: Core) -> None:
 
 
 def ask_or_finish(core: Core) -> None:
-    """REC-3: have the request ordered. Once it is executed here, wait for the recovery point."""
+    """REC-3: resend the recovery request until it is executed here, and finish at the recovery point."""
     own, row = core.recovery, core.tables.recoveries.rows.get(core.replica_id)
     assert own.request is not None
     if row is not None and row.half == own.half:
         if core.log.low_watermark >= recovery_point(row.epoch, core.settings):
             finish(core, row)
     elif row is not None and row.counter >= own.request[0].timestamp:
-        # An earlier life got further, of which nothing was kept, and the clock was set back: nobody executes this one.
+        # A previous run used a higher counter, its record is lost, and the clock went back: this request is stale.
         core.keys.counter = max(core.keys.counter, row.counter)
         begin(core)
     else:
@@ -54,7 +53,7 @@ def ask_or_finish(core: Core) -> None:
 
 
 def begin(core: Core) -> None:
-    """Draw new session keys, and make the request that names them. Nobody can have known it before."""
+    """Start a recovery: generate new session keys, and a request that contains them and so is unpredictable."""
     core.persist(RecoveryRecord(False))
     session_keys.refresh(core)
     assert core.keys.said is not None
@@ -75,7 +74,7 @@ def own_point(core: Core) -> int:
 
 
 def ask(core: Core) -> None:
-    """Send the request to all, now and then."""
+    """Broadcast the recovery request if it is due."""
     own = core.recovery
     assert own.request is not None
     if core.now >= own.due:
@@ -84,8 +83,7 @@ def ask(core: Core) -> None:
 
 
 def finish(core: Core, row: Recovery) -> None:
-    """The replica takes part again, as a correct one that lags: in the first view that it knows of. The others tell
-    it theirs."""
+    """End the recovery, and resume as a lagging replica in the first view. Peers will supply the current one."""
     is_untouched = core.views.view == core.configuration.first_view and not core.log.prepared_claims
     require(is_untouched, "a recovering replica enters no view and votes nowhere")
     core.succession.has_lost_votes = False
@@ -97,15 +95,14 @@ def finish(core: Core, row: Recovery) -> None:
 
 
 def on_status(core: Core, opened: Opened) -> None:
-    """Note how far the others are. They get no answer."""
+    """Record a peer's progress from its STATUS, without responding."""
     message = opened.message
     assert isinstance(message, StatusMessage)
     retransmission.hear_marks(core, message)
 
 
 def is_certified(core: Core, stable: StableRecord) -> bool:
-    """Whether a quorum of the others signed this checkpoint, which is on this replica's own disk. Of its old records
-    it believes nothing else."""
+    """Whether a quorum signed this stored checkpoint. A recovering replica trusts nothing else on its disk."""
     if (stable.sequence_number, stable.digest) == core.succession.first:
         return True
     signers: set[int] = set()

@@ -1,4 +1,4 @@
-"""REPLY (OSDI'99 4.2, 5.1): what a client is told.
+"""Sends REPLY messages to clients (OSDI'99 4.2, 5.1).
 
 DIG-1  One replica sends large results whole. Which one follows from the client, the session and the timestamp. The
        others send the digest of the results.
@@ -23,13 +23,12 @@ from quorate.messages.digests import are_large, reply_digest, results_bytes
 from quorate.messages.protocol import Reply, Request
 
 _TURNS_A_TIMEOUT: Final = 8
-"""Twice as many as a client's repetitions. Copies that follow one another more closely count as one: they were passed
-on by backups, or have queued up while the results were made."""
+"""Maximum retransmissions counted per timeout: twice a client's rate. Copies that arrive faster count as one, as they
+were forwarded by backups or queued up during execution."""
 
 
 def send_reply(core: Core, request: Request, outcome: int, results: Results | bytes, is_first: bool = False) -> None:
-    """REPLY to the client. *is_first*: the request is executed right now, so the digest of its results may be
-    enough."""
+    """Send a REPLY. *is_first* means that the request was just executed, so a digest may replace large results."""
     said = core.large_results.whole(request, results)
     if is_first and not isinstance(said, bytes):
         said = digest_or_whole(core, request, outcome, said)
@@ -37,7 +36,7 @@ def send_reply(core: Core, request: Request, outcome: int, results: Results | by
 
 
 def repeat_reply(core: Core, request: Request, outcome: int, results: Results | bytes) -> None:
-    """Repeat a reply, at a bounded rate (REQ-4). *results* are what the tables have: of large ones the digest."""
+    """Resend a reply, subject to the rate limit (REQ-4). *results* is from the client table, and may be a digest."""
     said = core.large_results.whole(request, results)
     size = 0 if isinstance(said, bytes) else results_bytes(said)
     if size >= SAMPLE_BYTES and not _has_turn(core, request):
@@ -60,7 +59,7 @@ def _has_turn(core: Core, request: Request) -> bool:
 
 
 def _say(core: Core, request: Request, outcome: int, said: Results | bytes) -> None:
-    """While the request is only executed tentatively, the reply says so, and in which view it was prepared (TENT-4)."""
+    """Send the REPLY. A tentative one is flagged, and names the view in which its batch prepared (TENT-4)."""
     tentative = core.tentative if core.tentative is not None and core.tentative.has(request) else None
     view = core.view if tentative is None else tentative.view
     client, session, timestamp = request.client, request.session, request.timestamp

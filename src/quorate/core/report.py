@@ -1,4 +1,4 @@
-"""What a replica says about itself to people and programs. It changes nothing."""
+"""Builds a replica's status report, without side effects."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorate.messages.report import ChangeReport, Progress
 
 
 class ReplicaReport(Struct, frozen=True):
-    """The state of a replica, for people and programs."""
+    """A snapshot of a replica's protocol state, for status output and monitoring."""
 
     replica_id: int
     view: int
@@ -42,19 +42,19 @@ class ReplicaReport(Struct, frozen=True):
     agreed_time: int = 0
     """The time that the replicas agreed on last, in microseconds since 1970."""
     checkpoints: dict[int, dict[int, str]] = {}
-    """By replica and sequence number the digests that it signed lately, as far as this replica heard of them."""
+    """Replica -> sequence number -> digest, from the recent CHECKPOINTs that this replica has seen."""
     service_trouble: str | None = None
     """Why it executes nothing, or soon will not: the service fails at this replica, or the process died during a
     batch."""
     configuration: int = 0
-    """How many changes of members or settings have led to its configuration."""
+    """The configuration number: how many changes of members or settings there have been."""
     change: ChangeReport | None = None
     disk_alarm: bool = False
     """Whether the cluster refuses growth (SPACE-2)."""
 
 
 def report_of(core: Core) -> ReplicaReport:
-    """A snapshot for people and programs."""
+    """Return a snapshot of the replica's protocol state."""
     stable = core.checkpoints.held.get(core.log.low_watermark)
     return ReplicaReport(
         replica_id=core.replica_id,
@@ -86,7 +86,7 @@ def report_of(core: Core) -> ReplicaReport:
 
 
 def report_of_change(core: Core) -> ChangeReport | None:
-    """None: there is none."""
+    """Describe the pending membership change, or return None if there is none."""
     if (change := core.tables.members.change) is None:
         return None
     unready = [row.key.hex() for row in change.newcomers if not row.time]
@@ -94,8 +94,8 @@ def report_of_change(core: Core) -> ChangeReport | None:
 
 
 def signed_checkpoints(core: Core) -> dict[int, dict[int, str]]:
-    """By replica and sequence number the digests that it signed for its last checkpoints. If a replica signed two
-    digests for a number, as its state was mended in between, it is listed with the one that more replicas signed."""
+    """Return recent checkpoint digests, by replica and sequence number. If a replica signed two for one number, because
+    its state was repaired in between, the digest with more signers is listed."""
     signed: dict[int, dict[int, str]] = {}
     for target, signers in sorted(core.checkpoints.vouchers.signers.items(), key=lambda entry: len(entry[1])):
         for replica in signers:

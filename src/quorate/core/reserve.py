@@ -13,7 +13,7 @@ the reports are ordered, and for the checkpoints of deletions."""
 RESERVED_PERCENT_MAX: Final = 40
 RESERVE_MAX: Final = 2 << 30
 GROWTH_FACTOR: Final = 4
-"""The free bytes for each byte of headroom. It may take three on disk; the rest is for the log and for late reports."""
+"""Free bytes required per byte of headroom: up to three for the state, and one for the log and late reports."""
 _KEPT_PERCENT: Final = 25
 """The part of the reserve that gives no headroom. Growth that the alarm allows ends there, so deletions still fit."""
 
@@ -22,10 +22,10 @@ class Space(NamedTuple):
     """A measurement of a replica's disk, in bytes."""
 
     room: int
-    """What the state may still take. It is negative once the reserve is in use."""
+    """Space left for the state. Negative once the reserve is in use."""
     reserve: int
     promised: int = 0
-    """What the state would still take if the service's own limits were reached."""
+    """Additional space that the state would need at the service's own limits."""
     grown: int | None = None
     """`DiskTable.grown` at a checkpoint that was on disk before the measurement. None: report no limit."""
 

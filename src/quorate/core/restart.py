@@ -1,4 +1,4 @@
-"""DISK-2: rebuild a replica from its records, so that it never contradicts a vote of its earlier life.
+"""DISK-2: rebuild a replica from its records, so that it never contradicts a vote cast before the restart.
 
 The service that is given to the core must be in the state of the stable checkpoint among the records, or in its
 first state if there is none. The storage that kept the records kept that state too. If the state is damaged, it is
@@ -58,7 +58,7 @@ def restore(core: Core, records: Iterable[Record], lost_votes: bool = False) -> 
 
 
 def succeed(core: Core, old: Core) -> None:
-    """The same for a core that takes the place of one that has ended, in the same process."""
+    """Initialise the core of a new configuration from its predecessor in the same process."""
     reconfiguration.inherit(core, old)
     core.succession.has_lost_votes = old.succession.has_lost_votes
     choose_mode(core)
@@ -66,7 +66,7 @@ def succeed(core: Core, old: Core) -> None:
 
 
 def choose_mode(core: Core) -> None:
-    """What a replica does first. Whatever votes it has below the first checkpoint are of an earlier configuration."""
+    """Set the replica's initial mode. Any votes below the first checkpoint belong to an earlier configuration."""
     reconfiguration.notice(core)
     if core.replica_id == core.replica_count:
         core.mode = Mode.LEARNING
@@ -75,7 +75,7 @@ def choose_mode(core: Core) -> None:
     else:
         core.mode = newcomers.mode_of_member(core)
     if core.succession.has_lost_votes and core.mode in (Mode.LEARNING, Mode.JOINING):
-        core.persist(RecoveryRecord(False))  # before a checkpoint is, by which it would look whole
+        core.persist(RecoveryRecord(False))  # before any checkpoint, which would make the records look intact
 
 
 def restore_without_votes(core: Core, kept: dict[type, list[Record]]) -> None:
@@ -93,9 +93,10 @@ def restore_without_votes(core: Core, kept: dict[type, list[Record]]) -> None:
 
 
 def restore_promise(core: Core, kept: dict[type, list[Record]]) -> None:
-    """RO-2: answer no read from a state before anything that prepared or was decided here, or stood in a checkpoint:
-    clients may have been told of it. A checkpoint that was fetched cannot be rebuilt from the records, so it is
-    lost.
+    """RO-2: restore the lowest sequence number at which reads may be answered.
+
+    It covers everything prepared, decided or checkpointed here, as clients may have seen it. A fetched checkpoint
+    cannot be rebuilt from the records, and is marked as lost.
     """
     decided = {number for number, slot in core.log.slots.items() if slot.decided is not None}
     taken = [record for record in kept.get(CheckpointRecord, ()) if isinstance(record, CheckpointRecord)]
@@ -108,8 +109,10 @@ def restore_promise(core: Core, kept: dict[type, list[Record]]) -> None:
 
 
 def restore_keys(core: Core, kept: dict[type, list[Record]]) -> None:
-    """The keys of the earlier life are gone, but the others still use them. So the next NEW-KEY is sent at once,
-    with a higher counter. Of the others' keys only those in their recovery requests are known."""
+    """Restore the key counter, and the peers' keys that are in the recovery table.
+
+    Peers still use this replica's previous session keys, which are gone, so a NEW-KEY is scheduled at once.
+    """
     for row in core.tables.recoveries.rows.values():
         if row.replica != core.replica_id:
             session_keys.take(core, row.replica, row.counter, row.half)
@@ -132,10 +135,10 @@ def restore_checkpoints(core: Core, kept: dict[type, list[Record]]) -> None:
         raise InvariantViolation(f"the stable checkpoint {sequence_number} is not among the records: they are damaged")
     tables = decode_snapshot(record.tables)
     core.tables.restore(tables)
-    if sequence_number > core.succession.first.sequence_number:  # or else other replicas have signed it
+    if sequence_number > core.succession.first.sequence_number:  # else the previous members signed it
         core.checkpoints.stable_certificate = stable.certificate
     core.last_executed = core.log.low_watermark = sequence_number
-    for frame in core.checkpoints.stable_certificate:  # nobody says so again, and it may have to be fetched
+    for frame in core.checkpoints.stable_certificate:  # peers do not resend these, and a fetch may need them
         message = decode(decode_envelope(frame).payload)
         assert isinstance(message, Checkpoint)
         core.checkpoints.vouchers.add(message, frame)
@@ -144,8 +147,9 @@ def restore_checkpoints(core: Core, kept: dict[type, list[Record]]) -> None:
 
 
 def distrust_state(core: Core, record: CheckpointRecord, tables: TablesSnapshot) -> None:
-    """DISK-4: the votes are whole, but the service's state is not the one that was vouched for. Nothing is executed
-    or served from it, and what differs is fetched.
+    """DISK-4: mark the service's state as damaged, because it does not match the stable checkpoint.
+
+    The votes are intact. Nothing is executed or served until the differences have been fetched.
     """
     require(checkpoint_digest(record.service_digest, tables.digest()) == record.digest, "records agree")
     core.checkpoints.held[record.sequence_number] = HeldCheckpoint(record.digest, record.service_digest, tables)
@@ -182,7 +186,7 @@ def is_authentic(core: Core, frame: bytes) -> bool:
 
 
 def restore_view_change(core: Core, record: ViewRecord) -> None:
-    """The replica had left its view and not entered the next one."""
+    """Resume a view change that was in progress at shutdown."""
     core.views.view = record.view
     core.mode = Mode.VIEW_CHANGE
     message = decode(decode_envelope(record.frame).payload)
@@ -231,13 +235,12 @@ def restore_log(core: Core, kept: dict[type, list[Record]]) -> None:
 
 
 def by_view(records: Iterable[Record]) -> list[PrePreparedRecord]:
-    """The elements of Q in the order of their views. Q is bounded and drops the element that was put in first, which
-    has to be the oldest. The records may have them in another order."""
+    """Sort the records of Q by view. Q evicts in insertion order, so the oldest must be inserted first."""
     return sorted((one for one in records if isinstance(one, PrePreparedRecord)), key=lambda one: one.view)
 
 
 def own_pre_prepare(core: Core, slot: Slot) -> bytes:
-    """A proposal that this replica wrote down before the restart, and may never have sent. It is authenticated anew."""
+    """Rebuild and authenticate a PRE-PREPARE that was persisted before the restart, and perhaps never sent."""
     assert slot.digest is not None
     batch = core.log.batch(slot.digest)
     if batch is None or slot.sequence_number <= core.log.covered:
@@ -246,7 +249,7 @@ def own_pre_prepare(core: Core, slot: Slot) -> bytes:
 
 
 def own_prepare(core: Core, slot: Slot) -> Vote:
-    """A vote that this replica sent before the restart. It is authenticated anew."""
+    """Rebuild and authenticate a PREPARE that this replica sent before the restart."""
     assert slot.digest is not None
     message = Prepare(core.view, slot.sequence_number, slot.digest, core.replica_id)
     return Vote(core.view, slot.digest, core.auth.seal(message) if core.signs_everything else b"")

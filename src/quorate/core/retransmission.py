@@ -1,5 +1,4 @@
-"""Retransmission, driven by STATUS: a replica says what it has, and any peer that has more sends it (facts 3.3,
-3.9).
+"""Retransmission: a replica reports its progress in STATUS, and any peer sends what it lacks (facts 3.3, 3.9).
 
 If only the primary retransmitted, a lying primary could leave f backups out for ever (P14). A replica repeats its
 own votes with fresh authentication, and passes on the messages of others as they came. What is decided travels as
@@ -32,23 +31,23 @@ from quorate.messages.protocol import (
 
 NATURAL_MAX: Final = 2**63 - 1
 IDLE_FACTOR: Final = 10
-"""A replica that lacks nothing sends its STATUS so many times less often."""
+"""Status intervals between the STATUS messages of a replica that lacks nothing."""
 GUESS_PAUSES: Final = 10
-"""A STATUS does not say which VIEW-CHANGEs of later views are there. All but their sender repeat these so many times
-less often (LINK-7)."""
+"""Multiplier of the pause before relaying another replica's VIEW-CHANGE for a later view (LINK-7). A STATUS does not
+say whether the peer already has it."""
 DECIDED_MAX: Final = 256
 FETCH_MAX: Final = 64
-"""So many batches are asked for in one message."""
+"""Maximum number of batches requested per message."""
 AHEAD_MAX: Final = 16
-"""The batches of so many numbers are wanted before they can be executed."""
+"""Number of sequence numbers whose batches are prefetched."""
 SLOTS_MAX: Final = 32
-"""For so many slots votes are repeated in answer to one STATUS."""
+"""Maximum number of slots whose votes are retransmitted per STATUS."""
 BATCH_BYTES_MAX: Final = 4 << 20
-"""So many bytes of batches are sent in answer to one message."""
+"""Maximum bytes of batches per response."""
 _HEADER_BYTES: Final = 5
-"""What a frame adds to each batch."""
+"""Framing overhead per batch."""
 ASK_ALL_AFTER: Final = 1
-"""The other replicas are asked for a batch after the first one was asked so often."""
+"""Failed attempts to fetch a batch from one replica before all are asked."""
 
 
 def settle(core: Core) -> None:
@@ -74,15 +73,18 @@ def settle(core: Core) -> None:
         core.timers.status_forced = core.now + core.status_interval * IDLE_FACTOR
         session_keys.repeat(core)
         say_status(core)
-        fetch(core, sorted(core.missing, key=core.missing.__getitem__))  # what nobody has keeps nothing from its turn
+        fetch(core, sorted(core.missing, key=core.missing.__getitem__))  # least tried first, so that none starves
 
 
 def has_just_said(core: Core) -> bool:
-    """LINK-7: in a view change all replicas are stuck at once, and their STATUS alone can keep a large group busy. A
-    quarter of a timeout is too short to be taken for silence (TIMER-12).
+    """Whether the last STATUS is too recent to send another.
 
-    FETCH-4: a replica that fetches the state is stuck too, and each STATUS brings it kilobytes of DECIDED claims from
-    every peer. Across sites they would take a good part of its line."""
+    LINK-7: in a view change all replicas are stuck at once, and STATUS traffic alone can saturate a large group. The
+    pause is at most a quarter of a timeout, too short to count as silence (TIMER-12).
+
+    FETCH-4: a replica in state transfer is stuck too, and each STATUS brings it kilobytes of DECIDED claims from every
+    peer. Across sites that would use much of its bandwidth.
+    """
     if core.transfer is not None and core.mode is not Mode.VIEW_CHANGE and core.links.to(core.replica_id).block_time:
         return core.now < core.timers.status_said + IDLE_FACTOR * core.status_interval
     pause = min(pings.passing_pause(core), core.timers.base // 4)
@@ -91,7 +93,7 @@ def has_just_said(core: Core) -> bool:
 
 
 def want_ahead(core: Core) -> None:
-    """Over long links, want the next batches that are decided too. Else each would take a round trip of its own."""
+    """Prefetch the next decided batches, so that on slow links each does not cost a round trip of its own."""
     for number in range(core.last_executed + 1, core.last_executed + 1 + AHEAD_MAX):
         slot = core.log.slots.get(number)
         if slot is not None and slot.decided is not None and core.log.batch(slot.decided) is None:
@@ -112,13 +114,13 @@ def lacks_something(core: Core) -> bool:
 
 
 def say_status(core: Core) -> None:
-    """Tell all others what is here."""
+    """Broadcast this replica's STATUS."""
     core.timers.status_said = core.now
     core.broadcast(own_status(core))
 
 
 def own_status(core: Core) -> Status:
-    """STATUS of this replica. One that recovers says that it is in no view."""
+    """Build this replica's STATUS. A recovering replica reports that it is changing view."""
     slots = core.log.slots
     highest = max(slots, default=0)
     flags = bytes(flags_of(slots.get(number)) for number in range(core.log.low_watermark + 1, highest + 1))
@@ -138,7 +140,7 @@ def own_status(core: Core) -> Status:
 
 
 def flags_of(slot: Slot | None) -> int:
-    """What this replica has of one sequence number, as a STATUS says it."""
+    """Return a slot's `SlotFlag` bits for a STATUS."""
     if slot is None:
         return 0
     return (
@@ -170,7 +172,7 @@ def on_status(core: Core, opened: Opened) -> None:
 
 
 def hear_marks(core: Core, message: Status) -> None:
-    """Note how far a peer is. If it is further than this replica, send a STATUS soon."""
+    """Record a peer's progress, and schedule a STATUS if it is ahead."""
     core.peer_marks[message.replica] = (message.last_executed, message.low_watermark)
     core.timers.heard_at[message.replica] = core.now
     pings.heard(core, message.replica)
@@ -180,8 +182,7 @@ def hear_marks(core: Core, message: Status) -> None:
 
 
 def help_with_views(core: Core, message: Status) -> None:
-    """Send the NEW-VIEW of this view, or the VIEW-CHANGEs that the peer lacks. Both are signed, so they travel as
-    they came."""
+    """Send a peer this view's NEW-VIEW, or the VIEW-CHANGEs that it lacks. Being signed, they are relayed as is."""
     is_behind = message.view < core.view or (message.view == core.view and message.is_changing_view)
     if not is_behind:
         return
@@ -262,9 +263,8 @@ def repeat_proposal(core: Core, receiver: int, slot: Slot) -> None:
 
 
 def on_decided(core: Core, opened: Opened) -> None:
-    """DEC-2: among f + 1 equal claims is one of a correct replica. So the slot is decided, though it is not prepared
-    here.
-    """
+    """DEC-2: record DECIDED claims. f + 1 matching ones include a correct replica's, so they decide the slot even if it
+    is not prepared here."""
     message = opened.message
     assert isinstance(message, Decided)
     reason = admission.accept_decided(core, message)
@@ -299,8 +299,11 @@ def fetch(core: Core, digests: list[bytes]) -> None:
 
 
 def whom_to_ask(core: Core, digests: tuple[bytes, ...]) -> list[int]:
-    """FETCH-3: one replica, or all others. Where bytes take time, and it is known who has executed the batches, f + 1
-    of these are tried in turn before all are asked, since each answer may have megabytes."""
+    """FETCH-3: return the replicas to fetch these batches from: one, or all others.
+
+    A response may have megabytes. So on slow links, f + 1 replicas known to have executed the batches are tried one by
+    one before all are asked.
+    """
     tries = max(core.missing[digest] for digest in digests)
     if core.network.block_time and tries < core.quorums.weak:
         punctual = [replica for replica in claimants(core, digests) if not pings.is_late(core, replica)]
@@ -312,12 +315,12 @@ def whom_to_ask(core: Core, digests: tuple[bytes, ...]) -> list[int]:
 
 
 def is_on_its_way(core: Core, digest: bytes) -> bool:
-    """Whether a batch may come without a question: it was asked for (LINK-4), or its clients are still sending it."""
+    """Whether a batch is already in flight: it was requested (LINK-4), or its clients are still sending it."""
     return pings.is_expected(core, digest) or large_requests.is_coming(core, digest)
 
 
 def answer_bytes_max(core: Core) -> int:
-    """The batches of one answer are no larger than one batch may be: that is what every link takes."""
+    """Return the size limit of a BATCHES response. It is at most one full batch, which every link accepts."""
     return min(BATCH_BYTES_MAX, core.settings.batch_bytes_max)
 
 
@@ -330,7 +333,7 @@ def likely_holder(core: Core, digests: tuple[bytes, ...]) -> int:
 
 
 def claimants(core: Core, digests: tuple[bytes, ...]) -> list[int]:
-    """Who says that those of the batches are decided that were not proposed here. The primary comes last."""
+    """Return the peers that claim DECIDED for those of the batches that were not proposed here, the primary last."""
     holders = set(state_transfer.others(core))
     unproposed = [slot for slot in core.log.slots.values() if slot.decided in digests and slot.digest is None]
     for slot in unproposed:
@@ -339,7 +342,7 @@ def claimants(core: Core, digests: tuple[bytes, ...]) -> list[int]:
 
 
 def on_fetch_batches(core: Core, opened: Opened) -> None:
-    """Send the batches that are here."""
+    """Handle FETCH-BATCHES: send the requested batches that are held, subject to the rate limit."""
     message = opened.message
     assert isinstance(message, FetchBatches)
     if pings.is_ping_or_pong(message):
@@ -356,7 +359,7 @@ def on_fetch_batches(core: Core, opened: Opened) -> None:
 
 
 def send_batches(core: Core, receiver: int, digests: tuple[bytes, ...]) -> None:
-    """BATCHES with those of *digests* that are here, as far as they fit."""
+    """Send BATCHES with as many of the held batches among *digests* as fit."""
     room = answer_bytes_max(core)
     bodies: list[bytes] = []
     for digest in digests:
@@ -373,7 +376,7 @@ def send_batches(core: Core, receiver: int, digests: tuple[bytes, ...]) -> None:
 
 
 def on_batches(core: Core, opened: Opened) -> None:
-    """FETCH-2: take the batches that were missing. Each proves itself by its digest."""
+    """FETCH-2: store the received batches that were missing. Their digests authenticate them."""
     message = opened.message
     assert isinstance(message, Batches)
     pings.answered(core, message.replica, opened.envelope.attachments)
@@ -401,7 +404,7 @@ def on_batches(core: Core, opened: Opened) -> None:
 
 
 def ask_anew(core: Core, peer: int) -> None:
-    """A peer's answer was full, so it has not failed to send the rest. That is no reason to ask all replicas."""
+    """Reset the attempt counts after a full response. The peer has not failed, so there is no need to ask all."""
     for digest in core.missing:
         if pings.may_still_answer(core, peer, digest):
             core.missing[digest] = 0

@@ -1,4 +1,4 @@
-"""DISK-5: check now and then that the service's state is still what its digest says.
+"""DISK-5: scrubbing, a periodic check of the service's state against its digests.
 
 A defect of the memory or of the service may change a part of the state. If somebody writes to that part, the next
 checkpoint shows it, as f + 1 others vouch for another digest. If nobody writes to it, the damage would stay hidden,
@@ -17,12 +17,12 @@ from quorate.errors import InvariantViolation
 from quorate.messages.tree import NodeKind, Path, child_digests, kind_of_node
 
 NODES_A_ROUND: Final = 32
-"""So many nodes are checked in one turn. That takes less than a millisecond."""
+"""Nodes checked per turn. That takes less than a millisecond."""
 DAMAGED: Final = "a partition of the own state has changed by itself; it is fetched"
 
 
 def settle(core: Core) -> None:
-    """Check a few nodes if it is time, and if the state is not busy with something else."""
+    """Check the next few nodes if that is due, except during a transfer, a repair or checkpoint hashing."""
     scrub, interval = core.scrub, core.settings.scrub_interval_ms
     is_busy = core.transfer is not None or core.diverged_at is not None or core.checkpoints.hashing is not None
     if interval == 0 or is_busy or core.now < scrub.due:
@@ -55,7 +55,7 @@ def look(core: Core, path: Path, digest: bytes) -> None:
         raise
     except Exception as error:  # noqa: BLE001 - whatever a service raises
         core.refuse("SERVICE", f"raised {type(error).__name__}", "fetch")
-        scrub.unread.clear()  # nothing can be said of the state, so it is not damaged
+        scrub.unread.clear()  # inconclusive, so it does not count as damage
         return
     kind = kind_of_node(path, data, digest)
     if kind is None:

@@ -34,9 +34,7 @@ def settle(core: Core) -> None:
 
 
 def refresh(core: Core) -> None:
-    """KEY-2: draw new keys and send NEW-KEY, with a higher counter than before. The counter is the clock's time, if
-    that is higher.
-    """
+    """KEY-2: generate new session keys and broadcast NEW-KEY. Its counter increases, and is at least the wall time."""
     keys = core.keys
     require(core.entropy is not None, "a replica that refreshes its keys has randomness")
     assert core.entropy is not None
@@ -67,7 +65,7 @@ def forget_unfinished(core: Core) -> None:
 
 
 def forget_votes(slot: Slot, sender: int) -> None:
-    """Forget what this sender said about a slot, if nothing was concluded from it yet."""
+    """Discard a sender's votes and claims for a slot, except those of completed phases."""
     if slot.phase < Phase.PREPARED:
         slot.prepares.pop(sender, None)
     if slot.phase < Phase.COMMITTED:
@@ -78,8 +76,9 @@ def forget_votes(slot: Slot, sender: int) -> None:
 
 
 def accept(core: Core, message: NewKey) -> str | None:
-    """KEY-1: a NEW-KEY is taken if its counter is higher than that of its sender's last one. A NEW-KEY in this
-    replica's own name is not taken. It only shows which counter an earlier life of the replica had reached.
+    """KEY-1: return the reason to refuse a NEW-KEY, or None if its counter exceeds its sender's last one.
+
+    This replica's own is refused. It only reveals the counter that was reached before a restart.
     """
     if message.replica == core.replica_id:
         return admission.OWN
@@ -99,7 +98,7 @@ def on_new_key(core: Core, opened: Opened) -> None:
     elif reason is admission.OLDER:
         answer(core, message.replica, core.keys.known[message.replica])
     elif reason is admission.OWN and message.counter > core.keys.counter and core.entropy is not None:
-        # An earlier life, of which nothing was kept, got further: the others listen to nothing below.
+        # A previous run, whose record is lost, reached this counter. Peers ignore lower ones.
         core.keys.counter = message.counter
         refresh(core)
     if reason is not None:
@@ -109,7 +108,7 @@ def on_new_key(core: Core, opened: Opened) -> None:
 
 
 def answer(core: Core, peer: int, said: tuple[NewKey, bytes]) -> None:
-    """Send a peer somebody's NEW-KEY, within its allowance (B21)."""
+    """Forward a stored NEW-KEY to a peer, subject to its rate limit (B21)."""
     message, frame = said
     if frame and allowance.may_answer(core, peer):
         allowance.charge(core, peer, 1, len(frame))
@@ -117,8 +116,8 @@ def answer(core: Core, peer: int, said: tuple[NewKey, bytes]) -> None:
 
 
 def learn(core: Core, message: NewKey, frame: bytes) -> str | None:
-    """Use the sender's new keys. What it sent under the old ones does not count, unless something was concluded from
-    it. Without a *frame* the key was in a recovery request."""
+    """Install the sender's new keys, and discard its votes of incomplete phases. Return a reason if the key is invalid.
+    *frame* is empty for a key from a recovery request."""
     try:
         core.auth.learn(message.replica, message.half)
     except AuthenticationFailed:
@@ -138,14 +137,12 @@ def take(core: Core, replica: int, counter: int, half: bytes) -> None:
 
 
 def greet(core: Core, replica: int) -> None:
-    """KEY-4: tell a replica that has just connected. It need not wait for the next STATUS."""
+    """KEY-4: send the current NEW-KEY to a peer that has just connected, so that it need not wait for a STATUS."""
     if core.keys.said is not None:
         core.forward(replica, *core.keys.said)
 
 
 def repeat(core: Core) -> None:
-    """KEY-4: send NEW-KEY along with STATUS. A replica that was away or has started again has to know it to believe
-    anything.
-    """
+    """KEY-4: rebroadcast NEW-KEY with each STATUS. A peer that missed it or restarted needs it to verify MACs."""
     if core.keys.said is not None:
         core.broadcast_frame(*core.keys.said)

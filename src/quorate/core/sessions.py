@@ -18,11 +18,12 @@ CONNECTIONS_MIN: Final = 64
 CONNECTIONS_MAX: Final = 8192
 SESSIONS_PER_CONNECTION: Final = 2
 FIRST_OPENING: Final = 1 << 63
-"""Above all sessions."""
+"""Offset for the keys of session-opening requests. Larger than any session id."""
 
 
 def place_of(session: int, timestamp: int) -> int:
-    """What tells a client's concurrent requests apart (SESS-5): the session, or in session 0 the timestamp."""
+    """Return the key that tells a client's concurrent requests apart: the session, or its opening's timestamp
+    (SESS-5)."""
     return session or FIRST_OPENING + timestamp
 
 
@@ -69,7 +70,7 @@ class Timestamps(Struct, array_like=True):
 
 
 class SessionHistory(Struct, array_like=True):
-    """Covers a client's sessions from `first` to `last`. Earlier ones may have been closed without a record."""
+    """The record of a client's sessions from `first` to `last`. Earlier ones may have been closed without a record."""
 
     first: int
     last: int

@@ -14,11 +14,11 @@ from quorate.core.transfer import Transfer
 
 DAMAGED: Final = "the store on disk is damaged; what is damaged is fetched"
 DISK_PAUSE: Final = 5_000
-"""Microseconds until a transfer looks again whether the disk has caught up."""
+"""Microseconds between a transfer's checks of whether the disk has caught up."""
 
 
 def notice_damage(core: Core) -> None:
-    """DISK-8: a replica whose store is damaged executes nothing until it has fetched what is damaged."""
+    """DISK-8: if the store reports damage, stop executing until the damaged nodes have been fetched."""
     tree = stored_tree_of(core.service)
     if tree is None or tree.damage is None or core.transfer is not None:
         return
@@ -33,7 +33,7 @@ def notice_damage(core: Core) -> None:
 
 
 def check_whole(core: Core) -> None:
-    """A replica that recovers checks every node of its stable checkpoint, as a start reads only the root."""
+    """Have every node of the stable checkpoint verified during recovery. A normal start reads only the root."""
     tree = stored_tree_of(core.service)
     if tree is not None and core.log.low_watermark:
         tree.distrust()
@@ -42,13 +42,16 @@ def check_whole(core: Core) -> None:
 
 
 def want_state(core: Core) -> None:
-    """Have the stable checkpoint or a later one fetched. The number lies below it, so that it is still served: each
-    node is checked before it is sent, and replicas with different damage have to repair one another."""
+    """Request a transfer of the stable checkpoint or a later one.
+
+    `diverged_at` is set below it, so that it is still served: each node is verified before it is sent, and replicas
+    with different damage must be able to repair one another.
+    """
     core.diverged_at = max(core.log.low_watermark - 1, 0)
 
 
 def is_staged(core: Core, transfer: Transfer, tree: StoredTree) -> bool:
-    """ST-7: want some more of the nodes that the disk lacks. Returns whether it has the whole checkpoint."""
+    """ST-7: queue more of the nodes that the store lacks. Return whether it has the whole checkpoint."""
     if transfer.tables is None:
         return False
     lacking = tree.find_lacking()
@@ -57,13 +60,15 @@ def is_staged(core: Core, transfer: Transfer, tree: StoredTree) -> bool:
     else:
         transfer.looks_at = core.now
         transfer.wanted.update(lacking)
-        transfer.note_answer(core.now, core.status_interval)  # nobody is late while the own disk is searched
+        transfer.note_answer(core.now, core.status_interval)  # searching the local disk is no peer's delay
     return tree.is_gathered()
 
 
 def make_room(core: Core) -> None:
-    """ST-8: the old and the fetched state may not both fit. The old one is given up only for a later one that a quorum
-    has signed, so f + 1 correct replicas have that on their disks."""
+    """ST-8: discard the old state, as it may not fit on the disk beside the fetched one.
+
+    This is done only for a later checkpoint that a quorum has signed, so f + 1 correct replicas have it on disk.
+    """
     tree, transfer = stored_tree_of(core.service), core.transfer
     if tree is None or transfer is None or transfer.tables is None or transfer.sequence_number <= core.last_executed:
         return

@@ -1,4 +1,4 @@
-"""What a replica remembers, and what always holds of it.
+"""The data structures of a replica's protocol state, and their invariants.
 
 `Core` (`core/context.py`) holds one of each of these, beside the message log (`log`), what waits (`waiting`) and the
 replicated tables (`tables`). The rules that change them stand in the module that each of them names.
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class Mode(Enum):
-    """What a replica is doing."""
+    """The replica's operating mode."""
 
     NORMAL = "normal"
     VIEW_CHANGE = "view-change"
@@ -34,7 +34,7 @@ class Mode(Enum):
     RECOVERING = "recovering"
     """It restarted without its votes. It sends nothing that counts until its recovery point is stable (REC-2)."""
     LEARNING = "learning"
-    """It is a newcomer: no member yet, that fetches the state (MEMBER-2)."""
+    """It is a newcomer: not yet a member, and fetching the state (MEMBER-2)."""
     JOINING = "joining"
     """It lacks the checkpoint with which its configuration began, and fetches it (MEMBER-9)."""
     ENDED = "ended"
@@ -50,7 +50,7 @@ class Interval(NamedTuple):
     """The bytes of the batches."""
     filled_after: int = 0
     filled_until: int = 0
-    """The numbers between these got empty batches last, perhaps in the interval before."""
+    """The range most recently filled with empty batches, possibly in the previous interval."""
 
 
 class HeldCheckpoint:
@@ -63,8 +63,8 @@ class HeldCheckpoint:
         self.service_digest = service_digest
         self.tables = tables
         self.has_state = True
-        """Whether the service still has the state of this checkpoint. After a newer state was fetched it has not.
-        Then only the digest is left, which the next VIEW-CHANGE has to name."""
+        """Whether the service still has this checkpoint's state. After a newer state is fetched only the digest
+        remains, for the next VIEW-CHANGE."""
 
 
 class Frozen(NamedTuple):
@@ -84,7 +84,7 @@ class Checkpoints:
         self.is_late = False
         """Whether the next checkpoint had to wait for it."""
         self.pace = 1
-        """How many steps of hashing a turn begins with."""
+        """Hashing steps to run at the start of each turn."""
         self.votes: dict[int, dict[int, tuple[Checkpoint, bytes]]] = {}
         """By sequence number inside the window, and then by sender."""
         self.vouchers = Vouchers()
@@ -96,7 +96,7 @@ class Checkpoints:
 
 
 class Views:
-    """The view, and what is known of the next ones."""
+    """The current view, and the messages received for later ones."""
 
     def __init__(self, first: int = 0) -> None:
         self.view = first
@@ -106,25 +106,25 @@ class Views:
         self.new_view_frame = b""
         """The NEW-VIEW by which this replica last entered a view. Empty: that was the first one."""
         self.epochs: dict[int, int] = {}
-        """By sender of the VIEW-CHANGEs in that NEW-VIEW, its recovery epoch."""
+        """The recovery epoch of each replica with a VIEW-CHANGE in that NEW-VIEW."""
         self.pending_new_view: tuple[NewView, Choice, bytes, tuple[bytes, ...]] | None = None
         """A valid NEW-VIEW that cannot be entered yet, as its checkpoint is not here."""
         self.changes = 0
-        """How many views were left since the start. For people."""
+        """Number of view changes since startup, for status reports."""
 
 
 class HandOvers:
-    """The views that this replica ended as their primary, of its own accord. See `core/hand_over.py`."""
+    """State of this replica's voluntary view changes as primary. See `core/hand_over.py`."""
 
     def __init__(self) -> None:
         self.view: int | None = None
-        """The last of them."""
+        """The last view that was handed over."""
         self.waiting_since: dict[int, int] = {}
-        """By replica when it first said, in the present view, that it waits for a later one."""
+        """When each replica first reported, in this view, that it is waiting for a later one."""
         self.count = 0
-        """How many views were ended for such a replica since the start."""
+        """Number of hand-overs for such replicas since startup."""
         self.paused_until = 0
-        """No other is ended for that before this time."""
+        """Earliest time for the next one."""
         self.proposing: int | None = None
         """The view for which this process has written down that it sends early proposals (EARLY-3)."""
         self.crashed: int | None = None
@@ -140,7 +140,7 @@ class SessionKeys:
         self.said: tuple[NewKey, bytes] | None = None
         """The NEW-KEY of the present keys; None: they follow from the long-term key."""
         self.known: dict[int, tuple[NewKey, bytes]] = {}
-        """By replica its last NEW-KEY."""
+        """The latest NEW-KEY of each peer."""
         self.due: int | None = None
         """When this replica changes its keys next; None: not known yet, or never."""
 
@@ -150,7 +150,7 @@ class OwnRecovery:
 
     def __init__(self) -> None:
         self.half = b""
-        """The key in its request. By it the replica finds its own recovery in the tables."""
+        """The public key share in the request, which identifies this recovery in the replicated table."""
         self.request: tuple[Request, bytes] | None = None
         """The message and its frame; None: this replica does not recover, or has not begun to."""
         self.due = 0
@@ -158,20 +158,20 @@ class OwnRecovery:
 
 
 class Learning:
-    """How far a newcomer has got. See `core/newcomers.py`."""
+    """A newcomer's progress in catching up. See `core/newcomers.py`."""
 
     def __init__(self) -> None:
         self.recent_until = 0
-        """Until then the checkpoint that it fetched last counts as recent."""
+        """The time until which the last fetched checkpoint counts as recent."""
         self.ready_due = 0
         self.timestamp = 0
-        """Of its last request."""
+        """The timestamp of its last ready request."""
         self.is_hindered: Callable[[], bool] = bool
         """Whether this machine could not execute requests, although it has the state."""
 
 
 class Succession:
-    """How this configuration began, and how it ends. See `core/reconfiguration.py`."""
+    """State of the transitions into and out of this configuration. See `core/reconfiguration.py`."""
 
     def __init__(self, first: Target) -> None:
         self.first: Final = first
@@ -180,12 +180,12 @@ class Succession:
         """Whether this replica has to recover before it votes, in this configuration or a later one (MEMBER-11)."""
         self.newcomers: tuple[bytes, ...] = ()
         self.lingering: dict[int, int] = {}
-        """By sequence number, until when a checkpoint below the low watermark is kept for them."""
+        """Expiry times of the checkpoints below the low watermark that are kept for newcomers."""
         self.learning = Learning()
         self.signed: dict[int, tuple[NewConfiguration, bytes]] = {}
         """The newest NEW-CONFIGURATION of each replica."""
         self.due: int | None = None
-        """When this replica's is sent again; None: it has signed none."""
+        """When to resend this replica's NEW-CONFIGURATION; None if it has signed none."""
 
 
 class Timers:
@@ -200,23 +200,23 @@ class Timers:
         """What the timer runs for: a client whose request waits, or a sequence number."""
         self.started = 0
         self.lagged_at = 0
-        """What was executed when the primary last got another timeout because this replica lags (TIMER-8)."""
+        """`last_executed` when the timer was last extended because this replica lags (TIMER-8)."""
         self.lagged_since: int | None = None
-        """When it got the first one, for that or for TIMER-12, since the timer was started."""
+        """When the running timer was first extended, for lag or under TIMER-12."""
         self.waits_for_quorum = True
         """Whether TIMER-12 and TIMER-13 hold. They are not in the paper, so lessons do without them."""
         self.heard_at: dict[int, int] = {}
-        """By peer when its last STATUS came."""
+        """When each peer's last STATUS arrived."""
         self.lacked_quorum = False
-        """Whether too many were silent when the timer rang last (TIMER-12)."""
+        """Whether too many peers were silent when the timer last expired (TIMER-12)."""
         self.silent_primaries = 0
-        """How many views did not double the timeout, for their silent primaries, since the last progress (TIMER-13)."""
+        """Views since the last progress that did not double the timeout because the primary was silent (TIMER-13)."""
         self.left_at: int | None = None
         """When the last view was left."""
         self.view_change_deadline: int | None = None
         """When the present view change is given up. It is set once a quorum wants the view."""
         self.stuck_rounds = 0
-        """How many times in a row a STATUS was due, something was lacking, and nothing had been executed in between."""
+        """Consecutive status intervals in which something was missing and nothing was executed."""
         self.progress_since: int | None = None
         self.status_due = 0
         self.status_forced = 0
@@ -224,7 +224,7 @@ class Timers:
         self.status_said = 0
         """When the last one went out."""
         self.executed_at_status = -1
-        """What was executed when the last STATUS was due. If it is the same at the next one, something is lacking."""
+        """`last_executed` when the last STATUS was due, to detect a stall."""
         self.wrong_since: int | None = None
         """Since when the primary's clock has been wrong, as this replica sees it (TIMER-4)."""
         self.wrong_until = 0
@@ -232,15 +232,15 @@ class Timers:
 
 
 GAPS: Final = 13
-"""So many gaps of a client are kept. With fewer, nothing is concluded."""
+"""Number of gaps (proposal delays) kept per client, and required before the primary is judged."""
 HITCHES: Final = 3
-"""So many of them, the longest, are ignored."""
+"""Number of longest gaps that are discarded as outliers."""
 CLIENTS_MAX: Final = 64
-"""The gaps of so many clients are kept: of those that asked last."""
+"""Maximum number of clients whose gaps are kept. The least recently active is evicted."""
 
 
 class Sample(NamedTuple):
-    """A request that its client sent to this backup too, and that waits for its proposal."""
+    """A request received directly from its client, timed until the primary proposes it."""
 
     session: int
     timestamp: int
@@ -248,7 +248,7 @@ class Sample(NamedTuple):
 
 
 class Ordered(NamedTuple):
-    """A sample whose proposal came."""
+    """A sampled request whose PRE-PREPARE has arrived."""
 
     sequence_number: int
     client: bytes
@@ -260,17 +260,17 @@ class Pace:
 
     def __init__(self) -> None:
         self.samples: dict[bytes, Sample] = {}
-        """By client one request that waits for its proposal."""
+        """At most one timed request per client."""
         self.ordered: list[Ordered] = []
         """Samples whose proposal came, while an earlier proposal is missing."""
         self.gaps: dict[bytes, deque[int]] = {}
-        """By client the last gaps: how long its samples waited while nothing else was in progress."""
+        """Each client's recent gaps: how long its samples waited while the primary was idle."""
         self.agreements: deque[int] = deque(maxlen=GAPS)
         """How long the last samples took from their proposal to their execution."""
         self.proposed: tuple[int, int] | None = None
         """The sequence number of the last sample, and since when the others may have been agreeing on it."""
         self.pending_gaps: dict[bytes, int] = {}
-        """By client the gap before that proposal. Whether it counts is known when the batch is executed."""
+        """Each client's gap before that proposal. Whether it counts is decided when the batch is executed."""
         self.was_agreeing = False
         """Whether the last turn ended with a proposal or a vote for a batch that was not executed yet."""
         self.busy_until = 0
@@ -278,19 +278,19 @@ class Pace:
         self.worked_until = 0
         """Until when the others may be busy with the work that took this replica long (TIMER-9)."""
         self.shown: dict[int, int] = {}
-        """By replica how long the gaps were when it was the primary last."""
+        """The typical gap of each replica when it was last the primary."""
         self.began = 0
         """When the present view began, counted from the end of the one before."""
         self.left: set[int] = set()
         """The other replicas that have left the present view."""
         self.hurried = 0
-        """For how many more samples less is allowed, as another replica has left the view."""
+        """Remaining samples for which the allowed gap is halved, because another replica has left the view."""
         self.is_slow = False
 
     def note_gap(self, client: bytes, gap: int) -> None:
-        """A sample of a client was proposed."""
+        """Record the delay with which a client's sampled request was proposed."""
         gaps = self.gaps.pop(client, None)
-        self.gaps[client] = deque(maxlen=GAPS) if gaps is None else gaps  # to the back: it asked last
+        self.gaps[client] = deque(maxlen=GAPS) if gaps is None else gaps  # most recently active last
         self.gaps[client].append(gap)
         if len(self.gaps) > CLIENTS_MAX:
             del self.gaps[next(iter(self.gaps))]
@@ -302,13 +302,13 @@ class Pace:
         return [sum(gaps) // len(gaps) for gaps in shown]
 
     def note_left(self, replica: int) -> None:
-        """Another replica has left this view. That makes this replica less patient for a while, once a view."""
+        """Record that a replica has left this view. The first time, halve the allowed gap for the next samples."""
         if replica not in self.left:
             self.left.add(replica)
             self.hurried = GAPS
 
     def begin(self, now: int) -> None:
-        """A view ends, and the next one begins."""
+        """Reset the per-view measurements."""
         self.began = now
         self.left.clear()
         self.hurried = 0
@@ -328,17 +328,17 @@ class Vouched(NamedTuple):
 
 
 class Reach:
-    """What the primary kept from this replica (TIMER-6, TIMER-7). Times are in microseconds."""
+    """Evidence that the primary equivocates or withholds proposals (TIMER-6, TIMER-7). Times are in microseconds."""
 
     def __init__(self) -> None:
         self.vouched: dict[int, Vouched] = {}
-        """By sequence number what f + 1 others have accepted and this backup has not."""
+        """Proposals that f + 1 others have accepted and this backup has not, by sequence number."""
         self.asked = 0
         """The highest number for which the others were asked."""
         self.lacking: dict[int, deque[int]] = {}
-        """By replica when it said, the last times, that it lacks what was proposed here."""
+        """The last times at which each peer reported missing a proposal that prepared here."""
         self.is_two_faced = False
-        """Whether the primary told this replica something else than the others (TIMER-6)."""
+        """Whether the primary has equivocated (TIMER-6)."""
         self.waited = 0
         """How long this replica has waited lately for what the others had (TIMER-7)."""
         self.lasted = 0
@@ -348,10 +348,10 @@ class Reach:
         self.is_unheard = False
         """Whether the wait is too long, and the primary's fault."""
         self.left: dict[int, int] = {}
-        """By primary when it was left for that."""
+        """When each primary was last abandoned under TIMER-7."""
 
     def begin(self) -> None:
-        """A view ends, and the next one begins."""
+        """Reset the per-view evidence."""
         self.vouched.clear()
         self.lacking.clear()
         self.asked = 0
@@ -367,33 +367,33 @@ class Scrub:
     def __init__(self) -> None:
         self.due = 0
         self.sequence_number = -1
-        """The checkpoint that is looked at."""
+        """The checkpoint being checked."""
         self.unread: list[tuple[Path, bytes]] = []
-        """The nodes that are next, the last one first, with the digests that their parents vouch for."""
+        """Stack of nodes to check, with their expected digests."""
         self.behind: Path = ()
         """Everything before this leaf, in the order of paths, was checked in this pass."""
         self.passes = 0
-        """How often the whole state was checked."""
+        """Number of complete passes over the state."""
         self.damaged: set[Path] = set()
         """Nodes that are damaged here, and their ancestors. They are fetched although this replica's own digests say
         that they are right."""
 
     def note(self, path: Path) -> None:
-        """A node is damaged."""
+        """Mark a node and its ancestors as damaged, and abandon the current traversal."""
         self.damaged.update(path[:length] for length in range(len(path) + 1))
         self.unread.clear()
         self.sequence_number = -1
 
 
 class Execution(NamedTuple):
-    """What a request brought about."""
+    """The outcome and side effects of executing a request."""
 
     request: Request
     verdict: Verdict
     revoked: tuple[bytes, ...] = ()
     """The clients that it revoked."""
     recovery: Recovery | None = None
-    """The replica that recovers by it."""
+    """The recovery that it started."""
 
 
 class Tentative(NamedTuple):

@@ -49,24 +49,24 @@ from quorate.messages.tree import (
 )
 
 PATHS_MAX: Final = 256
-"""So many nodes are asked for in one message."""
+"""Maximum number of nodes requested per message."""
 ASKED_MAX: Final = 1024
-"""So many nodes are asked for and not answered at most, of all peers together."""
+"""Maximum number of outstanding nodes, across all peers."""
 REST: Final = 50_000
-"""Microseconds between two questions to a peer. With the sizes above, the peer spends about a tenth of its time on
-the fetch (B21)."""
+"""Microseconds between fetches from one peer. With the sizes above, serving them takes about a tenth of its time
+(B21)."""
 NODE_CHARGE: Final = 8
-"""A node counts as so many batches in the allowance of whoever asks for it: looking it up is most of the work."""
+"""Rate-limit cost of a node relative to a batch. The lookup is most of the work."""
 PIN_INTERVALS: Final = 50
-"""A checkpoint is kept for a peer for so many status intervals after its last question."""
+"""Status intervals for which a checkpoint stays pinned after a peer's last request."""
 PIN_INTERVALS_MAX: Final = 3000
-"""And for so many after its first one (B15, B21)."""
+"""Maximum status intervals for which it stays pinned after the first request (B15, B21)."""
 WRONG_PIECE: Final = "a piece of state does not have the digest that is vouched for"
 WRONG_PARTS: Final = "the parts of a node do not make the node that is vouched for"
 
 
 def settle(core: Core) -> None:
-    """Begin, go on with, or finish a fetch."""
+    """Start, continue or finish a state transfer."""
     staging.notice_damage(core)
     transfer, stable = core.transfer, core.log.low_watermark
     is_passed = transfer is not None and transfer.sequence_number < stable
@@ -82,7 +82,7 @@ def settle(core: Core) -> None:
 
 
 def is_needed(core: Core) -> bool:
-    """Whether this replica can go on only with another replica's checkpoint."""
+    """Whether this replica needs a state transfer to make progress."""
     if core.mode in (Mode.LEARNING, Mode.JOINING):
         return True
     pending = core.views.pending_new_view
@@ -103,7 +103,7 @@ def lost_checkpoint(core: Core) -> Target | None:
 
 
 def begin(core: Core) -> Transfer | None:
-    """ST-1: choose the newest checkpoint that a quorum vouches for, if it helps."""
+    """ST-1: if needed, start a transfer of the newest certified checkpoint, or retarget the current transfer."""
     if core.transfer is None and (not is_needed(core) or guard.checkpoint_has_to_rest(core)):
         return None
     target = believed_checkpoint(core)
@@ -131,9 +131,9 @@ def begin(core: Core) -> Transfer | None:
 
 
 def believed_checkpoint(core: Core) -> Target | None:
-    """The largest (n, d) that a quorum signed, or that a NEW-VIEW or the transition proves, above what was executed
-    here. If this replica's own state is damaged, the number at which that showed is good enough too, unless a later
-    checkpoint is stable here. f liars alone cause no fetch (B16).
+    """Return the checkpoint to fetch, or None: the highest above `last_executed` that a quorum signed, or that a
+    NEW-VIEW or the transition proves. If the local state is damaged, the checkpoint at which that was detected also
+    qualifies, unless a later one is stable here. f faulty replicas alone cannot cause a fetch (B16).
 
     f + 1 signatures would be enough to believe the digest. But without a quorum the low watermark cannot move along,
     and nothing is executed beyond the window. So a checkpoint that only a NEW-VIEW names has to lie in the window.
@@ -185,7 +185,7 @@ def ask(core: Core, transfer: Transfer) -> None:
 
 
 def question(core: Core, transfer: Transfer, peer: int) -> None:
-    """Ask one peer for the next nodes. Then it has a rest, as it serves others too."""
+    """Request the next nodes from a peer, then leave it alone for `REST`, as it serves others too."""
     paths = transfer.take(peer, share_of(core, transfer, peer))
     if paths:
         core.transfer_turn += 1
@@ -195,19 +195,19 @@ def question(core: Core, transfer: Transfer, peer: int) -> None:
 
 
 def time_for_answer(core: Core, peer: int) -> int:
-    """The network's time for a full answer of a peer. For this replica's own id it is that of the others in general."""
+    """Return the network delay for a full-size response from a peer. This replica's own id gives the usual delay."""
     return core.links.to(peer).answering(pieces.PIECES_BYTES_MAX)
 
 
 def time_for_any_answer(core: Core) -> int:
-    """The network's time for the next answer, whoever sends it (LINK-9)."""
+    """Return the network delay to allow for the next response from any peer (LINK-9)."""
     earned = max((pings.time_earned(core, peer, pings.STATE) for peer in core.links.opened), default=0)
     return time_for_answer(core, core.replica_id) + earned
 
 
 def share_of(core: Core, transfer: Transfer, peer: int) -> int:
-    """For how many nodes a peer is asked. An answer may have room for only a few of them. Where it takes long, the
-    other links would be idle meanwhile if one peer had all that is wanted."""
+    """Return how many nodes to request from a peer. On slow links they are split evenly: a response may hold only a
+    few, and the other links would sit idle if one peer were assigned them all."""
     if not core.links.to(peer).block_time:
         return PATHS_MAX
     outstanding = len(transfer.wanted) + len(transfer.asked)
@@ -215,7 +215,7 @@ def share_of(core: Core, transfer: Transfer, peer: int) -> int:
 
 
 def send_question(core: Core, transfer: Transfer, peer: int, paths: tuple[Path, ...]) -> None:
-    """FETCH for these nodes, or for the root entry."""
+    """Request these nodes from a peer, or the root entry if *paths* is empty."""
     core.send(peer, FetchState(transfer.sequence_number, paths, core.replica_id))
     pings.asked(core, peer, [pings.STATE], pieces.PIECES_BYTES_MAX)
 
@@ -284,7 +284,7 @@ def on_state_pieces(core: Core, opened: Opened) -> None:
 
 
 def take_node(core: Core, transfer: Transfer, path: Path, data: bytes) -> Reason:
-    """Take a node that is wanted, whichever peer was asked for it."""
+    """Verify and store a missing node, whichever peer it was requested from. Return a reason if it is invalid."""
     digest = transfer.digest_of(path)
     if digest is None:
         return None
@@ -299,7 +299,7 @@ def take_node(core: Core, transfer: Transfer, path: Path, data: bytes) -> Reason
 
 
 def add_node(core: Core, transfer: Transfer, path: Path, node: Node) -> None:
-    """Add a node, and want those below it."""
+    """Store a verified node, and queue its children that differ."""
     if (tree := stored_tree_of(core.service)) is not None:
         tree.stage(path, node.digest, node.data)
         transfer.want_no_more(path)
@@ -334,7 +334,7 @@ def take_part(core: Core, transfer: Transfer, path: Path, data: bytes, peer: int
 
 
 def take_whole(core: Core, transfer: Transfer, path: Path, data: bytes) -> bool:
-    """All parts are here. See whether they make the node that is vouched for."""
+    """Verify and store a node that was reassembled from parts. Return whether it is valid."""
     if path != ROOT_ENTRY:
         return take_node(core, transfer, path, data) is None
     try:
@@ -345,7 +345,7 @@ def take_whole(core: Core, transfer: Transfer, path: Path, data: bytes) -> bool:
 
 
 def take_root(core: Core, transfer: Transfer, message: StatePieces, attached: tuple[bytes, ...]) -> None:
-    """The root entry, whole."""
+    """Handle a root entry that arrived in one piece."""
     if transfer.tables is None and len(attached) == 2:
         reason = add_root(core, transfer, (attached[0], attached[1]))
         if reason is not None:
@@ -378,8 +378,8 @@ def local_digest(core: Core, transfer: Transfer) -> bytes | None:
 
 
 def want_children(core: Core, transfer: Transfer, path: Path, data: bytes) -> None:
-    """Want the children that differ from this replica's own. The root may have more children at one time than at
-    another (`state.forest`). Where there is none, there is nothing."""
+    """Queue the children that differ from the local ones. The root's number of children can change (`state.forest`); an
+    absent child counts as empty."""
     own_node = guard.fetch(core, transfer.base, path) or b""
     is_alike = len(own_node) == len(data) or (not path and len(own_node) % DIGEST_SIZE == 0)
     own = child_digests(own_node) if is_alike else []
@@ -388,8 +388,8 @@ def want_children(core: Core, transfer: Transfer, path: Path, data: bytes) -> No
 
 
 def want_if_different(core: Core, transfer: Transfer, nodes: Iterable[tuple[Path, bytes, bytes | None]]) -> None:
-    """Want nodes whose digests differ from this replica's own, and those that are damaged here (DISK-5). Empty nodes
-    need no fetching, and nor does what came of an earlier checkpoint."""
+    """Queue the nodes that differ from the local ones, or are damaged here (DISK-5). Empty nodes, and those already
+    fetched for an earlier checkpoint, are not requested."""
     for path, digest, own in nodes:
         if digest == own and path not in core.scrub.damaged:
             continue
@@ -415,7 +415,7 @@ def finish(core: Core, transfer: Transfer) -> None:
         return
     root = guard.fetch(core, sequence_number, ())
     if root is None or kind_of_node((), root, transfer.service_digest) is None:
-        # The own state changed behind this replica's back: nothing of it can be trusted. Start from nothing.
+        # The local state was silently corrupted, so none of it can be trusted. Fetch everything.
         core.refuse("STATE", "the own state is damaged; it is fetched whole", core.replica_id)
         core.service.install(sequence_number, {(): b""})
         core.diverged_at = sequence_number
@@ -444,7 +444,7 @@ def finish(core: Core, transfer: Transfer) -> None:
 
 
 def install(core: Core, transfer: Transfer) -> None:
-    """Give the service the leaves that came, unless it has them on its disk."""
+    """Install the fetched state in the service, from memory or from the nodes staged on its disk."""
     core.awaits.invalidate()
     if (tree := stored_tree_of(core.service)) is not None:
         tree.adopt(transfer.sequence_number)
@@ -463,8 +463,7 @@ def keep_claims(core: Core, fetched: int) -> None:
 
 
 def adopt_checkpoint(core: Core, sequence_number: int, transfer: Transfer) -> None:
-    """Tell the others with CHECKPOINT that the checkpoint is here. If a quorum vouches for it, the low watermark
-    moves to it (CP-3). If not, everything above the low watermark stays as it is."""
+    """Persist a fetched checkpoint and broadcast CHECKPOINT. Make it stable only if a quorum vouches for it (CP-3)."""
     assert transfer.tables is not None
     tables = encode_snapshot(transfer.tables)
     core.persist(CheckpointRecord(sequence_number, transfer.digest, transfer.service_digest, tables))
@@ -486,7 +485,7 @@ def adopt_checkpoint(core: Core, sequence_number: int, transfer: Transfer) -> No
 
 
 def release_pins(core: Core) -> None:
-    """Forget checkpoints that were kept for peers that do not ask any more."""
+    """Release the checkpoints whose pins have expired."""
     expired = [peer for peer, (_, _, until) in core.pins.items() if core.now >= until]
     for peer in expired:
         del core.pins[peer]

@@ -1,4 +1,4 @@
-"""The replicated tables of the core: what every correct replica has alike, besides the service's state.
+"""The core's replicated tables: all replicated state apart from the service's.
 
 They are the client table (exactly-once execution, OSDI'99 4.1), the access table, the members, the approvals, the
 recoveries, the disk reports, the agreed time and the seed. Every checkpoint's digest covers them (ACCESS-5, EPOCH-4,
@@ -35,7 +35,7 @@ from quorate.messages.protocol import REQUESTS_MAX, ClientId, Digest, Natural, O
 
 Results = tuple[bytes | None, ...]
 KEPT_BYTES_MAX: Final = 4096
-"""Of larger results a session's row has only the digest (REQ-5)."""
+"""Maximum size of the results in a session's row. Larger ones are replaced by their digest (REQ-5)."""
 CLIENT_BYTES_MAX: Final = 64 * KEPT_BYTES_MAX
 """Maximum bytes of a client's latest large results in a checkpoint. It has digests of the others (SESS-4)."""
 GENESIS_SEED: Final = sha256(b"quorate seed").digest()
@@ -54,7 +54,7 @@ class SessionRow(Struct, array_like=True):
     time: int = 0
 
     def stored(self) -> SessionRow | tuple[int, int, Results | bytes]:
-        """What a checkpoint holds. Without a request's digest that is the row of older formats."""
+        """Return the row as a checkpoint stores it. Without a request digest it has the layout of older formats."""
         return self if self.request else (self.timestamp, self.outcome, self.results)
 
 
@@ -94,8 +94,11 @@ class TablesSnapshot(Struct, frozen=True, array_like=True):
     disks: bytes = b""
 
     def digest(self, row_digests: dict[bytes, bytes] | None = None) -> bytes:
-        """The digest of the tables, which a CHECKPOINT's digest covers. What the first format lacks counts only if it
-        is there. The rows come in the order of the clients' keys; *row_digests* are theirs, if they are known."""
+        """Return the tables' digest, which a CHECKPOINT's digest covers.
+
+        Fields added after format 1 are hashed only if present. Rows are hashed in key order; pass *row_digests* if they
+        are already computed.
+        """
         if row_digests is None:
             row_digests = {client: row_digest(client, encoded) for client, encoded in self.rows.items()}
         hashed = sha256(b"quorate tables" + self.time.to_bytes(8, "big") + self.seed + access_digest(self.access))
@@ -176,7 +179,7 @@ class ReplicatedTables:
         return left if wait is None else min(left, wait)
 
     def advance(self, proposed_time: int, sequence_number: int, digest: bytes) -> None:
-        """A batch begins, with its time (TIME-1, TIME-3) and its seed."""
+        """Advance the agreed time (TIME-1, TIME-3) and the seed at the start of a batch."""
         self.agreed_time = self.agreed_time.after(proposed_time, self.state_format)
         self.seed = sha256(self.seed + sequence_number.to_bytes(8, "big") + digest).digest()
 
@@ -228,8 +231,8 @@ class ReplicatedTables:
     def record(
         self, request: Request, outcome: int, results: Results, request_digest: bytes = b"", sequence_number: int = 0
     ) -> bytes | None:
-        """A request was executed. Keep its reply, and note its session as the most recently used. Returns the digest
-        of its results if they are large, as only that is kept (REQ-5)."""
+        """Store an executed request's reply, and mark its session as most recently used. If the results are large,
+        store and return only their digest (REQ-5)."""
         sessions = self._rows[request.client].sessions
         row = sessions.pop(request.session)
         row.timestamp = request.timestamp
@@ -244,8 +247,7 @@ class ReplicatedTables:
         return digest
 
     def open_session(self, request: Request, sequence_number: int, index: int) -> Verdict:
-        """SESS-1: open a session. Its name follows from the sequence number and the index of the request that opens
-        it.
+        """SESS-1: open a session. Its id is derived from the sequence number and the request's index in the batch.
 
         Beyond the limit the least recently used session is closed. So no opening may be executed twice: replays would
         close the client's live sessions."""
@@ -300,7 +302,8 @@ class ReplicatedTables:
         return Verdict(True, Outcome.EXECUTED, tuple(results)), revoked
 
     def judge_opening(self, request: Request) -> Verdict | None:
-        """SESS-2: how a request of session 0 is answered if it is not to be executed; None: it is to be executed."""
+        """SESS-2: return the verdict for a duplicate or stale request of session 0, or None if it should be
+        executed."""
         row = self._rows.get(request.client)
         if row is None or request.timestamp > row.opening.timestamp:
             return None
@@ -344,7 +347,7 @@ class ReplicatedTables:
         return trimmed
 
     def snapshot(self) -> TablesSnapshot:
-        """The tables as they are now. It costs what changed since the last snapshot, and a pointer for each client."""
+        """Take a snapshot. Only changed rows are encoded again; the others cost one pointer each."""
         for client in sorted(self._changed):  # a set of bytes has another order in every process
             row = self._rows[client]
             # Sessions as a list: their order, least recently used first, is part of what is agreed.
@@ -366,8 +369,8 @@ class ReplicatedTables:
         return TablesSnapshot(time.now, self.seed, rows, access, recoveries, *newer)
 
     def restore(self, snapshot: TablesSnapshot) -> None:
-        """Become what *snapshot* says. Raises MalformedMessage if it is damaged, and UnknownStateFormat if a newer
-        version of Quorate wrote it.
+        """Load a snapshot. Raises MalformedMessage if it is damaged, and UnknownStateFormat if a newer version of
+        Quorate wrote it.
 
         A configuration begins with a checkpoint of the one before. The recoveries in it are of other replicas, and of
         votes that do not count any more. So they are left out."""
@@ -394,13 +397,13 @@ class ReplicatedTables:
 
 
 def encode_snapshot(snapshot: TablesSnapshot) -> bytes:
-    """The bytes of a snapshot, for the journal. Without the newer tables they are those of older versions."""
+    """Encode a snapshot for the journal. Empty trailing tables are omitted, to match older versions' encoding."""
     end = None if snapshot.disks else -1 if snapshot.members or snapshot.approvals else -3
     return msgspec.msgpack.encode(msgspec.structs.astuple(snapshot)[:end])
 
 
 def decode_snapshot(data: bytes) -> TablesSnapshot:
-    """The snapshot in *data*, or MalformedMessage."""
+    """Decode a snapshot. Raises MalformedMessage."""
     try:
         return msgspec.msgpack.decode(data, type=TablesSnapshot)
     except msgspec.DecodeError as error:

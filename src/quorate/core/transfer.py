@@ -1,4 +1,4 @@
-"""The fetch of a checkpoint that is in progress. Data; the rules are in `state_transfer`."""
+"""State of a checkpoint transfer in progress. The rules are in `state_transfer`."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from quorate.messages.tree import ROOT_ENTRY, NodeKind, Path
 
 PATIENCE: Final = 5
 PATIENCE_MAX: Final = 50
-"""Status intervals."""
+"""Initial and maximum values of `Transfer.patience`, in status intervals."""
 
 
 class Node(NamedTuple):
-    """A node that came and has the right digest."""
+    """A received node whose digest has been verified."""
 
     digest: bytes
     kind: NodeKind
@@ -23,10 +23,10 @@ class Node(NamedTuple):
 
 
 class Transfer:
-    """One fetch: what is wanted, what was asked of whom, and what has come."""
+    """The missing, requested and received nodes of one state transfer."""
 
     looks_at: int | None = None
-    """When a service with its state on disk is asked next what it lacks (ST-7)."""
+    """When to next ask an on-disk service for its missing nodes (ST-7)."""
 
     def __init__(self, sequence_number: int, digest: bytes, base: int, before: Transfer | None = None) -> None:
         self.sequence_number: Final = sequence_number
@@ -43,10 +43,10 @@ class Transfer:
         self.asked: dict[Path, tuple[bytes, int]] = {}
         """The nodes that were asked for: digest and peer."""
         self.questions: dict[int, int] = {}
-        """By peer that has not answered yet, when others are asked for the same."""
+        """The deadline of each peer's outstanding request, after which others are asked."""
         self.came: dict[Path, Node] = {}
         self.known: dict[Path, Node] = {} if before is None else before.known | before.came
-        """What came of an earlier checkpoint. Most of it is part of this one too."""
+        """Nodes fetched for an earlier target checkpoint. Most can be reused."""
         self.leaves: dict[Path, bytes] = {}
         self.parted: PartedNode | None = None
         """The large node that is coming in parts. There is one at a time."""
@@ -58,33 +58,33 @@ class Transfer:
         self.turns_at = 0
         """When another list of parts is tried, if nothing comes before."""
         self.rests: dict[int, int] = {}
-        """By peer until when it is not asked again."""
+        """The earliest time at which each peer may be asked again."""
         self.root_due = 0
         self.patience: int = PATIENCE if before is None else min(2 * before.patience, PATIENCE_MAX)
-        """After so many status intervals without an answer a newer checkpoint is looked for. It is more each time:
-        on a slow link an answer takes long, and an answer to an earlier question is of no use."""
+        """Status intervals without a response before a newer checkpoint is tried. It doubles with each switch, because
+        slow links need longer, and responses for the previous target are useless."""
         self.answer_due = 0
-        """When a newer checkpoint is looked for. Each piece that comes moves it on."""
+        """When to try a newer checkpoint. Each received piece postpones it."""
         self.fetched_bytes = 0
         self.fetched_nodes = 0
 
     def is_unanswered(self, now: int) -> bool:
-        """Whether nothing came in time. Perhaps nobody who can be reached has this checkpoint any more. Looking for
-        a newer one loses nothing, as what came counts there too."""
+        """Whether the transfer has stalled, perhaps because no reachable peer still has this checkpoint. Switching to a
+        newer one loses nothing, as fetched nodes are reused."""
         return now >= self.answer_due
 
     def note_answer(self, now: int, status_interval: int) -> None:
-        """Something came, or the first question is sent now."""
+        """Restart the stall timer, on a response or on the first request."""
         self.answer_due = now + self.patience * status_interval
 
     def pauses(self, now: int) -> list[int]:
-        """How long it takes until peers that rest may be asked again, or the own disk."""
+        """Return the delays until paused peers, or the local disk, may be asked again."""
         is_wanting = self.wanted or self.parted is not None
         rests = [until - now for until in self.rests.values() if until > now] if is_wanting else []
         return rests if self.looks_at is None else [*rests, max(self.looks_at - now, 0)]
 
     def progress(self) -> Progress:
-        """How far it is, for people."""
+        """Return the progress, for status reports."""
         parts = 0 if self.parted is None else self.parted.outstanding
         outstanding = len(self.wanted) + len(self.asked) + parts
         return Progress(self.sequence_number, self.fetched_nodes, self.fetched_bytes, outstanding)
@@ -97,7 +97,7 @@ class Transfer:
     # ------------------------------------------------------------------------------------------- questions
 
     def take(self, peer: int, count: int) -> tuple[Path, ...]:
-        """What to ask a peer for now. Parts of a large node come first."""
+        """Assign the next paths to a peer, and return them. Parts of a large node come first."""
         paths: tuple[Path, ...] = ()
         if self.parted is not None and (peer not in self.asked_for_list or self.parted.has_list_of(peer)):
             self.asked_for_list.add(peer)
@@ -109,7 +109,7 @@ class Transfer:
         return paths
 
     def end_question(self, peer: int) -> None:
-        """The peer has answered, or is late. What it did not send is wanted again."""
+        """End a peer's request after a response or timeout, and requeue the nodes that it did not send."""
         if self.questions.pop(peer, None) is None:
             return
         for path in [path for path, (_, asked) in self.asked.items() if asked == peer]:
@@ -120,25 +120,25 @@ class Transfer:
     # --------------------------------------------------------------------------------------------- answers
 
     def digest_of(self, path: Path) -> bytes | None:
-        """The digest that is vouched for, of a node that is not here yet."""
+        """Return the expected digest of a missing node, or None if it is not needed."""
         asked = self.asked.get(path)
         return asked[0] if asked is not None else self.wanted.get(path, self.large.get(path))
 
     def add(self, path: Path, node: Node) -> None:
-        """A node is here."""
+        """Store a verified node."""
         self.came[path] = node
         if node.kind is NodeKind.LEAF:
             self.leaves[path] = node.data
         self.want_no_more(path)
 
     def want_no_more(self, path: Path) -> None:
-        """A node is here, or on the service's disk."""
+        """Stop requesting a node, which is now in memory or on the service's disk."""
         self.wanted.pop(path, None)
         self.asked.pop(path, None)
         self.end_parts(path)
 
     def expect_parts(self, path: Path, digest: bytes, weak: int) -> None:
-        """A node is too large to come whole. One is put together at a time, here as at the peers."""
+        """Mark a large node for fetching in parts. Both sides handle one such node at a time."""
         self.wanted.pop(path, None)
         self.asked.pop(path, None)
         self.large[path] = digest
@@ -147,7 +147,7 @@ class Transfer:
             self.asked_for_list.clear()
 
     def end_parts(self, path: Path) -> None:
-        """A large node is here; the next one has its turn."""
+        """Finish a large node, and start on the next."""
         if self.large.pop(path, None) is None or self.parted is None or self.parted.path != path:
             return
         weak, self.parted = self.parted.weak, None
@@ -155,8 +155,8 @@ class Transfer:
             self.expect_parts(*next(iter(self.large.items())), weak)
 
     def turn_over(self) -> None:
-        """No part of a large node has come for a while. Try another list of its parts, and ask all peers again. Ask
-        one of them for the whole node too: whoever sent the list may have lied, and the node may not be large."""
+        """After a large node stalls, try another list of its parts, and ask all peers again. Also request the whole
+        node, as the list may be a lie and the node small."""
         assert self.parted is not None
         self.parted.turn_over()
         self.asked_for_list.clear()

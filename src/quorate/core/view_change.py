@@ -25,7 +25,7 @@ from quorate.messages.records import ViewRecord
 
 
 def start(core: Core, view: int, reason: str) -> None:
-    """VC-1: leave the view. Accept nothing of it any more, and tell the others in a VIEW-CHANGE what is known here."""
+    """VC-1: leave the current view, and persist and broadcast a VIEW-CHANGE for *view*."""
     leave(core, view)
     past_views.revise(core)
     message = own_view_change(core)
@@ -37,11 +37,12 @@ def start(core: Core, view: int, reason: str) -> None:
 
 
 def leave(core: Core, view: int) -> None:
-    """VC-6: what ends with a view.
+    """VC-6: stop taking part in the current view, and begin changing to *view*.
 
-    Its primary forgets the clients whose requests it proposed without getting them prepared. One of these requests
-    may be authentic at this replica only, and would end every view that it leads (C1). A correct client asks again,
-    asks all, and signs. A primary that hands over doubts nobody: its proposals had no time to prepare."""
+    The primary drops the pending requests of clients whose proposals did not prepare. One of those may be authentic at
+    this replica only, and would end every view that it leads (C1). A correct client retransmits to all, with a
+    signature. A primary that hands over suspects no client, as its proposals had no time to prepare.
+    """
     require(view > core.view, "views only grow")
     send_commits(core)
     if core.is_primary:
@@ -81,7 +82,7 @@ def own_view_change(core: Core) -> ViewChange:
 
 
 def on_view_change(core: Core, opened: Opened) -> None:
-    """Keep the newest VIEW-CHANGE of each sender. `conclude` sees what follows."""
+    """Handle VIEW-CHANGE: store each sender's newest, for `conclude` to act on."""
     message = opened.message
     assert isinstance(message, ViewChange)
     reason = admission.accept_view_change(core, message)
@@ -95,8 +96,7 @@ def on_view_change(core: Core, opened: Opened) -> None:
 
 
 def conclude(core: Core) -> None:
-    """See what follows from the VIEW-CHANGEs: join the others, start the timer (TIMER-2), lead the new view, or
-    enter it."""
+    """Act on the stored VIEW-CHANGEs: join the others, start the timer (TIMER-2), lead the new view, or enter it."""
     join(core)
     follow_primary(core)
     if core.mode is not Mode.VIEW_CHANGE:
@@ -160,7 +160,7 @@ def lead_new_view(core: Core) -> None:
 
 
 def own_proposals(core: Core, choice: Choice) -> tuple[bytes, ...]:
-    """With everything signed, a PRE-PREPARE for each chosen number travels along: the next certificates need them."""
+    """Sign a PRE-PREPARE for each chosen number. Where everything is signed, later certificates need them."""
     return tuple(
         core.auth.seal(PrePrepare(core.view, entry.sequence_number, entry.digest, core.replica_id))
         for entry in choice.chosen
@@ -175,7 +175,7 @@ def on_new_view(core: Core, opened: Opened) -> None:
     assert isinstance(message, NewView)
     pending = core.views.pending_new_view
     if pending is not None and pending[0].view == message.view:
-        return  # one waits for its checkpoint already; each STATUS brings it again, and to examine it takes long
+        return  # already waiting for its checkpoint; each STATUS brings a copy, and checking it is expensive
     reason = admission.accept_new_view(core, message)
     if reason is not None:
         admission.refuse(core, message, reason)
@@ -302,9 +302,8 @@ def enter(core: Core, message: NewView, choice: Choice, frame: bytes, proposals:
 
 
 def choose(core: Core, choice: Choice, proposals: tuple[bytes, ...]) -> None:
-    """NV-7: what the NEW-VIEW chose holds for this whole view. `normal_case.advance` pre-prepares the chosen
-    digests. No PRE-PREPARE may use one of these numbers, or a lower one, for something else.
-    """
+    """NV-7: fix the NEW-VIEW's digests for the whole view; `normal_case.advance` pre-prepares them. No PRE-PREPARE may
+    reuse these sequence numbers, or lower ones."""
     signed = proposals if core.signs_everything else (b"",) * len(choice.chosen)
     core.log.choose(
         choice.covered,
@@ -313,10 +312,12 @@ def choose(core: Core, choice: Choice, proposals: tuple[bytes, ...]) -> None:
 
 
 def relay_waiting(core: Core) -> None:
-    """Pass what waits on to the new primary: its clients may not know of the view yet, or want it to end too. One
-    batch of it is sent at once. The rest follows when half of the primary's time is up, unless it is ordered by then
-    (SEP-4). So does what is very large: its client has sent it to all, and a copy from each backup would fill the
-    primary's line."""
+    """Forward pending requests to the new primary. Their clients may not know the view yet, or may want it to fail.
+
+    One batch's worth is sent at once. The rest follows after half a timeout, unless it is ordered by then (SEP-4). So
+    do very large requests: their clients sent them to all, and a copy from each backup would saturate the primary's
+    link.
+    """
     waiting = core.waiting.oldest_first()
     for one in waiting[: core.settings.batch_requests_max]:
         if len(one.frame) < BLOCK_BYTES or not core.settings.separate_requests:

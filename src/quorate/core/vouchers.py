@@ -1,4 +1,4 @@
-"""The CHECKPOINTs that came lately, also above the window: by them a replica learns that it lags (ST-1).
+"""Recent CHECKPOINT messages, including those above the window, from which a replica learns that it lags (ST-1).
 
 For each sender a few checkpoints are remembered: the first digest that it signed for each of its highest numbers.
 For each checkpoint that anybody named, the signatures of all are kept, whatever else they signed. So a liar can tell
@@ -14,25 +14,25 @@ from typing import Final, NamedTuple
 from quorate.messages.protocol import Checkpoint, Digest
 
 NAMED_MAX: Final = 4
-"""So many checkpoints are remembered for each sender."""
+"""Maximum number of checkpoints remembered per sender."""
 
 
 class Target(NamedTuple):
-    """A checkpoint."""
+    """Identifies a checkpoint."""
 
     sequence_number: int
     digest: Digest
 
 
 class Vouchers:
-    """By sender the checkpoints that it named, and by checkpoint the messages of those who signed it."""
+    """Recent CHECKPOINT messages, indexed by sender and by checkpoint."""
 
     def __init__(self) -> None:
         self.named: dict[int, dict[int, Digest]] = {}
         self.highest: dict[int, int] = {}
-        """By sender the highest number that it named."""
+        """Each sender's highest sequence number."""
         self.signers: dict[Target, dict[int, bytes]] = {}
-        """There are at most as many as are named, and each has at most one message a replica."""
+        """Checkpoint -> signer -> frame. Only checkpoints in `named` are kept."""
 
     def add(self, message: Checkpoint, frame: bytes) -> None:
         """Remember a CHECKPOINT."""
@@ -53,7 +53,7 @@ class Vouchers:
         return tuple(frame for _, frame in sorted(self.signers.get(target, {}).items()))
 
     def newest(self) -> Iterator[tuple[int, int, bytes]]:
-        """By sender the highest number that it named, with its CHECKPOINT for that."""
+        """Yield (sender, sequence number, frame) for each sender's highest CHECKPOINT."""
         for replica, named in sorted(self.named.items()):
             target = Target(*max(named.items()))
             yield replica, target.sequence_number, self.signers[target][replica]

@@ -1,4 +1,4 @@
-"""Requests and READs that wait (facts 1.7, 3.4; C7).
+"""Bounded, fair queues of pending requests and READs (facts 1.7, 3.4; C7).
 
 The view-change timer runs for one client after the other (`places.Turn`), so a primary cannot ignore one client
 while it serves the others (P7). The primary takes requests of each client in turn, so a client with many sessions
@@ -23,12 +23,13 @@ from quorate.messages.reads import Read
 SessionKey = tuple[bytes, int]
 
 EARLIER_MAX: Final = 64
-"""So many large requests of a session are held besides the one that waits. Over a long link TCP delivers in bursts what
-a client has sent during a round trip."""
+"""Maximum number of superseded large requests held per session. On a long link, TCP delivers a round trip's worth of
+requests in one burst."""
 
 
 def key_of(request: Request) -> SessionKey:
-    """Where a request waits. Each opening has its own place (SESS-2). Other requests of session 0 share one."""
+    """Return a request's queue key. Each session opening has its own (SESS-2); other requests of session 0 share
+    one."""
     return request.client, request.session if request.operations else place_of(request.session, request.timestamp)
 
 
@@ -51,9 +52,9 @@ class LargeRequests:
         self._bytes_per_client = bytes_per_client
         self._by_digest: dict[bytes, Waiting] = {}
         self._earlier: dict[SessionKey, list[Waiting]] = {}
-        """In the order of their arrival."""
+        """Each session's superseded requests, in arrival order."""
         self._bytes: dict[bytes, int] = {}
-        """By client the bytes of these earlier requests."""
+        """Their total size per client."""
 
     def __len__(self) -> int:
         return len(self._by_digest)
@@ -63,16 +64,16 @@ class LargeRequests:
         return self._by_digest.get(digest)
 
     def add(self, waiting: Waiting) -> None:
-        """A request waits from now on."""
+        """Index a pending request, if it is large."""
         if len(waiting.frame) > SEPARATE_BYTES:
             self._by_digest[waiting.digest] = waiting
 
     def remove(self, waiting: Waiting) -> None:
-        """A request does not wait any more."""
+        """Remove a request from the index."""
         self._by_digest.pop(waiting.digest, None)
 
     def keep(self, key: SessionKey, waiting: Waiting) -> None:
-        """A later request of the session waits. Hold this one, if need be in place of the session's oldest."""
+        """Retain a superseded large request, evicting the session's oldest if necessary."""
         if len(waiting.frame) <= SEPARATE_BYTES or waiting.digest in self._by_digest:
             return
         while not self._has_room(key, len(waiting.frame)):
@@ -84,7 +85,7 @@ class LargeRequests:
         self._bytes[key[0]] = self._bytes.get(key[0], 0) + len(waiting.frame)
 
     def drop_until(self, key: SessionKey, timestamp: int) -> None:
-        """The session's earlier requests up to this timestamp are of no use."""
+        """Drop the session's superseded requests up to and including *timestamp*."""
         if key not in self._earlier:
             return
         for earlier in self._earlier[key]:
@@ -106,8 +107,8 @@ class LargeRequests:
 
 
 class WaitingRequests:
-    """The requests that wait for execution: at most one a session, bounded in number, for each client in bytes, and
-    in all (C7)."""
+    """Requests pending execution: at most one per session, with limits on the total count, and on each client's count
+    and bytes (C7)."""
 
     def __init__(self, limit: int, limit_per_client: int, bytes_per_client: int) -> None:
         self._limit = limit
@@ -121,8 +122,7 @@ class WaitingRequests:
         self._ready: dict[bytes, dict[SessionKey, Waiting]] = {}
         self.large = LargeRequests(limit, bytes_per_client)
         self._kept_back: dict[SessionKey, int] = {}
-        """By session since when its request waits to be passed on to the primary, or to be passed on once more
-        (SEP-4)."""
+        """Since when each session's request has been waiting to be forwarded, or forwarded again (SEP-4)."""
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -133,8 +133,7 @@ class WaitingRequests:
         return bool(self._ready)
 
     def add(self, waiting: Waiting, is_ordered: bool = False) -> bool:
-        """Let a request wait. Returns False if it waits already, if a newer one of its session does, or if there is
-        no room.
+        """Queue a request. Return False if it or a newer one of its session is queued already, or there is no room.
 
         *is_ordered*: it came inside a PRE-PREPARE, so the primary need not order it again."""
         request = waiting.request
@@ -161,7 +160,7 @@ class WaitingRequests:
         return True
 
     def _has_place(self, client: bytes) -> bool:
-        """Whether there is room for one more request of this client. An old request may have to make room."""
+        """Make room for another request of this client, evicting an old one if necessary. Return whether it fits."""
         count, loser = self._places.count(client), client
         if count < self._limit_per_client:
             if len(self._entries) < self._limit:
@@ -192,12 +191,12 @@ class WaitingRequests:
         return self._places.turn()
 
     def oldest_first(self) -> list[Waiting]:
-        """All, in the order of their arrival."""
+        """Return all pending requests in arrival order."""
         return list(self._entries.values())
 
     def take(self, count: int, size: int) -> list[Waiting]:
-        """Up to *count* requests of at most *size* bytes in all, but at least one, of each client in turn. They go
-        on waiting for their execution."""
+        """Select the next batch round-robin by client: up to *count* requests and *size* bytes, but at least one
+        request. They stay pending until they are executed."""
         taken: list[Waiting] = []
         while self._ready and len(taken) < count:
             client = next(iter(self._ready))
@@ -215,7 +214,7 @@ class WaitingRequests:
         return taken
 
     def mark_ordered(self, request: Request) -> None:
-        """A PRE-PREPARE of this view orders the request, so this view's primary need not order it again."""
+        """Mark a request as proposed in this view, so that it is not proposed again."""
         key = key_of(request)
         present = self._entries.get(key)
         if present is not None and present.request.timestamp == request.timestamp:
@@ -227,7 +226,7 @@ class WaitingRequests:
             self._remove(key)
 
     def executed(self, request: Request) -> None:
-        """The session has executed this timestamp: the requests up to it do not wait any more."""
+        """Remove the session's pending requests, up to and including this executed one."""
         key = key_of(request)
         present = self._entries.get(key)
         if present is not None and present.request.timestamp <= request.timestamp:
@@ -238,28 +237,26 @@ class WaitingRequests:
 
     @property
     def kept_back_since(self) -> int | None:
-        """Since when the first request waits that is kept back from the primary; None: there is none."""
+        """The time at which the oldest delayed forward was scheduled, or None."""
         return next(iter(self._kept_back.values()), None)
 
     def keep_back(self, request: Request, now: int) -> None:
-        """Keep a request back, to pass it on to the primary later (SEP-4)."""
+        """Schedule a request to be forwarded to the primary later (SEP-4)."""
         self._kept_back[key_of(request)] = now
 
     def take_kept_back(self, request: Request) -> bool:
-        """Keep the request of this session back no longer. Returns whether it was kept back and has to be passed on,
-        as the primary has not ordered it."""
+        """Unschedule a request's delayed forward. Return True if it was scheduled and is still not proposed."""
         key = key_of(request)
         was_kept_back = self._kept_back.pop(key, None) is not None
         return was_kept_back and key in self._ready.get(request.client, ())
 
     def take_kept_back_until(self, then: int, count: int) -> list[Waiting]:
-        """Look at up to *count* requests that are kept back since *then* or longer, and return those that have to be
-        passed on."""
+        """Unschedule up to *count* forwards scheduled at or before *then*. Return the requests still not proposed."""
         due = [key for key, since in islice(self._kept_back.items(), count) if since <= then]
         return [self._entries[key] for key in due if self.take_kept_back(self._entries[key].request)]
 
     def reorder_all(self) -> None:
-        """A new view begins: its primary has to order everything that waits."""
+        """Mark all pending requests as not proposed, at the start of a new view."""
         self._kept_back.clear()
         self._ready = {}
         for key, waiting in self._entries.items():
@@ -306,9 +303,9 @@ class WaitingReads:
         self._limit_per_client = limit_per_client
         self._bytes_per_client = bytes_per_client
         self._waiting: dict[bytes, dict[int, WaitingRead]] = {}
-        """By client, the one whose turn it is first, its READs by nonce in the order of arrival."""
+        """Client -> nonce -> READ. Clients are in round-robin order, and READs in arrival order."""
         self._bytes: dict[bytes, int] = {}
-        """By client the bytes of its READs."""
+        """Total size of each client's READs."""
         self._count = 0
         self.promised = 0
         """The highest sequence number that was ever executed here, tentatively or before a restart too. Clients may
@@ -320,7 +317,7 @@ class WaitingReads:
         return self._count
 
     def add(self, waiting: WaitingRead) -> bool:
-        """Let a READ wait. Returns False if there is no room for it."""
+        """Queue a READ. Return False if there is no room."""
         client, nonce = waiting.read.client, waiting.read.nonce
         of_client = self._waiting.get(client, {})
         count, size = len(of_client), self._bytes.get(client, 0)
@@ -335,8 +332,7 @@ class WaitingReads:
         return True
 
     def take(self) -> Read:
-        """The oldest READ of the client whose turn it is. It does not wait any more, and the other clients come
-        first."""
+        """Pop the next client's oldest READ, and move that client to the back."""
         client = next(iter(self._waiting))
         taken = self._take_oldest(client)
         if client in self._waiting:
@@ -344,11 +340,11 @@ class WaitingReads:
         return taken
 
     def take_all(self) -> list[Read]:
-        """All READs. None waits any more."""
+        """Remove and return all READs."""
         return [self.take() for _ in range(len(self))]
 
     def take_given_up(self, now: int) -> list[Read]:
-        """The READs whose clients have stopped waiting."""
+        """Remove and return the expired READs."""
         due = []
         for client, of_client in list(self._waiting.items()):
             while of_client and next(iter(of_client.values())).until <= now:

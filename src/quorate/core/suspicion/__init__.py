@@ -1,4 +1,4 @@
-"""Whether the primary does its work (OSDI'99 4.4; facts 1.7).
+"""Detects a faulty primary (OSDI'99 4.4; facts 1.7).
 
 The normal case tells `watch` what happens. Nothing here changes what is ordered or executed. `timers.expired` says
 whether the view has to be left, and why.

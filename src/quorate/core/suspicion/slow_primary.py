@@ -48,43 +48,41 @@ from quorate.core.state import CLIENTS_MAX, GAPS, Mode, Ordered, Sample
 from quorate.messages.protocol import Request
 
 LEAST: Final = 10 * MILLISECOND
-"""A gap below this, beyond what the agreement takes, is nobody's fault."""
+"""Constant slack added to the allowed gap."""
 TIME_FOR_A_BLOCK: Final = 5 * MILLISECOND
-"""In that time a primary receives, hashes and writes so many bytes, also on a busy machine."""
+"""Time allowed for the primary to receive, hash and write `BLOCK_BYTES`, even on a busy machine."""
 SLOWER: Final = 2
-"""A primary is slow only if f + 1 others were so many times faster."""
+"""A primary counts as slow only if f + 1 others were faster by this factor."""
 
 
 def watches(core: Core) -> bool:
-    """Whether this replica looks at the pace. In a group with f = 0 it does not: there a primary is left for silence
-    only."""
+    """Whether slow-primary detection is active. With f = 0 it is not, and only a silent primary is replaced."""
     return core.settings.slow_primary_factor > 0 and core.quorums.faults > 0 and core.mode is Mode.NORMAL
 
 
 def arrived(core: Core, request: Request) -> None:
-    """A client sent this request to this backup too, and nobody has proposed it yet."""
+    """Start timing an unproposed request that reached this backup, unless its client already has a sample."""
     pace = core.pace
     if watches(core) and not core.is_primary and request.session and not has_sample(core, request.client):
         pace.samples[request.client] = Sample(request.session, request.timestamp, core.now)
 
 
 def passed_on(core: Core, request: Request) -> None:
-    """This replica has passed a large request on to the primary, which may not have had it before (SEP-4)."""
+    """Restart a large request's sample when it is forwarded, as the primary may not have had it before (SEP-4)."""
     sample = core.pace.samples.get(request.client)
     if sample is not None and (sample.session, sample.timestamp) == (request.session, request.timestamp):
         core.pace.samples[request.client] = sample._replace(since=core.now)
 
 
 def has_sample(core: Core, client: bytes) -> bool:
-    """Whether a sample of this client waits. One whose request is executed does not wait any more, even if its proposal
-    was not seen here."""
+    """Whether the client has a pending sample. An executed request is not pending, even if its proposal was missed."""
     sample = core.pace.samples.get(client)
     waiting = None if sample is None else core.waiting.get(client, sample.session)
     return sample is not None and waiting is not None and waiting.request.timestamp == sample.timestamp
 
 
 def proposed(core: Core, sequence_number: int, batch: OpenBatch, excused: int, heard: int) -> None:
-    """The primary's proposal was accepted here, so the gaps of the samples in it end.
+    """Stop timing the sampled requests in an accepted proposal.
 
     *excused* is how long the proposal waited here for requests, or for others to vouch for them: the clients may have
     caused that, and the primary cannot know. *heard* is when f + 1 others had the proposal (TIMER-7): the gaps ended
@@ -114,7 +112,7 @@ def end_gaps(core: Core, accepted: int, heard: int, travel: int) -> None:
         if None in digests:
             open_gaps.append(ordered)
         elif ordered.sequence_number > done and not any(batch is not None and batch.frames for batch in batches):
-            ended = min(accepted, heard)  # from then on the others agreed
+            ended = min(accepted, heard)  # agreement began then
             began = max(ordered.since, pace.busy_until, pace.worked_until)
             carrying = core.waiting.bytes_of(ordered.client) // BLOCK_BYTES * TIME_FOR_A_BLOCK + travel
             pace.pending_gaps[ordered.client] = max(0, ended - began - carrying)
@@ -123,8 +121,7 @@ def end_gaps(core: Core, accepted: int, heard: int, travel: int) -> None:
 
 
 def executed(core: Core, sequence_number: int) -> None:
-    """A batch with requests was executed, tentatively or for good. Note how long the agreement took, and judge the
-    primary."""
+    """Record the agreement time of a non-empty batch just executed (perhaps tentatively), and judge the primary."""
     pace = core.pace
     pace.busy_until = core.now
     if pace.proposed is not None and pace.proposed[0] == sequence_number:
@@ -139,13 +136,13 @@ def executed(core: Core, sequence_number: int) -> None:
 
 
 def end_turn(core: Core) -> None:
-    """Note whether this replica has seen an agreement begin. If so, it is not too late to measure it."""
+    """Record whether an agreement is in progress at the end of this turn. Only then can it be measured."""
     following = core.last_executed + (core.tentative is not None) + 1
     core.pace.was_agreeing = is_busy(core) or (bool(core.pace.samples) and following in core.log.slots)
 
 
 def is_busy(core: Core) -> bool:
-    """Whether something is in progress, so that the primary may have had something else to do."""
+    """Whether a proposed batch is not executed yet, so that the primary may be busy."""
     return core.log.highest_proposed > core.last_executed + (core.tentative is not None)
 
 

@@ -1,8 +1,9 @@
-"""The view-change timer (OSDI'99 4.4, 4.5.2; facts 1.7): the primary is left when what waits is not executed in time.
+"""The view-change timer: replaces a primary that does not get requests executed in time (OSDI'99 4.4, 4.5.2; facts
+1.7). This module only computes deadlines, and never sleeps.
 
 Deadlines are data. Nobody sleeps here.
 
-TIMER-1  In a view, the timer runs for the client that has waited longest, until that session of it gets on. If no
+TIMER-1  In a view, the timer runs for the client that has waited longest, until its session makes progress. If no
          client waits, it runs for the lowest number that is proposed and not executed. Nothing else restarts it (P7).
 TIMER-2  In a view change, the timer starts when a quorum wants the view, not when this replica sends its VIEW-CHANGE.
 TIMER-3  A view in which nothing new was executed doubles the timeout, up to a limit. So does leaving a view long before
@@ -36,17 +37,17 @@ from quorate.core.state import Mode
 from quorate.core.suspicion.unequal_primary import leavers
 
 TIME_FOR_A_MEBIBYTE: Final = 250_000
-"""Microseconds. In that time all replicas receive, check and write a mebibyte of requests, also on a busy machine."""
+"""Microseconds allowed for all replicas to receive, check and write 1 MiB of requests, even on busy machines."""
 ROUND_TRIPS: Final = 4
-"""A request may wait for the batches before it, and then needs its own three phases."""
+"""Round trips allowed per request: it may wait for earlier batches, and then needs its own three phases."""
 COPIES: Final = 2
-"""A request may have to travel once more: from a backup to the primary (SEP-4), or the other way (SEP-3)."""
+"""Transmissions allowed per request: it may also be forwarded to the primary (SEP-4), or fetched from it (SEP-3)."""
 SILENT_INTERVALS: Final = 3
-"""A replica is silent if no STATUS has come for half a timeout, and for at least so many status intervals."""
+"""Minimum number of status intervals without a STATUS before a replica counts as silent. See `silence`."""
 
 
 def on_view_left(core: Core) -> None:
-    """The view is left. If nothing new was executed in it, the timeout doubles."""
+    """Reset the timers on leaving a view, and double the timeout if the view made no progress."""
     timers = core.timers
     if timers.progress_since is not None:
         timers.silent_primaries = 0
@@ -89,13 +90,13 @@ def excuses_silence(core: Core) -> bool:
 
 
 def silence(core: Core) -> int:
-    """A replica is silent if no STATUS of it has come for so long."""
+    """Return how long a replica must send no STATUS to count as silent."""
     return max(core.timers.timeout // 2, SILENT_INTERVALS * core.status_interval)
 
 
 def on_view_wanted(core: Core) -> None:
-    """A quorum wants the view (TIMER-2). If this replica waited for that for longer than its timeout, it left too
-    early, and its timeout doubles (TIMER-3).
+    """Start the timer for the NEW-VIEW once a quorum wants the view (TIMER-2). If that took longer than the timeout,
+    this replica left too early, so double its timeout (TIMER-3).
 
     Example: a replica has restarted, and the others have learnt to wait longer. If it kept its short timeout and were
     needed for a quorum, every view would execute a little, and then stand still until the others leave it too."""
@@ -110,7 +111,7 @@ def _double(core: Core) -> None:
 
 
 def on_view_entered(core: Core) -> None:
-    """A new view: its timer starts with what waits."""
+    """Reset the timers on entering a view."""
     core.timers.view_change_deadline = None
     core.timers.progress_since = None
     core.timers.wrong_since = None
@@ -118,7 +119,7 @@ def on_view_entered(core: Core) -> None:
 
 
 def on_progress(core: Core) -> None:
-    """A request was executed that had not been executed before."""
+    """Record that a new request was executed. Sustained progress halves an increased timeout."""
     timers = core.timers
     if core.mode is not Mode.NORMAL:
         return
@@ -130,8 +131,8 @@ def on_progress(core: Core) -> None:
 
 
 def on_work(core: Core, took: int) -> None:
-    """TIMER-9: this replica has worked for long. Its `now` leaves that time out, so all its deadlines are as far away
-    as before. The others are given as much again, as they may have begun later, or are slower machines.
+    """TIMER-9: extend the deadlines after this replica was busy for *took* microseconds. `Core.now` already excludes
+    that time. Peers get as much again, as they may have started later or be slower.
 
     Example: a command takes this replica two seconds and the primary three. Without that time a request that came
     meanwhile would wait here for longer than a timeout while the primary still executes."""
@@ -170,7 +171,7 @@ def has_gap_below(core: Core, sequence_number: int) -> bool:
 
 
 def restate(core: Core) -> None:
-    """See what the timer has to run for now, and start it again if that is something else (TIMER-1)."""
+    """Update what the timer is waiting for, and restart it if that has changed (TIMER-1)."""
     timers = core.timers
     pending = what_waits(core) if core.mode is Mode.NORMAL and core.transfer is None else None
     if pending != timers.timed:
@@ -182,8 +183,7 @@ def restate(core: Core) -> None:
 
 
 def rings_at(core: Core) -> int:
-    """When the timer rings. Each mebibyte of requests that waits adds a quarter of a second, up to twice the timeout
-    (TIMER-10)."""
+    """Return when the timer expires. Each MiB of pending requests adds 250 ms, up to twice the timeout (TIMER-10)."""
     timers, mebibytes = core.timers, core.waiting.total_bytes >> 20
     work = min(mebibytes * TIME_FOR_A_MEBIBYTE, 2 * timers.timeout)
     return timers.started + timers.timeout + work + time_for_network(core)
@@ -230,13 +230,13 @@ def catches_up(core: Core) -> bool:
 
 
 def awaits_quorum(core: Core) -> bool:
-    """TIMER-12: whether more than f others are silent, or were when the timer rang last.
+    """TIMER-12: whether more than f others are silent, or were when the timer last expired.
 
     Example: two backups of four are prepared, and execute a long script while their own PREPAREs wait for the disk. The
     other two replicas lack these votes until the script has ended.
 
     A correct replica that waits for a request says so in each status interval, so f faulty ones cannot hold the timer
-    up. An idle one does so less often, which is why whoever was heard once since the first ring is silent no more."""
+    up. An idle one does so less often, which is why whoever was heard once since the first expiry is not silent."""
     timers = core.timers
     since = core.now if timers.lagged_since is None else timers.lagged_since
     if not timers.waits_for_quorum or not has_work(core) or not timers.heard_at or core.now >= since + timers.limit:
@@ -250,9 +250,12 @@ def awaits_quorum(core: Core) -> bool:
 
 
 def what_waits(core: Core) -> object:
-    """What the timer runs for: the client whose turn it is; or the next number, if that or a later one is proposed, or
-    if a replica's recovery point lies above it (REC-4, P19), or if a tick is overdue; or None. No primary can order
-    anything beyond the border."""
+    """Return what the view-change timer should run for, or None.
+
+    That is the current client's `Turn`. Failing that it is the next sequence number, if it or a later one is proposed,
+    a recovery point lies ahead (REC-4, P19), or a tick is overdue. Nothing is timed at the border, beyond which no
+    primary can order anything.
+    """
     if core.is_at_border:
         return None
     turn = core.waiting.turn()
@@ -273,7 +276,7 @@ def is_tick_overdue(core: Core) -> bool:
 
 
 def expired(core: Core) -> str | None:
-    """Why the view has to be left now, or None."""
+    """Return the reason to start a view change now, or None."""
     timers = core.timers
     if core.mode is Mode.VIEW_CHANGE:
         if timers.view_change_deadline is not None and core.now >= timers.view_change_deadline:
@@ -295,7 +298,7 @@ def expired(core: Core) -> str | None:
 
 
 def deadlines(core: Core) -> list[int]:
-    """All moments at which something has to be done, in microseconds of the monotonic clock."""
+    """Return all pending deadlines, in microseconds of the monotonic clock."""
     timers = core.timers
     due = [timers.status_due]
     due += [moment for moment in (core.keys.due, core.succession.due) if moment is not None]

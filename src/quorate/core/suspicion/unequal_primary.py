@@ -1,4 +1,4 @@
-"""A primary that does not tell all backups the same (TIMER-6, TIMER-7; P2, B9, P14).
+"""Detects a primary that equivocates, or withholds proposals from some backups (TIMER-6, TIMER-7; P2, B9, P14).
 
 A correct primary proposes the same to all backups at the same time. When f + 1 others have sent a PREPARE for a digest,
 one of them is correct. So the primary did propose that digest, or its NEW-VIEW chose it.
@@ -33,18 +33,18 @@ from quorate.core.state import Mode, Vouched
 from quorate.messages.protocol import Commit, Prepare, PrePrepare, SlotFlag, Status
 
 SHARE: Final = 4
-"""A backup may wait for a quarter of the time. Where each of three backups waits in turn, each waits for a third."""
+"""A backup tolerates waiting for 1 / SHARE of the time. Three backups that are left out in turn each wait for a
+third."""
 PATIENCE: Final = 2
-"""The wait that is too much: half of a view-change timeout."""
+"""The accumulated wait is limited to the view-change timeout divided by this."""
 LONGEST: Final = 2
-"""Of one outage at most so many status intervals count."""
+"""Maximum number of status intervals counted for a single outage."""
 LACKS: Final = 3
-"""Another replica lacks proposals if it has said so as often within a view-change timeout."""
+"""Number of reports within a view-change timeout after which a peer counts as missing proposals."""
 
 
 def voted(core: Core, slot: Slot, vote: Prepare | Commit) -> None:
-    """A vote was recorded. Perhaps f + 1 others now vouch for a proposal that this backup does not have, or for another
-    digest."""
+    """After a vote, check whether f + 1 others vouch for a proposal that this backup lacks, or for another digest."""
     number, digest, vouched = slot.sequence_number, vote.digest, core.reach.vouched
     if slot.digest == digest or type(vote) is not Prepare or number in vouched or number <= core.last_executed:
         return
@@ -78,7 +78,7 @@ def leavers(core: Core) -> set[int]:
 
 
 def heard_status(core: Core, message: Status) -> None:
-    """Another replica says what it has. Note it if it lacks a proposal that has prepared here."""
+    """Record it if a peer's STATUS lacks a proposal that has prepared here."""
     if message.view != core.view or message.is_changing_view or core.mode is not Mode.NORMAL:
         return
     first = message.low_watermark + 1
@@ -92,7 +92,7 @@ def heard_status(core: Core, message: Status) -> None:
 
 
 def asks(core: Core) -> bool:
-    """Whether it is time to ask for a proposal that others have."""
+    """Whether a STATUS is due to request proposals that others have. If so, mark them as requested."""
     due = ask_at(core)
     if due is None or core.now < due:
         return False
@@ -114,7 +114,7 @@ def ask_at(core: Core) -> int | None:
 
 
 def proposed(core: Core, message: PrePrepare) -> None:
-    """The primary proposed this digest here. It has lied if another digest is known for this number (TIMER-6)."""
+    """Flag equivocation if a PRE-PREPARE conflicts with a digest known for its sequence number (TIMER-6)."""
     known, vouched = told(core.log.slots.get(message.sequence_number)), core.reach.vouched.get(message.sequence_number)
     if vouched is not None:
         known.add(vouched.digest)
@@ -123,8 +123,10 @@ def proposed(core: Core, message: PrePrepare) -> None:
 
 
 def accepted(core: Core, sequence_number: int, excused: int) -> int:
-    """The primary's proposal was accepted here. *excused* is how long its requests may have been late. Returns when f +
-    1 others had the proposal, or now."""
+    """End the wait for an accepted proposal. Return when f + 1 others had it, or else the current time.
+
+    *excused* is the delay that late requests may have caused.
+    """
     vouched = core.reach.vouched.pop(sequence_number, None)
     if vouched is None:
         core.reach.lasted = 0
@@ -134,15 +136,15 @@ def accepted(core: Core, sequence_number: int, excused: int) -> int:
 
 
 def executed(core: Core, sequence_number: int) -> None:
-    """A batch was executed for good, so its proposal is not waited for any more."""
+    """End the wait for a proposal whose batch has been committed and executed."""
     vouched = core.reach.vouched.pop(sequence_number, None)
     if vouched is not None:
         end_wait(core, vouched.since)
 
 
 def is_past(core: Core, slot: Slot) -> bool:
-    """Whether this replica only catches up on a proposal: f + 1 others have executed its number, so one correct replica
-    has. Such a proposal is old, and says nothing about how the primary works now.
+    """Whether a proposal is old: f + 1 others, and so a correct replica, have executed its sequence number. It then
+    says nothing about the primary's current behaviour.
 
     Example: a replica was down for 15 seconds. It is sent the proposals of these 15 seconds, whose times are up to 15
     seconds behind its clock, though the primary's clock is right. A replica that has just started takes every proposal

@@ -1,4 +1,4 @@
-"""What the normal case tells of the primary's work. Each event goes to the rules that need it."""
+"""Dispatches the events of the normal case to the detectors of a faulty primary."""
 
 from __future__ import annotations
 
@@ -9,23 +9,25 @@ from quorate.messages.protocol import Commit, Prepare, PrePrepare, Request
 
 
 def request_arrived(core: Core, request: Request) -> None:
-    """A client sent this request to this backup too, and nobody has proposed it yet."""
+    """Report that a backup has received a request that is not proposed yet."""
     slow_primary.arrived(core, request)
 
 
 def proposal_arrived(core: Core, message: PrePrepare) -> None:
-    """The primary of this view proposed this digest here, whatever comes of it."""
+    """Report a PRE-PREPARE from the current primary, whether or not it will be accepted."""
     unequal_primary.proposed(core, message)
 
 
 def vote_arrived(core: Core, slot: Slot, vote: Prepare | Commit) -> None:
-    """Another replica's vote was recorded."""
+    """Report that a peer's vote was recorded."""
     unequal_primary.voted(core, slot, vote)
 
 
 def accepted(core: Core, slot: Slot, batch: OpenBatch, since: int, is_vouched: bool) -> None:
-    """The primary's proposal, which came at *since*, was accepted here. Example: it came 4 ms ago, and waited for a
-    large request from its client. These 4 ms are excused, as the primary cannot know of them."""
+    """Report that a proposal received at *since* was accepted.
+
+    A short wait in between, such as for a large request from its client, is not held against the primary.
+    """
     excused = min(core.now - since, core.patience)
     heard = unequal_primary.accepted(core, slot.sequence_number, excused)
     slow_primary.proposed(core, slot.sequence_number, batch, excused, heard)
@@ -34,7 +36,7 @@ def accepted(core: Core, slot: Slot, batch: OpenBatch, since: int, is_vouched: b
 
 
 def executed(core: Core, sequence_number: int, batch: OpenBatch, is_progress: bool) -> None:
-    """A batch is executed for good. It is progress if something in it was not executed before."""
+    """Report that a committed batch was executed. *is_progress* means that it contained a new request."""
     if batch.frames:
         slow_primary.executed(core, sequence_number)
     unequal_primary.executed(core, sequence_number)
