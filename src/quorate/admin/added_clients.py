@@ -1,4 +1,4 @@
-"""The clients that an authority has signed for after `quorate init`, so that their certificates are renewed too.
+"""Tracks the clients certified after `quorate init`, so that their certificates are renewed too.
 
 authority/clients/NAME.folder    where `quorate client add` made the client's folder
 authority/clients/NAME.pem       its new `tls.pem`, if that folder is not there any more
@@ -30,13 +30,13 @@ class Added(NamedTuple):
 
 
 def note(authority: Path, name: str, folder: Path) -> None:
-    """Remember a client in the folder of an authority. Raises OSError."""
+    """Record a client's folder in the certificate authority's folder. Raises OSError."""
     (authority / _FOLDER).mkdir(mode=0o700, exist_ok=True)
     (authority / _FOLDER / f"{name}.folder").write_bytes(os.fsencode(folder.absolute()))
 
 
 def open_client(folder: Path, authority: Authority, passphrase_of: PassphraseSource) -> Added:
-    """Raises ConfigurationError unless it is the folder of a client that believes this authority."""
+    """Load a client's folder. Raises ConfigurationError unless the client trusts this authority."""
     key_pair, configuration = load_client(folder, passphrase_of)
     authority.refuse_unless_believed(folder / AUTHORITY_FILE)
     name = next(client.name for client in configuration.clients if client.public_key == key_pair.public_key.hex())
@@ -46,8 +46,8 @@ def open_client(folder: Path, authority: Authority, passphrase_of: PassphraseSou
 def renew(
     cluster: ClusterFolder, authority: Authority, named: Sequence[Added], passphrase_of: PassphraseSource
 ) -> list[tuple[Path, str]]:
-    """Make a certificate for each client that is *named*, noted, or listed in `cluster.toml`. Returns the files, with
-    the names of their clients. Raises OSError."""
+    """Issue a certificate for each client that is *named*, recorded, or listed in `cluster.toml`. Return pairs of file
+    and client name. Raises OSError."""
     place = cluster.authority() / _FOLDER
     for client in named:
         note(cluster.authority(), client.name, client.folder)
@@ -67,7 +67,7 @@ def renew(
 
 
 def _noted(path: Path, authority: Authority, passphrase_of: PassphraseSource) -> Added | None:
-    """None: the folder was moved to the client's machine, or cannot be opened here."""
+    """Load the client recorded in *path*. Return None if its folder has moved away or cannot be opened."""
     try:
         found = open_client(Path(os.fsdecode(path.read_bytes())), authority, passphrase_of)
     except (FileNotFoundError, ConfigurationError):

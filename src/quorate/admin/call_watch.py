@@ -20,7 +20,7 @@ _REMEMBERED_MAX: Final = 1000
 
 
 class DivergenceWatch:
-    """Remembers what has been reported."""
+    """Finds diverged calls in successive status polls, and reports each once."""
 
     def __init__(self) -> None:
         self._previous: set[int] = set()
@@ -31,7 +31,7 @@ class DivergenceWatch:
         self._reported: deque[tuple[str, bool]] = deque(maxlen=_REMEMBERED_MAX)
 
     async def news(self, client: AsyncClient, answers: Sequence[Answer | NoAnswer]) -> list[Divergence]:
-        """A batch has to differ in two surveys, so that a replica that executes it a moment later counts."""
+        """Return the new divergences. A batch must differ in two polls, so that slightly slower replicas count."""
         found = compare_answers(answers, self._after)
         batches = list(takewhile(lambda one: one.sequence_number in self._previous, found))
         self._previous = {one.sequence_number for one in found}
@@ -49,7 +49,7 @@ class DivergenceWatch:
 
 
 async def newly_stuck(cluster: Callable[[], ClusterFolder]) -> AsyncIterator[str]:
-    """Each call that is seen running twice in a row, with its remedy."""
+    """Yield a description and a remedy, once, for each call that is stuck in two consecutive polls."""
     previous: set[str] = set()
     reported: set[str] = set()
     while True:

@@ -28,8 +28,8 @@ def certifier(
     name: str,
     host: str | None = None,
 ) -> Callable[[Path, KeyPair], None]:
-    """With TLS, makes the certificate of a new client or replica, and says which authorities it believes: those that
-    the member in *directory* does."""
+    """Return a function that writes a new member's TLS certificate into its folder, if the cluster uses TLS. The new
+    member trusts the same authorities as the one in *directory*."""
     if configuration.settings.transport == "tcp" or not configuration.has_dealer:
         return lambda folder, key_pair: certify_self(folder, key_pair, configuration, name)
     administrator = client_folder_of(directory)

@@ -23,7 +23,7 @@ from quorate.messages.members import Membership, decode_members
 
 
 class Change:
-    """One run of a command. *command* are its words, by which a later run finds the wish that was kept."""
+    """One run of a reconfiguration command. *command* lists its arguments, by which a rerun finds saved progress."""
 
     def __init__(self, options: Options, command: list[str]) -> None:
         self._options = options
@@ -36,7 +36,7 @@ class Change:
         self.when_left: Callable[[Member], object] = lambda member: None
 
     async def run(self, make_wish: Callable[[Standing], Wish]) -> ClusterConfiguration:
-        """Fulfil the wish that was kept for this command, or else a new one. Returns the new configuration."""
+        """Resume this command's saved change, or else carry out a new one. Return the new configuration."""
         key_file = client_folder_of(self._options.directory) / KEY_FILE
         passphrase = self._options.ui.passphrase(key_file) if is_encrypted(key_file) else None
         async with connect(self._options.directory, passphrase=passphrase) as client:
@@ -44,9 +44,9 @@ class Change:
             refuse_old_format(standing)
             refuse_outdated_clients(standing, self._options.ignore_old_clients)  # before any folder is made
             kept = await self._resumed(client, standing) or self._begun(standing.configuration, make_wish(standing))
-            self._file.save(kept)  # the folders of its newcomers serve the next run if this one is declined
+            self._file.save(kept)  # if the user declines, the next run reuses the newcomers' folders
             await self._take_steps(client, await self._announce(client, standing, kept.wish), kept)
-            for member in kept.leaving.values():  # one that lagged, and that nobody connects to, would not hear of it
+            for member in kept.leaving.values():  # nobody else would tell a lagging replica that it has left
                 await self._watcher.greet(client.configuration, member)
                 self.when_left(member)
         self._file.remove()
@@ -58,7 +58,7 @@ class Change:
         return Kept(wish, configuration.identity(), leaving)
 
     async def _resumed(self, client: AsyncClient, standing: Standing) -> Kept | None:
-        """The wish of an earlier run of this command. None: this run means a new change."""
+        """Return the change saved by an earlier run of this command, or None if this run starts a new one."""
         if (kept := self._file.load()) is None:
             return None
         configuration = standing.configuration
@@ -87,7 +87,7 @@ class Change:
         return kept
 
     async def _is_still_open(self, client: AsyncClient, standing: Standing, kept: Kept) -> bool:
-        """Whether a wish of which no step is made can go on: it is not cancelled, and has its proposal and folders."""
+        """Whether a change with no completed step can resume: it is not cancelled, and has its proposal and folders."""
         if standing.change is not None:  # its own, or one that it has to wait for
             return True
         if kept.accepted_at:
@@ -111,7 +111,7 @@ class Change:
         await self._watcher.until_all_vote(client, newcomers)
 
     async def _until_harmless(self, client: AsyncClient, standing: Standing, wish: Wish) -> Standing:
-        """Check the remaining steps again. The links of a new configuration get `--timeout` seconds to open."""
+        """Check that the remaining steps are safe, retrying for `--timeout` seconds while the new links open."""
         patience = time.monotonic() + self._options.timeout
         while True:
             try:
@@ -125,7 +125,7 @@ class Change:
             standing = await standing_of(client, GLANCE_SECONDS)
 
     async def _announce(self, client: AsyncClient, standing: Standing, wish: Wish) -> Standing:
-        """Say what comes of a wish, and ask. Returns how the cluster is after the answer, which may come much later."""
+        """Describe the change and ask for confirmation. Return a fresh status, as the answer may come much later."""
         if not (steps := await self._checked_steps(standing, wish)):
             return standing
         for line in describe(standing.configuration, standing.settings, steps[-1]):
@@ -141,7 +141,7 @@ class Change:
         return later
 
     async def _checked_steps(self, standing: Standing, wish: Wish) -> list[Membership]:
-        """The steps of a wish. Raises an error if one would do harm, or a newcomer does not answer."""
+        """Plan the remaining steps. Raises an error if one is unsafe, or a newcomer does not answer."""
         steps = _steps_of(standing, wish)
         for step in steps if standing.change is None else ():
             await refuse_harm(standing, step, self._options.ignore_old_clients)
@@ -164,7 +164,8 @@ class Change:
         await self._watcher.until_begun(client, step, kept.accepted_at)
 
     async def _submit(self, client: AsyncClient, step: Membership, kept: Kept) -> int:
-        """The sequence number at which a step is accepted; 0: it has begun, and the answer was lost at the border."""
+        """Submit a step, and return the sequence number of its acceptance. Return 0 if it has taken effect, but the
+        reply was lost in the reconfiguration."""
         try:
             return await in_time(client.access.change_members(step), self._options.timeout)
         except AwaitsApproval as waiting:
@@ -188,8 +189,8 @@ def _other_meaning(kept: Kept) -> RequestFailed:
 
 
 def _steps_of(standing: Standing, wish: Wish) -> list[Membership]:
-    """The steps that are left. Raises RequestFailed if a change other than the first is under way. That holds with no
-    step left too, as it may undo the wish."""
+    """Return the remaining steps. Raises RequestFailed if a change other than the first step is in progress, even if no
+    steps remain, as that change may undo this one."""
     steps = all_steps(standing.configuration, standing.settings, wish, standing.working)
     if (change := standing.change) is not None and not (steps and is_same_step(steps[0], change.membership)):
         raise another_change()
@@ -197,7 +198,7 @@ def _steps_of(standing: Standing, wish: Wish) -> list[Membership]:
 
 
 async def _as_proposed(client: AsyncClient, step: Membership) -> Membership:
-    """Another administrator may have proposed the same, with another first primary."""
+    """Return another administrator's equivalent proposal, whose first primary may differ, or else *step*."""
     for proposal in (await client.access.proposals()).rows:
         if isinstance(operation := decode_operation(proposal.operation), ChangeMembers):
             proposed = decode_members(operation.membership, Membership)

@@ -1,7 +1,7 @@
-"""The wishes of commands that have not finished adding or removing replicas, each in a file in the client's folder.
+"""Pending membership changes, each saved in a file in the client's folder.
 
-Such a command cannot simply run twice: the ids that it names are other replicas' by then. So it writes each step down
-before it submits it, and a later run looks these up in the chain of configurations.
+Adding or removing replicas is not idempotent, because replica ids shift. So a command saves each step before submitting
+it, and a rerun looks for those steps in the configuration chain.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _FILES: Final = "change-*.json"
 
 
 class Kept(msgspec.Struct):
-    """A wish, and how far its command got."""
+    """A requested membership change and its progress."""
 
     wish: Wish
     wished_in: bytes
@@ -34,17 +34,17 @@ class Kept(msgspec.Struct):
     steps: dict[int, Membership] = {}
     """The configurations that it has submitted, by their numbers."""
     accepted_at: int = 0
-    """The sequence number at which the last of these was accepted, if that was the answer."""
+    """The sequence number at which the last step was accepted, or 0."""
     proposal: int = 0
-    """The proposal that the last of these became, if that was the answer."""
+    """The number of the proposal in which the last step awaits approval, or 0."""
 
     def last_made(self, configuration: ClusterConfiguration) -> int:
-        """The number of its last step that is in the chain; 0: none is."""
+        """Return the configuration number of the last step that took effect, or 0."""
         begun = (one for one in configuration.memberships() if one.number in self.steps)
         return max((one.number for one in begun if is_same_step(one, self.steps[one.number])), default=0)
 
     def means_the_same(self, configuration: ClusterConfiguration) -> bool:
-        """Whether the command would still do what was wished: it names the same replicas, and no newcomer is in."""
+        """Whether the command's arguments still name the same replicas, and none of its newcomers has joined."""
         named = ((replica_named(configuration, word), meant) for word, meant in self.leaving.items())
         are_the_same = all(one is not None and one.public_key == meant.public_key for one, meant in named)
         keys = {one.public_key for one in configuration.replicas}
@@ -52,18 +52,18 @@ class Kept(msgspec.Struct):
 
 
 class WishFile:
-    """The file of the command with these words. A folder that is read-only has none, and can still make changes."""
+    """The progress file of one command line. Write errors are ignored, so read-only folders can make changes too."""
 
     def __init__(self, directory: Path, command: list[str]) -> None:
         name = _FILES.replace("*", sha256(ascii(command).encode()).hexdigest()[:16])
         self._path = client_folder_of(directory) / name
 
     def load(self) -> Kept | None:
-        """What an earlier run has written."""
+        """Return the saved progress, or None if it is missing or unreadable."""
         return _load(self._path)
 
     def save(self, kept: Kept) -> None:
-        """Write a wish down, unless it is safe to repeat, as moves and settings are. The oldest files make room."""
+        """Save the progress, evicting the oldest files. Moves and settings are idempotent, and are not saved."""
         if not (kept.wish.leaving or kept.wish.joining):
             return
         with suppress(OSError):
@@ -72,13 +72,13 @@ class WishFile:
                 path.unlink()
 
     def remove(self) -> None:
-        """Let the command begin anew."""
+        """Delete the file, so that the next run starts a new change."""
         with suppress(OSError):
             self._path.unlink()
 
 
 def forget_proposal(directory: Path, number: int) -> None:
-    """Give up the wish that ended with this proposal, also if some of its steps are made."""
+    """Delete the saved change that awaits this proposal, even if some of its steps have taken effect."""
     for path in list(client_folder_of(directory).glob(_FILES)):
         if (kept := _load(path)) is not None and kept.proposal == number:
             with suppress(OSError):

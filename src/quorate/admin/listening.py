@@ -1,4 +1,4 @@
-"""Whether the replicas that `quorate up` is about to start can listen at their addresses, all at the same time."""
+"""Checks that the replicas that `quorate up` is about to start can all bind their addresses at the same time."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Listener(NamedTuple):
 
 
 def probe_replicas(cluster: ClusterFolder, here: Mapping[int, Path], gateway: Listener | None) -> LocalReplicas:
-    """Try the address of each replica whose folder is *here*."""
+    """Try to bind the address of each replica in *here*. Return each one's obstacle or None, by public key."""
     local = {}
     with ExitStack() as probes:
         if gateway is not None:
@@ -59,7 +59,7 @@ def _probe(folder: Path, member: Member, gateway: Listener | None, probes: ExitS
 
 
 def _probe_former(cluster: ClusterFolder, folder: Path, member: Member) -> Obstacle | None:
-    """A replica that was moved while it was down starts at the address that its own folder names."""
+    """Check the old address of a replica that was moved while it was down, because it will start there."""
     for known in load_configuration(folder).replicas:
         has_moved = known.public_key == member.public_key and known.address != member.address
         if has_moved and (obstacle := _probe(folder, known, None, None)):

@@ -116,7 +116,7 @@ def checked_setting(name: str, value: bool | int | str) -> bool | int | str:
 
 
 def wish_for(wanted: dict[str, bool | int | str], standing: Standing) -> Wish:
-    """The wish for these values. It takes a change also if only a few replicas have others, which were edited there."""
+    """Build the change for these settings. It is forced if any replica reports another value, as after a local edit."""
     differs = any(told.get(name, value) != value for told in standing.told_settings for name, value in wanted.items())
     return Wish(settings=wanted, number_min=standing.configuration.number + differs)
 

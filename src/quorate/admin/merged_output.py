@@ -17,13 +17,15 @@ _REMEMBERED_MAX: Final = 50_000
 
 
 class MergedOutput:
-    """Takes each line from the replica that prints it first, so any replica may lag or exit. Batches up to
-    *replayed_until* belong to an earlier run, even if a replica has yet to catch up with them."""
+    """Deduplicates output by taking each line from the first replica to print it, so any replica may lag or exit.
+
+    Batches up to *replayed_until* belong to an earlier run and are skipped, even if a replica has yet to execute them.
+    """
 
     def __init__(self, replayed_until: int) -> None:
         self._replayed_until: Final = replayed_until
         self._counts: Final[OrderedDict[int, Counter[int]]] = OrderedDict()
-        """By the hash of a recent line, how often each process has printed it."""
+        """Hash of a recent line -> pid -> number of times printed."""
 
     async def new_lines(self, pid: int, stream: asyncio.StreamReader) -> AsyncIterator[Line]:
         """The lines of one replica that no other has printed yet."""

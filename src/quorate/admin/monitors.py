@@ -1,4 +1,4 @@
-"""`quorate client add --monitor`: tells the replicas' folders of a key that may only ask how they are."""
+"""Registers monitor keys, which may only query status, in the replicas' folders (`quorate client add --monitor`)."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from quorate.folders.folder import CLIENT_FOLDER, client_folder_of, identify, lo
 from quorate.runtime.health.monitors import MONITORS_FILE, line_for
 
 LINE_FILE: Final = "monitor"
-"""In a monitor's own folder: its line for the replicas' files."""
+"""The file in a monitor's folder that holds its entry for the replicas' `MONITORS_FILE`."""
 
 
 def load_requester(folder: Path, passphrase_of: PassphraseSource) -> tuple[KeyPair, ClusterConfiguration]:
-    """The key and the configuration of a client, for a command that sends requests. Replicas ignore those of a monitor,
-    so the command would wait in vain."""
+    """Load a client's key and configuration. Raises ConfigurationError for a monitor's folder, because replicas ignore
+    a monitor's requests and the command would hang."""
     if (client_folder_of(folder) / LINE_FILE).is_file():
         raise ConfigurationError(
             f"{folder} is a monitor's folder, and this command needs a client's: `quorate client add` makes one"

@@ -32,7 +32,7 @@ from quorate.runtime.lifetime import is_running
 def make_newcomers(
     directory: Path, configuration: ClusterConfiguration, wanted: int, passphrase_of: PassphraseSource
 ) -> tuple[Member, ...]:
-    """Make the folders of so many replicas beside the others. Raises ConfigurationError if they run elsewhere."""
+    """Create *wanted* new replica folders in *directory*. Raises ConfigurationError if the cluster is not local."""
     host = _shared_host(configuration)
     beside = [directory / configuration.name_of(at) for at in range(configuration.replica_count)]
     if host is None or is_elsewhere(host) or not any((folder / REPLICA_FILE).exists() for folder in beside):
@@ -53,7 +53,7 @@ def make_newcomers(
 
 
 def _shared_host(configuration: ClusterConfiguration) -> str | None:
-    """The host of all replicas; or else this machine, by its usual name, if most are here. None: neither."""
+    """Return the replicas' common host, or this machine's most used name if most run here, or else None."""
     hosts = Counter(member.host for member in configuration.replicas)
     if len(hosts) > 1:
         hosts = Counter({host: replicas for host, replicas in hosts.items() if not is_elsewhere(host)})
@@ -74,7 +74,7 @@ def is_made_beside(configuration: ClusterConfiguration, member: Member) -> bool:
 
 
 def _ports(configuration: ClusterConfiguration, host: str, wanted: int) -> list[int]:
-    """Free ports. Those of replicas that have left come first: a client that has slept since then looks there."""
+    """Choose free ports, preferring those of former replicas, where clients with an outdated configuration look."""
     used = {member.port for member in configuration.replicas}
     known = dict.fromkeys(member.port for member in configuration.former_replicas())
     former = [port for port in known if port not in used and why_not_free(host, port) is None]

@@ -1,4 +1,4 @@
-"""The reasons for which a command refuses a change of members or settings, by how the cluster is at the moment."""
+"""Safety checks that refuse a change of members or settings, based on the cluster's current status."""
 
 from __future__ import annotations
 

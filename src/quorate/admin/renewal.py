@@ -1,4 +1,4 @@
-"""A new history of a cluster: what `quorate up` does by itself, and `quorate init --renew` for several machines."""
+"""Resets a cluster to a new, empty incarnation (`quorate up`, `quorate init --renew`), and renews certificates."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _FOUND_ANEW: Final = "found a new cluster with new keys (docs/operations/foundin
 
 
 def remedy_for(configuration: ClusterConfiguration) -> str:
-    """What to do when so many replicas have lost their votes that the cluster cannot go on."""
+    """Return instructions for an operator whose cluster has stopped because too many replicas lost their votes."""
     if configuration.has_dealer:
         restore = (
             "copy the folders that they ran from into `rescued`, and run `quorate backup rescued/replica-* FILE` and "
@@ -84,8 +84,10 @@ def _explain(cluster: ClusterFolder, ui: UI) -> None:
 
 
 def renew_certificates(directory: Path, clients: Sequence[Path], ui: UI) -> None:
-    """Let the authority of the cluster in *directory* sign new certificates, also for the folders *clients*, and say
-    what to copy where. Without a dealer *directory* is one member's folder, which signs for itself."""
+    """Issue new certificates for the cluster in *directory* and the folders *clients*, and say where to copy them.
+
+    In a cluster without a dealer, *directory* is one member's folder, and its certificate is self-signed.
+    """
     if (directory / CLUSTER_FILE).exists() and not (directory / CLIENT_FOLDER).is_dir():
         _renew_own_certificate(directory, load_configuration(directory), ui)
         return

@@ -1,4 +1,4 @@
-"""Asks the replicas how the cluster is, for the commands that change its members or settings."""
+"""Polls the replicas' status, for the commands that change members or settings."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ from quorate.monitor.health import assess, may_vote
 from quorate.monitor.survey import ask_all
 
 GLANCE_SECONDS: Final = 1.0
-"""The time for an answer while a change is watched. A dead replica must not slow that down."""
+"""Status timeout while a change is watched. It is short, so that a dead replica does not slow the polling."""
 SURVEY_SECONDS: Final = 2.0
-"""The time for an answer before a change is planned. A replica that takes longer counts as down."""
+"""Status timeout before a change is planned. A replica that takes longer counts as down."""
 _Answer = TypeVar("_Answer")
 
 
@@ -41,7 +41,7 @@ class UnderWay(NamedTuple):
 
 
 class Standing:
-    """How the cluster is, by the answers of its replicas."""
+    """The cluster's status, aggregated from one poll of its replicas."""
 
     def __init__(self, configuration: ClusterConfiguration, answers: list[Answer | NoAnswer]) -> None:
         self.configuration: Final = configuration
@@ -63,7 +63,7 @@ class Standing:
 
     @property
     def working(self) -> list[str]:
-        """The keys of the replicas that vote and could write a change down, the primary first."""
+        """The keys of the replicas that vote and can persist a new configuration, the primary first."""
         voting = filter(may_vote, self.report.replicas)
         rows = (row for row in voting if not is_full(row) and row.id not in self.read_only)
         primary = (self.report.view or 0) % self.report.n
@@ -82,7 +82,7 @@ class Standing:
 
     @property
     def settings(self) -> Settings:
-        """For each setting the value of most replicas. This client's own counts unless f + 1 agree: one may lie."""
+        """The settings as most replicas report them. Where fewer than f + 1 agree, the client's own value is used."""
         values = msgspec.structs.asdict(self.configuration.settings)
         for name, own in values.items():
             told = (settings.get(name, own) for settings in self.told_settings)
@@ -105,7 +105,7 @@ class Standing:
 
     @property
     def coming(self) -> list[str]:
-        """What the change that is under way will do, a line for each thing."""
+        """A description of the pending change, one line per difference."""
         change = self.change
         return [] if change is None else describe(self.configuration, self.settings, change.membership)
 
@@ -129,13 +129,13 @@ class Standing:
         return len(idle) == len(self.answers) and positions[0] == positions[1]
 
     def has_given_up(self, since: int) -> bool:
-        """Whether f + 1 replicas are past the acceptance of a change, and have it no more."""
+        """Whether the change accepted at *since* is gone: f + 1 replicas are past that number, and report no change."""
         past = [answer for answer in self._answers if answer.last_executed >= since]
         return sum(not answer.change for answer in past) > self.report.f
 
 
 async def standing_of(client: AsyncClient, timeout: float) -> Standing:
-    """Ask all replicas. They get more than `SURVEY_SECONDS` only while no quorum answers: all may be busy."""
+    """Poll all replicas. The wait grows beyond `SURVEY_SECONDS` only while no quorum answers, as all may be busy."""
     seconds = SURVEY_SECONDS
     while True:
         answers = await ask_all(client, min(timeout, seconds))
@@ -146,7 +146,7 @@ async def standing_of(client: AsyncClient, timeout: float) -> Standing:
 
 
 async def look(directory: Path, timeout: float) -> Standing:
-    """How the cluster of a client's folder is, by the answers of a quorum."""
+    """Connect with the client in *directory* and poll the status. Raises RequestFailed without a quorum."""
     async with connect(directory) as client:
         standing = await standing_of(client, timeout)
     standing.require_quorum()
@@ -154,7 +154,7 @@ async def look(directory: Path, timeout: float) -> Standing:
 
 
 async def in_time(asked: Awaitable[_Answer], timeout: float) -> _Answer:
-    """The answer of the cluster, or RequestTimeout."""
+    """Await *asked*, raising RequestTimeout after *timeout* seconds."""
     try:
         async with asyncio.timeout(timeout):
             return await asked
@@ -165,7 +165,7 @@ async def in_time(asked: Awaitable[_Answer], timeout: float) -> _Answer:
 
 
 def describe(configuration: ClusterConfiguration, settings: Settings, membership: Membership) -> list[str]:
-    """The whole difference between a configuration and the one that would follow, a line for each thing."""
+    """Describe how *membership* would change the configuration, one line per difference."""
     try:
         successor = preview(configuration, membership)
     except ConfigurationError as error:  # one bad proposal must not keep the others from being listed
@@ -193,7 +193,7 @@ def _address_and_key(member: Member) -> str:
 
 
 def describe_group(replicas: int) -> str:
-    """n and f, in words."""
+    """Describe a group's size and fault tolerance in words."""
     quorums = quorums_of(replicas)
     counted, verb = ("1 replica", "tolerates") if replicas == 1 else (f"{replicas} replicas", "tolerate")
     if quorums.faults:

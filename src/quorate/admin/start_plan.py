@@ -24,7 +24,7 @@ LocalReplicas = Mapping[str, Obstacle | None]
 
 
 class StartPlan(NamedTuple):
-    """The ids of the members, in three groups."""
+    """Replica ids, grouped by whether they can start here, run elsewhere, or are blocked."""
 
     configuration: ClusterConfiguration
     runnable: list[int]
@@ -45,8 +45,8 @@ class StartPlan(NamedTuple):
 
 
 def plan_start(configuration: ClusterConfiguration, local: LocalReplicas) -> StartPlan:
-    """Sort the members. Only a reconfiguration adds replicas with folders elsewhere, so before the first one a missing
-    folder is lost."""
+    """Classify the members as runnable, remote or blocked. Only a reconfiguration adds replicas with folders elsewhere,
+    so before the first one a missing folder counts as lost."""
     plan = StartPlan(configuration, [], [], {})
     for replica_id, member in enumerate(configuration.replicas):
         if member.public_key not in local and configuration.number:

@@ -1,4 +1,4 @@
-"""What `quorate up` does while it runs: it starts the processes, reports what happens to them, and stops them."""
+"""The process supervisor of `quorate up`: starts a local cluster, reports its events, and stops it."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ from quorate.services.registry import describe, gateway_name, has_classes
 from quorate.wording import printable
 
 PROGRESS_SECONDS: Final = 10.0
-"""How often the start says which replicas it waits for."""
+"""Interval between progress messages during startup."""
 STRAGGLER_SECONDS: Final = 15.0
 """Once a quorum is up, the others get this long, plus the time that the quorum needed."""
 REPLICA_COMMAND: Final = "replica"
@@ -59,14 +59,14 @@ FAILED: Final = 1
 
 
 class Emit(Protocol):
-    """Receives what happens. `quorate up --help` lists the events and their fields."""
+    """Callback for the supervisor's events. `quorate up --help` lists them and their fields."""
 
     def __call__(self, event: str, text: str, **fields: object) -> None:
         """*text* describes the event for people, in one or more lines."""
 
 
 class Supervisor:
-    """The processes of one cluster. A process that ends is reported and not started again."""
+    """Runs the processes of one cluster. A process that exits is reported, and not restarted."""
 
     def __init__(
         self,
@@ -91,9 +91,9 @@ class Supervisor:
         self._is_laboratory = is_laboratory
         self._children = Children()
         self._replicas: dict[str, Child] = {}
-        """By its public key each replica that was started. A name may be used again."""
+        """The started replicas, by public key because names can be reused."""
         self._newcomers: dict[Member, int] = {}
-        """By newcomer the sequence number at which its change was accepted."""
+        """The sequence number at which each newcomer's change was accepted."""
         self._retired_in = 0
         """The latest configuration whose former replicas were retired."""
         self._gateway: Child | None = None
@@ -114,7 +114,7 @@ class Supervisor:
         return plan_start(self._cluster.configuration, {**self._local, **started})
 
     def ask_to_stop(self) -> None:
-        """Ctrl-C or SIGTERM has come."""
+        """Request a clean shutdown, as on Ctrl-C or SIGTERM."""
         self._finish(OK)
 
     def _finish(self, code: int) -> None:
@@ -164,7 +164,7 @@ class Supervisor:
     # ------------------------------------------------------------------------------------------- starting
 
     async def _start(self, client: AsyncClient) -> str | None:
-        """Returns why the cluster does not run the classes on disk, if so."""
+        """Start all processes. Return a warning if the cluster could not switch to the classes on disk."""
         os.environ |= environment_for(self._service)  # else each replica would start twice
         plan, members = self._plan(), named_replicas(self._cluster.configuration)
         for at, (reason, remedy) in plan.blocked.items():
@@ -198,7 +198,7 @@ class Supervisor:
         return child
 
     async def _look(self, client: AsyncClient) -> Standing:
-        """Ask the replicas, and follow a change of members: start its newcomers, and end those of a cancelled one."""
+        """Poll the status and follow membership changes: start newcomers, and stop those of a cancelled change."""
         standing = await standing_of(client, _ANSWER_SECONDS)
         self._cluster, change = self._cluster._replace(configuration=standing.configuration), standing.change
         members = {one.public_key: one for one in named_replicas(standing.configuration)}
@@ -223,7 +223,7 @@ class Supervisor:
         return standing
 
     async def _retire_former(self, standing: Standing) -> None:
-        """MEMBER-12 for the former replicas that were stopped before they had destroyed their keys."""
+        """MEMBER-12: destroy the keys of former replicas that were stopped before they could do so themselves."""
         if standing.configuration.number > self._retired_in and standing.report.faults_left >= 0:
             self._retired_in = standing.configuration.number
             for member in named_former_replicas(standing.configuration):
@@ -244,7 +244,7 @@ class Supervisor:
         self._emit("newcomer-started", text, name=member.name, pid=child.pid)
 
     def _own_members(self) -> dict[int, Child]:
-        """By id the processes of the members that were started here."""
+        """Return the processes of the members that were started here, by replica id."""
         keys = enumerate(member.public_key for member in self._cluster.configuration.replicas)
         return {at: self._replicas[key] for at, key in keys if key in self._replicas}
 
@@ -255,8 +255,8 @@ class Supervisor:
         return ["--metrics", self._metrics[place]] if self._metrics else []
 
     async def _await_replicas(self, client: AsyncClient) -> None:
-        """Report each replica that is up: it answers, and is connected to the others here. A quorum has no time
-        limit, since a replica reads a large state from its disk first.
+        """Wait for the replicas, and report each once it answers and is connected to its local peers. The wait for a
+        quorum is unlimited, since a replica may have a large state to load.
 
         A change may have given a replica an address that nobody reaches. So in the end a quorum is enough."""
         patience = math.inf
@@ -325,7 +325,8 @@ class Supervisor:
         return ", ".join(f"replica {replica_id}, which reads {size:,} MB" for replica_id, size in sizes.items())
 
     def _is_up(self, replica_id: int, answer: Answer, are_enough_up: bool) -> bool:
-        """One that has left its view alone waits for the next view change, which may never come."""
+        """Whether a replica is started and connected. A view change delays this only until a quorum is up, as a replica
+        that left its view alone may wait for ever."""
         links, own = answer.links, self._running_members()
         return (
             answer.pid == own[replica_id].pid
@@ -338,21 +339,21 @@ class Supervisor:
         arguments += ["--log-level", self._log_level, *self._metrics_option(-1)]
         child = await self._children.start("the gateway", arguments, self._gateway_ended, output=PIPE)
         words = await child.next_words()
-        if not words:  # that connections are accepted there may be the work of another program
-            await asyncio.Event().wait()  # it ends: `_gateway_ended` tells that, and ends this
+        if not words:  # an open port would prove nothing, as another program may own it
+            await asyncio.Event().wait()  # it is exiting; `_gateway_ended` reports that and cancels this
         text = f"the gateway is up: {listener.gateway.protocol} protocol at {listener}, pid {child.pid}"
         self._emit("gateway-up", "\n".join([text, *words.splitlines()[1:]]), address=str(listener), pid=child.pid)
         self._gateway = child
 
     async def _start_page(self) -> None:
-        """The lab page. The cluster does not need it, so nobody minds if it ends."""
+        """Start the lab's web page. The cluster does not need it, so its exit is ignored."""
         arguments = ["lab", str(self._cluster.path), "--no-browser"]
         child = await self._children.start("the lab page", arguments, lambda _: None, output=PIPE)
         if line := await child.first_line():
             self._emit("notice", line.decode().rstrip())
 
     def _examples(self) -> Iterator[str]:
-        """What to try next."""
+        """Yield example commands for the user to try."""
         command = own_name()
         directory, client = shlex.quote(str(self._cluster.path)), shlex.quote(str(self._cluster.client()))
         if self._listener is not None:
@@ -404,7 +405,7 @@ class Supervisor:
                 self._emit("output", text, call=line.call, sequence_number=line.sequence_number)
 
     async def _pass_on_gateway(self) -> None:
-        """Show what the gateway says, such as the way to mount once more."""
+        """Relay the gateway's messages, such as instructions for remounting."""
         while self._gateway is not None and (words := await self._gateway.next_words()):
             self._emit("notice", words.removesuffix("\n"))
 
@@ -480,7 +481,7 @@ class Supervisor:
 
 
 def describe_failed_switch(report: Health, error: QuorateError) -> str:
-    """What became of a cluster that could not be switched to the present version of its classes."""
+    """Describe the cluster's condition after a failed switch to the current version of its classes."""
     service = report.service
     if report.faults_left < 0:
         trouble = next(filter(None, (replica.service_trouble for replica in report.replicas)), error)

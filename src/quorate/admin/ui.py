@@ -1,4 +1,4 @@
-"""How administration talks to its caller. The command line overrides these methods to use the terminal."""
+"""User interaction for administrative operations. The command line overrides these methods to use the terminal."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from quorate.auth.keyfile import passphrase_of_environment
 
 
 class UI:
-    """Prints nothing and asks nothing. Passphrases come from the environment."""
+    """The default, non-interactive interface. It prints nothing, and reads passphrases from the environment."""
 
     def tell(self, line: str) -> None:
         """Report progress or a result."""
@@ -19,7 +19,8 @@ class UI:
         """Report a possible mistake."""
 
     def confirm(self, question: str) -> bool:
-        """Raise an exception to stop. Returns whether anybody was asked: if so, the cluster is checked again."""
+        """Ask for confirmation, and raise to abort. Return True if the user was asked: the cluster is then
+        rechecked."""
         return False
 
     def passphrase(self, path: Path) -> str:
@@ -27,5 +28,5 @@ class UI:
         return passphrase_of_environment(path)
 
     def progress(self, what: str, total: int) -> AbstractContextManager[Callable[..., None]]:
-        """Gives a function that is called with the number of bytes read so far."""
+        """Return a context manager that yields a progress callback, which takes the number of bytes read so far."""
         return nullcontext(lambda *_: None)

@@ -29,7 +29,7 @@ LOOK_SECONDS: Final = 0.2
 
 
 class Options(NamedTuple):
-    """How to make a change."""
+    """Options common to all changes of members or settings."""
 
     directory: Path
     """The cluster's folder, or an administrator's."""
@@ -69,7 +69,8 @@ class Watcher:
             await asyncio.sleep(LOOK_SECONDS)
 
     async def greet(self, configuration: ClusterConfiguration, member: Member) -> Hello | None:
-        """What a replica says at its address. It gets the chain if it lacks it."""
+        """Return a replica's handshake greeting, or None. This also sends it the configuration chain if it is
+        behind."""
         credentials = credentials_of(client_folder_of(self._options.directory), self._key_pair, configuration)
         return await probe(Identity(self._key_pair, configuration), member.host, member.port, credentials)
 
@@ -92,8 +93,8 @@ class Watcher:
             raise RequestFailed("the change was cancelled, and another one was made")
 
     async def until_all_vote(self, client: AsyncClient, newcomers: list[str], others: Sequence[str] = ()) -> Standing:
-        """Wait for the newcomers, and for the others that worked before. One of these may be faulty, or on the way to
-        another machine, so they get only the time of an answer."""
+        """Wait until *newcomers*, and the *others* that worked before, are voting. A replica may be faulty or moving to
+        another machine, so each gets only `timeout`, except for a newcomer that is still fetching the state."""
         patience = time.monotonic() + self._options.timeout
         while True:
             standing = await standing_of(client, GLANCE_SECONDS)
@@ -133,7 +134,7 @@ class Watcher:
 
 
 def _divergence(standing: Standing) -> str | None:
-    """A change needs a stable checkpoint, which replicas with different states do not reach."""
+    """Describe a divergence, if there is one. It blocks a change, which needs a stable checkpoint."""
     if found := [one.sequence_number for one in compare_answers(standing.answers) if one.is_split]:
         return f"the replicas have diverged at sequence number {found[0]:,}: run `{own_name()} repair` first"
     return None
