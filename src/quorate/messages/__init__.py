@@ -1,1 +1,1 @@
-"""What is said: one frozen type a message, the records kept on disk, the codec and the digests."""
+"""Wire and disk formats: message types, persistent records, the codec and digests."""

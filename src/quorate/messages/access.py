@@ -1,4 +1,4 @@
-"""Who may use the cluster, as operations that are ordered like all others, in session 0.
+"""Administrative operations and their results. They are ordered like any other request, in session 0.
 
 A request of session 0 without operations opens a session. With operations it reads or changes the access table, and
 only an administrator may send it. Permissions never change, and a revoked key never comes back. So what was refused
@@ -20,12 +20,12 @@ from quorate.messages.members import EncodedMembership
 from quorate.messages.protocol import ClientId, Natural
 
 CLIENTS_MAX: Final = 4096
-"""The access table has at most so many rows, those of revoked clients included."""
+"""Maximum number of rows in the access table, including revoked clients."""
 ACCESS_BYTES_MAX: Final = 512 << 10
-"""Adding clients may let the table grow up to so many bytes: it travels in one frame, with the client table."""
+"""Maximum encoded size of the access table, which is sent in one frame with the client table."""
 PREFIXES_MAX: Final = 16
 LISTED_MAX: Final = 64
-"""One answer to `ListClients` has so many rows."""
+"""Maximum number of rows per response to `ListClients`."""
 STATE_FORMAT: Final = 5
 """The newest format of the replicated state that this version of Quorate reads and writes.
 
@@ -35,7 +35,7 @@ have not switched yet. Format 1 is that of Quorate's first clusters."""
 
 CLIENT_NAME: Final = r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,62}\Z"
 NAME_RULE: Final = "use 1 to 63 ASCII letters, digits, `_`, `.` and `-`, and do not begin with `.` or `-`"
-"""The pattern in words. Replicas' names have the same."""
+"""`CLIENT_NAME` in words, for error messages. Replica names follow the same rule."""
 ClientName = Annotated[str, Meta(pattern=CLIENT_NAME)]
 Prefix = Annotated[bytes, Meta(min_length=1, max_length=512)]
 Prefixes = Annotated[tuple[Prefix, ...], Meta(max_length=PREFIXES_MAX)]
@@ -47,9 +47,9 @@ class Grant(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     public_key: ClientId
     name: ClientName
     is_administrator: bool = False
-    """It may change this table."""
+    """Whether it may change the access table."""
     is_read_only: bool = False
-    """Only operations that change nothing are executed for it."""
+    """Whether it is restricted to read-only operations."""
     prefixes: Prefixes = ()
     """The service shows it only keys that begin with one of these. Empty: all keys."""
 
@@ -81,7 +81,7 @@ class RevokeClient(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
 
 
 class ListClients(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=3):
-    """Return the rows whose keys come after this one, at most `LISTED_MAX`. b"" begins."""
+    """List up to `LISTED_MAX` rows whose keys sort after `after`. Use b"" for the first page."""
 
     after: Annotated[bytes, Meta(max_length=32)]
 
@@ -97,7 +97,7 @@ class RaiseStateFormat(Struct, frozen=True, array_like=True, forbid_unknown_fiel
 
 
 class ChangeMembers(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=6):
-    """Go on with this `messages.members.Membership`, as soon as its newcomers are ready. It needs format 3."""
+    """Switch to this `messages.members.Membership` once its newcomers are ready. Needs state format 3."""
 
     membership: EncodedMembership
 
@@ -109,7 +109,7 @@ class CancelChange(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
 
 
 class RequireApprovals(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=8):
-    """So many administrators have to approve a change, within so many seconds. It needs format 3, as all below do."""
+    """Require `count` approvals within `lifetime` seconds for a change. This and later operations need format 3."""
 
     count: ApprovalCount
     lifetime: Lifetime
@@ -162,25 +162,25 @@ NO_OPERATION: Final = "not an operation on the access table"
 
 
 class Accepted(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=1):
-    """It is done. The number says since when."""
+    """The operation took effect at this sequence number."""
 
     sequence_number: Natural
 
 
 class Refused(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=2):
-    """It was refused, and the table is as before."""
+    """The operation was refused, and nothing changed."""
 
     reason: str
 
 
 class Listed(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=3):
-    """Rows, in the order of their keys."""
+    """A page of the access table, in key order."""
 
     rows: tuple[AccessRow, ...]
 
 
 class Proposed(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=4):
-    """It is not done, as it lacks approvals."""
+    """The operation is pending as a proposal, because it needs more approvals."""
 
     number: Natural
     approvals: Natural
@@ -188,7 +188,7 @@ class Proposed(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
 
 
 class Proposals(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=5):
-    """How many approvals a change needs and within how many seconds, and open proposals."""
+    """The approval policy, with its lifetime in seconds, and a page of open proposals."""
 
     needed: Natural
     lifetime: Natural
@@ -210,21 +210,21 @@ _tables: msgspec.msgpack.Decoder[tuple[AccessRow, ...]] = msgspec.msgpack.Decode
 
 
 def encode_access(value: AccessOperation | AccessResult | tuple[AccessRow, ...]) -> bytes:
-    """The bytes of an operation, of its result, or of the rows of a table."""
+    """Encode an operation, a result, or the rows of an access table."""
     return msgspec.msgpack.encode(value)
 
 
 def decode_operation(data: bytes) -> AccessOperation:
-    """The operation in *data*, or MalformedMessage."""
+    """Decode an administrative operation. Raises MalformedMessage."""
     try:
         return _operations.decode(data)
     except _ERRORS as error:
-        # The reason becomes part of the replicated state: no words of a library, whose versions may differ.
+        # The message enters the replicated state, so it must not depend on a library's version.
         raise MalformedMessage(NO_OPERATION) from error
 
 
 def decode_result(data: bytes) -> AccessResult:
-    """The result in *data*, or MalformedMessage."""
+    """Decode the result of an administrative operation. Raises MalformedMessage."""
     try:
         return _results.decode(data)
     except _ERRORS as error:
@@ -232,7 +232,7 @@ def decode_result(data: bytes) -> AccessResult:
 
 
 def decode_rows(data: bytes) -> tuple[AccessRow, ...]:
-    """The rows in *data*, or MalformedMessage."""
+    """Decode the rows of an access table. Raises MalformedMessage."""
     try:
         return _tables.decode(data)
     except _ERRORS as error:

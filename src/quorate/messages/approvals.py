@@ -12,12 +12,12 @@ from quorate.messages.protocol import ClientId, Natural
 
 HOUR: Final = 3600
 PROPOSAL_SECONDS: Final = 7 * 24 * HOUR
-"""By default a proposal expires after so many seconds."""
+"""Default lifetime of a proposal."""
 APPROVALS_MAX: Final = 64
 OPEN_MAX: Final = 16
 """Maximum number of open proposals that one administrator has approved."""
 DIGITS: Final = 16
-"""The audit log names a key or a digest by so many digits."""
+"""Number of hex digits of a key or digest that the audit log shows."""
 
 ApprovalCount = Annotated[int, Meta(ge=1, le=APPROVALS_MAX)]
 Lifetime = Annotated[int, Meta(ge=1, le=366 * 24 * HOUR)]
@@ -34,7 +34,7 @@ class Proposal(Struct, frozen=True, array_like=True, forbid_unknown_fields=True)
 
 
 class AuditEntry(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """What administrators have changed."""
+    """One administrative change in the audit log."""
 
     number: Natural
     """The entries are counted from 1, so a gap shows that old ones were dropped."""
@@ -46,5 +46,5 @@ class AuditEntry(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
 
 
 def subject_of_membership(encoded: bytes) -> str:
-    """How the audit log names a configuration. The chain has the rest."""
+    """Return a configuration's label in the audit log: its number and digest prefix. The chain has the details."""
     return f"configuration {decode_members(encoded, Membership).number} {sha256(encoded).hexdigest()[:DIGITS]}"

@@ -37,10 +37,10 @@ class BatchReport(Struct, frozen=True):
 
 
 def nonce_for_batch(nonce: int, sequence_number: int) -> int:
-    """The question travels in the nonce, because older replicas refuse an INSPECT with another field."""
+    """Embed a query for a batch in an INSPECT's nonce, because older replicas would refuse an additional field."""
     return _ASKS_FOR_BATCH | (nonce & ~_NUMBER_MASK) | (sequence_number & _NUMBER_MASK)
 
 
 def asks_for_batch(nonce: int) -> bool:
-    """Ordinary nonces have only 62 bits."""
+    """Whether an INSPECT's nonce asks for a batch report. Ordinary nonces have only 62 bits."""
     return nonce >= _ASKS_FOR_BATCH

@@ -1,4 +1,4 @@
-"""Messages as bytes. Any bytes decode to a message or to `MalformedMessage`, in time linear in their length.
+"""Message encoding. Decoding any input yields a message or raises `MalformedMessage`, in linear time.
 
 A *frame* is what travels and what is stored. It is an `Envelope` with the message's bytes, their authentication, and
 attachments. An attachment proves itself by a digest inside the message, as a PRE-PREPARE's batch does. The
@@ -35,12 +35,12 @@ _ERRORS: Final = (msgspec.DecodeError, RecursionError, UnicodeDecodeError)
 
 
 def encode(message: Message) -> bytes:
-    """The bytes of a message, which its authentication covers."""
+    """Encode a message. Its authentication covers these bytes."""
     return _encoder.encode(message)
 
 
 def decode(payload: bytes) -> Message:
-    """The message of *payload*, or MalformedMessage."""
+    """Decode a message. Raises MalformedMessage."""
     try:
         return _message_decoder.decode(payload)
     except _ERRORS as error:
@@ -48,12 +48,12 @@ def decode(payload: bytes) -> Message:
 
 
 def encode_envelope(envelope: Envelope) -> bytes:
-    """The frame of an envelope."""
+    """Encode an envelope as a frame."""
     return _encoder.encode(envelope)
 
 
 def decode_envelope(frame: bytes) -> Envelope:
-    """The envelope in *frame*, or MalformedMessage."""
+    """Decode a frame's envelope. Raises MalformedMessage."""
     try:
         return _envelope_decoder.decode(frame)
     except _ERRORS as error:
@@ -61,13 +61,13 @@ def decode_envelope(frame: bytes) -> Envelope:
 
 
 def without_attachments(frame: bytes) -> bytes:
-    """The frame of the same sealed message without its attachments, as certificates need it."""
+    """Strip a frame's attachments, for use in a certificate."""
     envelope = decode_envelope(frame)
     return encode_envelope(Envelope(envelope.payload, envelope.authentication))
 
 
 def encode_batch(batch: Batch) -> bytes:
-    """The bytes of a batch, as they travel beside a PRE-PREPARE."""
+    """Encode a batch, as it is attached to a PRE-PREPARE."""
     return _encoder.encode(batch)
 
 
@@ -79,7 +79,7 @@ def batch_bytes(batch: Batch) -> int:
 
 
 def decode_batch(data: bytes) -> Batch:
-    """The batch in *data*, or MalformedMessage."""
+    """Decode a batch. Raises MalformedMessage."""
     try:
         return _batch_decoder.decode(data)
     except _ERRORS as error:

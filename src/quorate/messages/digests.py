@@ -1,4 +1,4 @@
-"""SHA-256 digests. Each covers the kind of thing that it belongs to, so none passes for another."""
+"""SHA-256 digests, domain-separated by a prefix for each kind of data."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ WHOLE_BYTES_MAX: Final = 256
 def request_digest(payload: bytes) -> bytes:
     """The digest of a request's bytes, without their authentication."""
     digest = sha256(b"quorate request")
-    digest.update(payload)  # which may be too large to be copied for this
+    digest.update(payload)  # avoids copying a large payload
     return digest.digest()
 
 
@@ -42,7 +42,7 @@ def answer_digest(result: bytes) -> bytes:
 
 
 def results_bytes(results: tuple[bytes | None, ...]) -> int:
-    """How large the results of a request are together."""
+    """Return the total size of a request's results."""
     return sum([len(result) for result in results if result is not None])
 
 

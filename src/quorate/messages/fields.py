@@ -7,11 +7,11 @@ from typing import Annotated, Final
 from msgspec import Meta
 
 REPLICAS_MAX: Final = 64
-"""The largest group. It is far larger than any that makes sense for this protocol."""
+"""Maximum number of replicas, far more than is practical for this protocol."""
 OPERATIONS_MAX: Final = 4096
-"""Operations in one request."""
+"""Maximum number of operations per request."""
 REQUESTS_MAX: Final = 1024
-"""Requests in one batch."""
+"""Maximum number of requests per batch."""
 WINDOW_MAX: Final = 4096
 """The largest window L between the watermarks."""
 
@@ -22,4 +22,4 @@ Digest = Annotated[bytes, Meta(min_length=32, max_length=32)]
 ClientId = Annotated[bytes, Meta(min_length=32, max_length=32)]
 """A client is named by its Ed25519 public key."""
 Half = Annotated[bytes, Meta(min_length=32, max_length=32)]
-"""The public half of a session key (X25519)."""
+"""An X25519 public key share, from which session keys are derived."""

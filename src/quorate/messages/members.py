@@ -20,7 +20,7 @@ from quorate.messages.protocol import REPLICAS_MAX, Digest, Natural, ReplicaId, 
 MEMBER_NAME: Final = r"^([A-Za-z0-9_][A-Za-z0-9_.-]{0,62})?\Z"
 MEMBERSHIP_BYTES_MAX: Final = 32 << 10
 CHAIN_BYTES_MAX: Final = 512 << 10
-"""Of a longer chain the oldest transitions are dropped. With four replicas that is after about 250 changes."""
+"""Maximum size of the chain. The oldest transitions are dropped beyond it: with four replicas, after about 250."""
 
 HexKey = Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")]
 EncodedMembership = Annotated[bytes, Meta(max_length=MEMBERSHIP_BYTES_MAX)]
@@ -34,7 +34,7 @@ class Member(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True
     port: Annotated[int, Meta(ge=1, le=65535)]
     public_key: HexKey
     name: Annotated[str, Meta(pattern=MEMBER_NAME)] = ""
-    """It stays when the replica's id changes. Empty: `replica-` and the id."""
+    """A stable name, unlike the replica's id. Empty means `replica-` followed by the id."""
 
     @property
     def address(self) -> Address:
@@ -51,10 +51,10 @@ class Membership(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
     replicas: Annotated[tuple[Member, ...], Meta(min_length=1, max_length=REPLICAS_MAX)]
     settings: dict[str, bool | int | str]
     view: ReplicaId
-    """The view in which it begins. So its first primary is one that is known to work."""
+    """The initial view, chosen so that the first primary is known to work."""
     moved: Annotated[tuple[ReplicaId, ...], Meta(max_length=REPLICAS_MAX)] = ()
-    """The replicas that stay and get another address. For the others each member keeps the address that it knows: that
-    may be another one than the administrator's, as behind NAT."""
+    """Ids of the remaining replicas whose address changes. For the others, each member keeps the address that it has,
+    which may differ from the administrator's, as behind NAT."""
 
     def public_keys(self) -> tuple[bytes, ...]:
         """The public keys of the replicas, by their ids."""
@@ -62,10 +62,10 @@ class Membership(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
 
 
 class Transition(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """A configuration, the checkpoint with which it begins, and who vouches for both."""
+    """A new configuration, its initial checkpoint, and the previous configuration's certificate for both."""
 
     membership: EncodedMembership
-    """As it was ordered. Digests cover these bytes, so they do not depend on how a later version would write them."""
+    """The bytes as they were ordered. Digests cover these, and so do not depend on a later version's encoder."""
     border: Natural
     """The last sequence number of the configuration before."""
     checkpoint: Digest
@@ -73,39 +73,39 @@ class Transition(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
     """The frames of a quorum of NEW-CONFIGURATIONs. Members may have different ones."""
 
     def digest(self) -> bytes:
-        """What a NEW-CONFIGURATION says."""
+        """Return the digest that NEW-CONFIGURATION messages sign."""
         begins = self.border.to_bytes(8, "big") + self.checkpoint
         return sha256(b"quorate configuration" + begins + self.membership).digest()
 
 
 class Ready(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=2):
-    """A newcomer has a recent checkpoint. It is ordered in session 0, under the newcomer's own key (MEMBER-2)."""
+    """A newcomer's report that it has a recent checkpoint, ordered in session 0 under its own key (MEMBER-2)."""
 
     since: Natural
-    """The sequence number at which its change was accepted. So it counts for no other one."""
+    """The sequence number at which its change was accepted. This binds the report to that change."""
 
 
 def encode_members(value: Struct | tuple[bytes, ...]) -> bytes:
-    """The bytes of one of these structs, or of a chain of encoded transitions."""
+    """Encode one of this module's structs, or a chain of encoded transitions."""
     return msgspec.msgpack.encode(value)
 
 
 def decode_members(data: bytes, kind: type[_Decoded]) -> _Decoded:
-    """The value of this type in *data*, or MalformedMessage."""
+    """Decode *data* as *kind*. Raises MalformedMessage."""
     try:
         return msgspec.msgpack.decode(data, type=kind)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
-        # The reason may become part of the replicated state: no words of a library, whose versions may differ.
+        # The message may enter the replicated state, so it must not depend on a library's version.
         raise MalformedMessage("not a configuration of the cluster") from error
 
 
 def ready_request(key: bytes, timestamp: int, since: int) -> Request:
-    """What a newcomer has ordered."""
+    """Build the request in which a newcomer reports that it is ready."""
     return Request(key, 0, timestamp, (encode_members(Ready(since)),))
 
 
 def ready_in(request: Request) -> Ready | None:
-    """None: it is no such request."""
+    """Return the `Ready` in a request, or None if it is another kind of request."""
     if request.session != 0 or len(request.operations) != 1:
         return None
     try:

@@ -1,6 +1,6 @@
 """The messages for receipts, evidence and observations (docs/internals/protocol.md, PROOF-*).
 
-The process answers them, and not the rules. An answer travels in an INSPECTION with the question's nonce.
+The runtime answers them, not the core. The response is an INSPECTION with the request's nonce.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ PIECE_BYTES: Final = 256 << 10
 
 
 class Attest(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=24):
-    """ATTEST: a client asks a replica to sign the last request of one of its sessions. It is sent only in state format
-    4, which no replica runs that lacks this message."""
+    """ATTEST: a client asks a replica to sign the last request of one of its sessions. It is sent only from state
+    format 4 on, when every replica knows this message."""
 
     client: ClientId
     nonce: Natural
@@ -38,7 +38,7 @@ class Attestation(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tr
 
 
 class Declined:
-    """Why a replica signs nothing. The number stands in the place of the `Attestation`."""
+    """Reasons for refusing an ATTEST. The code is sent in place of the `Attestation`."""
 
     LATER: Final = 0
     """It has not committed the request, doubts its own state, or the client asks too often."""

@@ -24,7 +24,7 @@ from quorate.messages.proofs import ForProofs
 from quorate.messages.reads import Await, Read, ReadReply
 
 SEPARATE_BYTES: Final = 1024
-"""A request whose frame is longer travels apart from its PRE-PREPARE (SEP-1)."""
+"""Requests with a larger frame are transmitted separately from their PRE-PREPARE (SEP-1)."""
 
 
 class Request(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=1):
@@ -40,7 +40,7 @@ class Request(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
 
 
 class PrePrepare(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=2):
-    """PRE-PREPARE: the primary gives a batch a sequence number (OSDI'99 4.2). The batch travels beside it."""
+    """PRE-PREPARE: the primary assigns a sequence number to the attached batch (OSDI'99 4.2)."""
 
     view: Natural
     sequence_number: Natural
@@ -139,7 +139,7 @@ class Chosen(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
 
 
 class NewView(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=8):
-    """NEW-VIEW: the VIEW-CHANGEs that the new primary received, whole, and what follows from them. Signed."""
+    """NEW-VIEW: the complete VIEW-CHANGEs that the new primary received, and the choice computed from them. Signed."""
 
     view: Natural
     view_changes: Annotated[tuple[bytes, ...], Meta(max_length=REPLICAS_MAX)]
@@ -180,20 +180,20 @@ class FetchBatches(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
 
 
 class Batches(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=12):
-    """BATCHES: the batches travel beside it. Their digests prove them."""
+    """BATCHES: the response to FETCH-BATCHES. The batches are attachments, authenticated by their digests."""
 
     replica: ReplicaId
 
 
 class Inspect(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=13):
-    """INSPECT: a client asks one replica how it is. The process answers, and not the rules."""
+    """INSPECT: a client asks one replica for its status. The runtime answers it, not the core."""
 
     client: ClientId
     nonce: Natural
 
 
 class Inspection(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=14):
-    """INSPECTION: the answer to INSPECT, a JSON object for people and programs. `messages.proofs` uses it too."""
+    """INSPECTION: the response to INSPECT, with a JSON status report. `messages.proofs` uses it too."""
 
     nonce: Natural
     report: Annotated[bytes, Meta(max_length=1 << 20)]
@@ -213,7 +213,7 @@ class FetchState(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
 
 
 class StatePieces(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=16):
-    """META-DATA and DATA: the nodes travel beside it in the order of `paths`. Their digests prove them.
+    """META-DATA and DATA: tree nodes, attached in the order of `paths` and authenticated by their digests.
 
     Without paths it is the root entry: the core's tables and the digest of the service's tree."""
 
@@ -223,8 +223,8 @@ class StatePieces(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tr
 
 
 class NewKey(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=17):
-    """NEW-KEY: from now on its sender's session keys follow from this half (facts 3.8). The counter grows from one
-    to the next. Signed."""
+    """NEW-KEY: the sender's session keys are now derived from the key share `half` (facts 3.8). The counter increases
+    with each NEW-KEY. Signed."""
 
     counter: Natural
     half: Half
@@ -232,7 +232,7 @@ class NewKey(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, t
 
 
 BACKUP_PATHS_MAX: Final = 64
-"""So many nodes are asked for in one FETCH-BACKUP."""
+"""Maximum number of nodes requested per FETCH-BACKUP."""
 BackupPaths = Annotated[tuple[TreePath, ...], Meta(max_length=BACKUP_PATHS_MAX)]
 
 
@@ -248,7 +248,7 @@ class FetchBackup(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tr
 
 
 class BackupPieces(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=19):
-    """BACKUP-PIECES: the nodes travel beside it in the order of `paths`. Their digests prove them.
+    """BACKUP-PIECES: tree nodes, attached in the order of `paths` and authenticated by their digests.
 
     Without paths it is the root entry: the core's tables, the digest of the service's tree, and the CHECKPOINTs that
     vouch for them. `answer` is a `BackupAnswer`. Nothing travels beside a refusal."""
@@ -313,8 +313,7 @@ class Outcome:
     DENIED: Final = 3
     STALE: Final = 4
     READ_ONLY: Final = 5
-    """Executed, except for operations without a result. These may have changed something, and the client may only
-    read."""
+    """The client is read-only. Operations that might write were skipped and have no result; the rest were executed."""
     DISK_FULL: Final = 6
     """Not executed: the operations may grow the state, and the disks are nearly full."""
     SESSION_EXPIRED: Final = 7
@@ -322,7 +321,7 @@ class Outcome:
 
 
 class BackupAnswer:
-    """What a replica says to FETCH-BACKUP."""
+    """Status codes of the response to FETCH-BACKUP."""
 
     GIVEN: Final = 0
     NO_ADMINISTRATOR: Final = 1
@@ -333,7 +332,7 @@ class BackupAnswer:
 
 
 class SlotFlag:
-    """What a STATUS says of one sequence number."""
+    """Bit flags for the phases that a slot has reached, in a STATUS."""
 
     PRE_PREPARED: Final = 1
     PREPARED: Final = 2

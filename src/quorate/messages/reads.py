@@ -9,20 +9,20 @@ from msgspec import Meta, Struct
 from quorate.messages.fields import ClientId, Digest, Natural, ReplicaId
 
 READ_OPERATIONS_MAX: Final = 512
-"""A READ has at most so many operations. With more, each would not get cheaper."""
+"""Maximum number of operations per READ. More would not lower the cost per operation."""
 READ_BYTES_MAX: Final = 256 << 10
-"""The results of a READ have at most so many bytes, as all replicas send them whole. Larger ones are better ordered:
-then only one replica sends them (DIG-1)."""
+"""Maximum size of a READ's results, which every replica sends in full. Larger ones are cheaper to order, as only one
+replica then sends them (DIG-1)."""
 
 
 AWAIT_BYTES_MAX: Final = 4096
-"""An operation whose answer is awaited has at most so many bytes, as every replica keeps it."""
+"""Maximum size of a watched operation, which every replica stores."""
 
 ADVICE_NONCE: Final = 2**63 - 1
 """No READ has this nonce. A READ-REPLY with it advises a heavy client to put at most `sequence_number` operations into
 a message. Older clients ignore it, whereas they would count a new type of message as malformed."""
 ADVICE_LASTS: Final = 300_000
-"""Microseconds."""
+"""How long that advice applies, in microseconds."""
 
 
 class Read(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=20):
@@ -36,8 +36,7 @@ class Read(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag
 
 
 class Await(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=22):
-    """AWAIT: the client knows the answer to an operation that only reads. A replica sends READ-REPLY once its own
-    answer is another one.
+    """AWAIT: watch a read-only operation. A replica sends READ-REPLY once its result differs from the known one.
 
     That READ-REPLY has no answers and proves nothing: it tells the client to ask again. It has one None instead if the
     replica cannot tell, because the answer depends on the time or it has no room for the AWAIT."""
@@ -50,7 +49,7 @@ class Await(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, ta
 
 
 class Answer(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """One result: the operation has it at each of the replica's states since this number."""
+    """The result of one read, unchanged at this replica since sequence number `since`."""
 
     result: bytes
     since: Natural

@@ -29,7 +29,7 @@ class Code(StrEnum):
     WRONG_SESSION_KEY = auto()
     """A replica's MAC does not match. Unlike a wrong signature, that is expected during key rotation (KEY-2)."""
     PASSED_ON = auto()
-    """A MAC does not match in a message that another may have made. Whoever passed it on could not know."""
+    """A MAC does not match in a message that may have been relayed. The relaying replica could not have checked it."""
     STORAGE_DAMAGED = auto()
     NATIVE_CRASHED = auto()
     REPLY_TOO_LARGE = auto()

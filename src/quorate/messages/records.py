@@ -22,7 +22,7 @@ class PrePreparedRecord(Struct, frozen=True, array_like=True, forbid_unknown_fie
     frame: bytes
 
     def key(self) -> tuple[object, ...]:
-        """One for each sequence number and digest: the latest view."""
+        """Key by sequence number and digest, so that the latest view is kept."""
         return ("pre-prepared", self.sequence_number, self.digest)
 
 
@@ -35,7 +35,7 @@ class PreparedRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields
     certificate: tuple[bytes, ...]
 
     def key(self) -> tuple[object, ...]:
-        """One a sequence number: the latest view."""
+        """Key by sequence number, so that the latest view is kept."""
         return ("prepared", self.sequence_number)
 
 
@@ -46,7 +46,7 @@ class DecidedRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields=
     digest: Digest
 
     def key(self) -> tuple[object, ...]:
-        """One a sequence number."""
+        """Key by sequence number."""
         return ("decided", self.sequence_number)
 
 
@@ -58,7 +58,7 @@ class BatchRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tr
     batch: bytes
 
     def key(self) -> tuple[object, ...]:
-        """One a digest."""
+        """Key by digest."""
         return ("batch", self.digest)
 
 
@@ -72,7 +72,7 @@ class ViewRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
     frame: bytes
 
     def key(self) -> tuple[object, ...]:
-        """One of each kind: the latest VIEW-CHANGE, and the latest NEW-VIEW."""
+        """Key by kind, so that the latest VIEW-CHANGE and the latest NEW-VIEW are both kept."""
         return ("view", self.is_changing_view)
 
 
@@ -86,7 +86,7 @@ class CheckpointRecord(Struct, frozen=True, array_like=True, forbid_unknown_fiel
     tables: bytes
 
     def key(self) -> tuple[object, ...]:
-        """One a sequence number."""
+        """Key by sequence number."""
         return ("checkpoint", self.sequence_number)
 
 
@@ -98,7 +98,7 @@ class StableRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
     certificate: tuple[bytes, ...]
 
     def key(self) -> tuple[object, ...]:
-        """Only one."""
+        """Return a constant key: only the latest record is kept."""
         return ("stable",)
 
 
@@ -108,7 +108,7 @@ class KeyRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     counter: Natural
 
     def key(self) -> tuple[object, ...]:
-        """Only one."""
+        """Return a constant key: only the latest record is kept."""
         return ("key",)
 
 
@@ -119,7 +119,7 @@ class RecoveryRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields
     is_over: bool
 
     def key(self) -> tuple[object, ...]:
-        """Only one."""
+        """Return a constant key: only the latest record is kept."""
         return ("recovery",)
 
 
@@ -131,7 +131,7 @@ class ProposingRecord(Struct, frozen=True, array_like=True, forbid_unknown_field
     is_over: bool
 
     def key(self) -> tuple[object, ...]:
-        """Only one."""
+        """Return a constant key: only the latest record is kept."""
         return ("proposing",)
 
 
@@ -141,7 +141,7 @@ class Forget(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, t
     sequence_number: Natural
 
     def key(self) -> tuple[object, ...]:
-        """Not kept."""
+        """Return a placeholder key: this record is applied, not kept."""
         return ("forget",)
 
 

@@ -13,15 +13,15 @@ from quorate.messages.protocol import REPLICAS_MAX, Half, Natural, ReplicaId, Re
 
 
 class Recover(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=1):
-    """Raise this replica's recovery epoch. From now on its session keys follow from this half. Nobody knew it
-    before, so nobody had this request before the replica began to recover."""
+    """Raise the sender's recovery epoch, and derive its session keys from the key share `half`. The share is fresh, so
+    nobody can have had this request before the recovery began."""
 
     half: Half
 
 
 class RecoverLater(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=3):
-    """The same after a change of members. Each configuration begins without recoveries, and so without counters. The
-    number keeps anybody from replaying a request of an earlier one (MEMBER-11)."""
+    """`Recover` for configurations after the first. Counters restart in each configuration, so its number is included
+    to prevent replays (MEMBER-11)."""
 
     half: Half
     configuration: Natural
@@ -36,7 +36,7 @@ class Recovery(Struct, frozen=True, array_like=True, forbid_unknown_fields=True)
     counter: Natural
     half: Half
     time: Natural
-    """The agreed time then."""
+    """The agreed time of that execution."""
 
 
 _ERRORS: Final = (msgspec.DecodeError, RecursionError, UnicodeDecodeError)
@@ -45,13 +45,13 @@ _tables: msgspec.msgpack.Decoder[tuple[Recovery, ...]] = msgspec.msgpack.Decoder
 
 
 def recovery_request(replica_key: bytes, counter: int, half: bytes, configuration: int = 0) -> Request:
-    """What a replica asks for that recovers."""
+    """Build a replica's recovery request."""
     operation = RecoverLater(half, configuration) if configuration else Recover(half)
     return Request(replica_key, 0, counter, (msgspec.msgpack.encode(operation),))
 
 
 def half_of(request: Request, configuration: int = 0) -> bytes | None:
-    """The half in a recovery request; None: it is none of this configuration."""
+    """Return the key share in a request, or None unless it is a recovery request for this configuration."""
     if request.session != 0 or len(request.operations) != 1:
         return None
     try:
@@ -64,12 +64,12 @@ def half_of(request: Request, configuration: int = 0) -> bytes | None:
 
 
 def encode_recoveries(rows: tuple[Recovery, ...]) -> bytes:
-    """The bytes of the table; none when nobody ever recovered."""
+    """Encode the recovery table. An empty table encodes as no bytes."""
     return msgspec.msgpack.encode(rows) if rows else b""
 
 
 def decode_recoveries(data: bytes) -> tuple[Recovery, ...]:
-    """The rows in *data*, or MalformedMessage."""
+    """Decode the recovery table. Raises MalformedMessage."""
     try:
         rows = _tables.decode(data) if data else ()
     except _ERRORS as error:

@@ -21,21 +21,21 @@ RECOVERING: Final = "recovering"
 JOINING: Final = "joining"
 CONNECTED: Final = "connected"
 STRANGERS: Final = "strangers"
-"""Who opened a connection without proving an identity."""
+"""The peer name under which unauthenticated connections are counted."""
 _Seconds = Annotated[float, Meta(ge=0, lt=2**53)]
 _Digits = Annotated[str, Meta(pattern=r"^[0-9]{1,19}\Z")]
 
 
 class Progress(Struct, frozen=True):
-    """How far the fetch of a checkpoint is."""
+    """Progress of a state transfer."""
 
     sequence_number: Natural
     nodes: Natural
-    """The nodes of the state's tree that have come."""
+    """Number of tree nodes received."""
     size: Natural
-    """Its bytes."""
+    """Number of bytes received."""
     outstanding: Natural
-    """The nodes that are known to differ and have not come. There may be more below them."""
+    """Number of nodes known to be missing. Their descendants may add to it."""
 
 
 class ChangeReport(Struct, frozen=True):
@@ -43,7 +43,7 @@ class ChangeReport(Struct, frozen=True):
 
     since: Natural
     membership: str
-    """In hexadecimal digits."""
+    """The encoded `Membership`, in hex."""
     unready: list[str]
     """The public keys of the newcomers that have never been ready."""
     border: Natural
@@ -66,36 +66,37 @@ class ClientWork(Struct, frozen=True):
 
 
 class Heard(Struct, frozen=True):
-    """The last word of another replica."""
+    """What a replica last heard from one peer."""
 
     silent_seconds: _Seconds
-    """Since its last STATUS, or since its link opened."""
+    """Time since the peer's last STATUS, or since its link opened."""
     view: Natural | None
-    """None: it changes the view, recovers, or has said nothing yet."""
+    """None if the peer is changing view, is recovering, or has sent no STATUS yet."""
     last_executed: Natural | None
     executed_earlier: Natural | None = None
-    """What it had executed `LAG_SECONDS` ago. If its link is younger, what it said first: that may be of any age."""
+    """Its `last_executed` of `LAG_SECONDS` ago. On a younger link, the first value reported, which may be of any
+    age."""
     round_trip_seconds: _Seconds | None = None
     brings_bytes: bool = False
 
 
 class Disk(Struct, frozen=True):
-    """What is known of a disk. None: that could not be measured."""
+    """Measurements of a replica's disk. A field is None if it could not be measured."""
 
     free_bytes: Natural | None = None
     size_bytes: Natural | None = None
     sync_seconds: _Seconds | None = None
-    """The median of the last minute."""
+    """Median sync latency over the last minute."""
     waiting_seconds: _Seconds = 0.0
     """For how long the present probe has been waiting for the disk."""
     room_bytes: Annotated[int, Meta(gt=-(2**63), le=2**63 - 1)] | None = None
-    """What the state may still take. It is negative once the reserve is in use."""
+    """Space left for the state. Negative once the reserve is in use."""
     promised_bytes: Natural | None = None
-    """What it would still take if all volumes were filled."""
+    """Additional space that the state would need if all volumes were full."""
 
 
 class Report(Struct, frozen=True, kw_only=True):
-    """What a replica says about itself. Every field has a default, as other releases may send fewer or more."""
+    """A replica's status report. Every field has a default, as other releases may send fewer or more."""
 
     # From the protocol: see `core.report.ReplicaReport`.
     replica_id: Natural = 0
@@ -143,11 +144,11 @@ class Report(Struct, frozen=True, kw_only=True):
     votes_lost: str | None = None
     refused: list[Refused] = []
     objections: dict[_Digits, Natural] = {}
-    """By replica how many of its own messages the rules have refused lately."""
+    """Number of recently refused messages, by the replica that authored them."""
     complaints: dict[_Digits, dict[str, Natural]] = {}
-    """By replica and by a client's public key how often that client has lately outvoted it, as the client says."""
+    """Replica -> client key -> recent complaints that the replica's reply was outvoted."""
     evidence: Annotated[list[EvidenceName], Meta(max_length=EVIDENCE_MAX)] = []
-    """The evidence that it claims to keep. Only the files prove something."""
+    """Names of the evidence files that it claims to hold. Only the files themselves are proof."""
     version: str | None = None
     python: str | None = None
     core: str | None = None
@@ -174,13 +175,13 @@ class Report(Struct, frozen=True, kw_only=True):
     replay_differs_at: Natural = 0
     """The batch whose replay has stopped the replica (DISK-7), or 0."""
     batch: BatchReport | None = None
-    """Only in the answer to a question for one batch, which has no other field."""
+    """Set only in the response to a query for one batch, which has no other fields."""
     codes: dict[str, str] = {}
     """The codes of the texts in `links`, `refused`, `incidents` and `compiled_parts`, by text. They are listed apart
     because older clients expect plain texts in those fields."""
 
     def code_of(self, text: str | None) -> Code:
-        """The code of one of its texts. One that only a later release knows counts as `OTHER`."""
+        """Return the code of a text in this report. Codes from later releases map to `OTHER`."""
         try:
             return Code(self.codes.get(text or "", Code.OTHER))
         except ValueError:
@@ -188,13 +189,13 @@ class Report(Struct, frozen=True, kw_only=True):
 
 
 def read_report(fields: Mapping[str, object]) -> Report:
-    """The report in a JSON object. Raises msgspec.ValidationError if a field has the wrong type: a replica may lie."""
+    """Parse a report. Raises msgspec.ValidationError if a field has the wrong type, as a faulty replica's may."""
     report = msgspec.convert(fields, Report)
     return report if "codes" in fields else msgspec.structs.replace(report, codes=_legacy_codes(report))
 
 
 def _legacy_codes(report: Report) -> dict[str, str]:
-    """Releases up to 0.3 send no codes."""
+    """Infer the codes from the texts, for releases up to 0.3, which send none."""
     uses_macs = report.settings.get("replica_authentication") != "signature"
     sources: dict[Code, Iterable[str]] = {
         Code.STORAGE_DAMAGED: report.incidents,

@@ -1,4 +1,4 @@
-"""What the digest of a node means. Whoever makes a checkpoint's tree, and whoever checks one, uses this definition.
+"""Digests of the nodes of a checkpoint's Merkle tree, shared by the code that builds and verifies such trees.
 
 A checkpoint of a service is a Merkle tree. An inner node consists of its children's 32-byte digests, and a leaf of
 canonical contents. The digest of a node covers its kind and its path as well as its bytes. So no node passes for
@@ -28,13 +28,13 @@ EMPTY = bytes(DIGEST_SIZE)
 """The digest of a node without contents. Nobody can find contents with this SHA-256 digest."""
 
 PARTS: Final = 2**32 - 1
-"""Stands behind the path of a node that travels in parts."""
+"""The path element that introduces the parts of a large node."""
 ROOT_ENTRY: Final[Path] = (2**32 - 2,)
-"""The path of what stands above the root, if it travels in parts: the core's tables and the root's digest."""
+"""The pseudo path of the root entry (the core's tables and the root's digest), for sending it in parts."""
 PART_BYTES: Final = 1 << 18
 """The size of a part; the last one may be smaller."""
 PARTS_A_QUESTION: Final = 4
-"""So many parts are asked for at once: a mebibyte."""
+"""Number of parts requested at once: 1 MiB."""
 
 
 _LONGEST_PATH = 16
@@ -42,7 +42,7 @@ _headers = [struct.Struct(f">cB{length}I").pack for length in range(_LONGEST_PAT
 
 
 class NodeKind(Enum):
-    """What the bytes of a node are."""
+    """The type of a tree node, which its digest covers."""
 
     INNER = b"\x00"
     LEAF = b"\x01"
@@ -50,12 +50,12 @@ class NodeKind(Enum):
 
 _INNER: bytes = NodeKind.INNER.value
 _LEAF: bytes = NodeKind.LEAF.value
-"""At hand, because a checkpoint hashes each leaf that changed."""
+"""Cached for speed, because a checkpoint hashes every changed leaf."""
 
 
 def leaf_digest(path: Path, contents: bytes) -> bytes:
     """The digest of the leaf at *path*."""
-    # As `_digest` does, which would be one call more for each leaf that changed.
+    # `_digest` inlined, to save a call per changed leaf.
     return sha256(_headers[len(path)](_LEAF, len(path), *path) + contents).digest() if contents else EMPTY
 
 
@@ -65,7 +65,7 @@ def inner_digest(path: Path, children: bytes) -> bytes:
 
 
 def kind_of_node(path: Path, data: bytes, digest: bytes) -> NodeKind | None:
-    """What *data* is, if it is the node at *path* with this *digest*; None: it is not."""
+    """Verify *data* against the *digest* of the node at *path*. Return its kind, or None if it does not match."""
     if digest == EMPTY:
         return None if data else NodeKind.LEAF
     if _digest(_LEAF, path, data) == digest:
@@ -88,12 +88,12 @@ def parted_node_of(path: Path) -> Path | None:
 
 
 def part_of(data: bytes, number: int) -> bytes:
-    """One part of a node; none behind its end."""
+    """Return one part of a node, or no bytes if *number* is past the end."""
     return data[number * PART_BYTES : (number + 1) * PART_BYTES]
 
 
 def list_of_parts(path: Path, data: bytes) -> bytes:
-    """The digests of the parts of the node at *path*, one behind the other."""
+    """Return the concatenated digests of the parts of the node at *path*."""
     count = -(-len(data) // PART_BYTES)
     return b"".join(leaf_digest((*path, PARTS, number), part_of(data, number)) for number in range(count))
 
