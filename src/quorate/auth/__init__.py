@@ -1,1 +1,1 @@
-"""Who sent a message: keys, signatures and MACs."""
+"""Authentication: keys, signatures and MACs."""

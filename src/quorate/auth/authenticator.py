@@ -1,4 +1,5 @@
-"""Seals and opens frames. The cluster's settings say which messages are signed and which have MACs (architecture).
+"""Authenticates (seals) and verifies (opens) frames. Settings decide which are signed and which have MACs
+(architecture).
 
 A MAC is keyed BLAKE2b over the message's bytes. Its key belongs to one cluster, incarnation, configuration, sender and
 receiver, and the bytes name the message's type. So nothing can be replayed in another place. A signature covers the
@@ -59,29 +60,27 @@ if TYPE_CHECKING:
 MAC_BYTES: Final = 16
 _NO_MAC: Final = bytes(MAC_BYTES)
 _SIGNED: Final = b"\x01"
-"""Stands behind the signature of a request that might have MACs instead. So its authentication has a length that no
-vector of MACs has."""
+"""Suffix of a request's signature where MACs are the default. It gives a length that no vector of MACs has."""
 SIGNED_BYTES: Final = SIGNATURE_BYTES + len(_SIGNED)
-"""The authentication of such a request."""
+"""Length of a signature with that suffix."""
 KNOWN_CLIENTS_MAX: Final = 4096
-"""For so many clients the keys are kept ready. Beyond that the oldest are derived again."""
+"""Maximum number of clients whose derived keys are cached. The oldest are evicted."""
 SIGNED_DIGEST: Final = 2
 MACS_OF_DIGEST: Final = 3
 DIGEST_PREFIX: Final = 0xC1
-"""Stands before a digest that is authenticated. msgpack does not use this byte, so no message begins with it, and
-neither form passes for the other."""
+"""Prefix of an authenticated digest. msgpack never uses this byte, so a digest cannot be confused with a message."""
 DIRECT_BYTES_MAX: Final = 1024
 """Up to this size a client authenticates the bytes of a request. Its digest would save nothing."""
 VERIFIED_MAX: Final = 4096
-"""So many signatures of requests are remembered, as copies come from the client and from each backup."""
+"""Maximum number of cached signature checks. A request arrives from its client, and again from each backup."""
 
 Check = Callable[[Any, Envelope], bool]
 """Checks whether an envelope's authentication is that of the sender whom the message names."""
 Question = Inspect | FetchBackup | ForProofs
-"""What a client sends to one replica."""
+"""Messages that a client sends to a single replica."""
 _FROM_CLIENTS: Final = frozenset({Inspect, FetchBackup, Read, Await, Attest, FetchEvidence, Complaint})
 _TO_CLIENTS: Final = (Reply, ReadReply, BackupPieces)
-"""Those that name the client whom they are for."""
+"""Message types that name the client they are addressed to."""
 
 
 class WrongSessionKey(AuthenticationFailed):
@@ -108,7 +107,7 @@ class Scheme(Enum):
 
 
 def policy_of(configuration: ClusterConfiguration) -> dict[type, Scheme]:
-    """By type of message how it is authenticated under the cluster's settings."""
+    """Return the authentication scheme of each message type under the cluster's settings."""
     signs_requests = configuration.settings.request_authentication == "signature"
     signs_everything = configuration.settings.replica_authentication == "signature"
     voted = Scheme.SIGNATURE if signs_everything else Scheme.VECTOR
@@ -144,8 +143,11 @@ def policy_of(configuration: ClusterConfiguration) -> dict[type, Scheme]:
 
 
 def authentication_bytes(configuration: ClusterConfiguration) -> int:
-    """The longest authentication of a frame: a vector of MACs, or a signature. The byte that marks MACs of a digest is
-    not counted: limits that older versions share follow from this, and all of them have that byte to spare."""
+    """Return the maximum size of a frame's MAC vector or signature.
+
+    The `MACS_OF_DIGEST` marker is not counted: limits shared with older versions derive from this size, and all have a
+    byte to spare.
+    """
     return max(SIGNED_BYTES, MAC_BYTES * configuration.replica_count)
 
 
@@ -164,8 +166,7 @@ def _in_place_of_request(digest: bytes) -> bytes:
 
 
 class _Keys:
-    """The keys that one member shares with each other member. They are derived once. Those of clients are bounded in
-    number."""
+    """The MAC keys that one member shares with the others. Those for clients are kept in a bounded cache."""
 
     def __init__(self, key_pair: KeyPair, configuration: ClusterConfiguration) -> None:
         self.key_pair = key_pair
@@ -177,11 +178,11 @@ class _Keys:
         self.to_replicas = [b"" if key == own else self._derive(own, key, key) for key in self.replica_keys]
         self.from_replicas = [b"" if key == own else self._derive(key, own, key) for key in self.replica_keys]
         self._own_half: Half | None = None
-        """The session keys with replicas follow from this; None: from the long-term key."""
+        """The ephemeral key from which session keys with replicas are derived; None means the long-term key."""
         self._halves: dict[int, bytes] = {}
-        """By replica the public half of its present keys, if it has changed them."""
+        """The current public key share of each replica that has refreshed its keys."""
         self._half_for_clients: Half | None = None
-        """The keys of MACs to clients follow from this; None: from the long-term key."""
+        """The ephemeral key from which MAC keys to clients are derived; None means the long-term key."""
         self._client_verifiers: dict[bytes, PublicKey] = {}
         self._client_keys: dict[bytes, tuple[bytes, bytes]] = {}
 
@@ -189,14 +190,13 @@ class _Keys:
         return session_key(self.key_pair.agree(other), self.domain, sender, receiver)
 
     def refresh(self, half: Half) -> None:
-        """From now on the keys that are shared with replicas follow from *half*. The old ones are gone."""
+        """Replace the keys shared with all replicas by ones derived from *half*."""
         self._own_half = half
         for replica in range(len(self.replica_keys)):
             self._agree_anew(replica)
 
     def learn(self, replica: int, half: bytes) -> None:
-        """From now on the keys that are shared with this replica follow from its *half*. Raises
-        AuthenticationFailed."""
+        """Derive the keys shared with a replica from its new key share. Raises AuthenticationFailed."""
         before = self._halves.get(replica)
         self._halves[replica] = half
         try:
@@ -208,12 +208,12 @@ class _Keys:
             raise
 
     def greet_clients(self, half: Half) -> None:
-        """From now on the keys of MACs to clients follow from *half*."""
+        """Derive the MAC keys for messages to clients from *half* from now on."""
         self._half_for_clients = half
         self._client_keys.clear()
 
     def learn_as_client(self, replica: int, half: bytes | None) -> None:
-        """The client's part of `greet_clients`. Raises AuthenticationFailed."""
+        """On a client, derive the key for a replica's messages from its key share. Raises AuthenticationFailed."""
         own, other = self.key_pair.public_key, self.replica_keys[replica]
         secret = self.key_pair.agree(other) if half is None else self.key_pair.agree_half(half)
         self.from_replicas[replica] = session_key(secret, self.domain, other, own)
@@ -229,7 +229,7 @@ class _Keys:
         self.from_replicas[replica] = session_key(secret, self.domain, other, own)
 
     def client_verifier(self, public_key: bytes) -> PublicKey:
-        """What checks a client's signatures."""
+        """Return the cached verifier for a client's signatures."""
         known = self._client_verifiers.get(public_key)
         if known is None:
             known = self.key_pair.verifier(public_key)
@@ -238,7 +238,7 @@ class _Keys:
         return known
 
     def client_keys(self, public_key: bytes) -> tuple[bytes, bytes]:
-        """The key for what a client sends here, and the key for what is sent to it."""
+        """Return the incoming and outgoing MAC keys for a client."""
         known = self._client_keys.get(public_key)
         if known is None:
             own, mine = self.key_pair.public_key, self._half_for_clients or self.key_pair
@@ -276,30 +276,30 @@ class ReplicaAuthenticator:
             if kind is not Request
         }
         self._verified: set[bytes] = set()
-        """The digests of requests, each with an authentication whose signature holds."""
+        """Cache of valid request signatures, each stored as digest + authentication."""
 
     @property
     def keys_from_replicas(self) -> list[bytes]:
-        """The keys of the MACs of the other replicas, by their ids."""
+        """The MAC keys for incoming messages, by replica id."""
         return self._keys.from_replicas
 
     @property
     def keys_to_replicas(self) -> list[bytes]:
-        """The keys of the MACs to the other replicas, by their ids."""
+        """The MAC keys for outgoing messages, by replica id."""
         return self._keys.to_replicas
 
     def keys_of_client(self, client: bytes) -> tuple[bytes, bytes]:
-        """The keys of the MACs of what a client sends here, and of what it is sent."""
+        """Return the incoming and outgoing MAC keys for a client."""
         return self._keys.client_keys(client)
 
     @property
     def domain(self) -> bytes:
-        """What stands before a request that is signed."""
+        """The domain-separation prefix of request signatures."""
         return self._keys.request_domain
 
     @property
     def public_key(self) -> bytes:
-        """This replica's."""
+        """This replica's public key."""
         return self._keys.key_pair.public_key
 
     @property
@@ -308,7 +308,7 @@ class ReplicaAuthenticator:
         return self._policy[Request] is Scheme.VECTOR
 
     def seal(self, message: Message, attachments: tuple[bytes, ...] = (), receiver: int | None = None) -> bytes:
-        """The frame of an own message (see `core.ports.Authenticator`)."""
+        """Encode and authenticate a message from this replica (see `core.ports.Authenticator`)."""
         payload = encode(message)
         scheme = self._policy[type(message)]
         if scheme is Scheme.SIGNATURE or isinstance(message, Request):
@@ -329,12 +329,12 @@ class ReplicaAuthenticator:
         return encode_envelope(Envelope(payload, authentication, attachments))
 
     def seal_inspection(self, inspection: Inspection, client: bytes) -> bytes:
-        """The frame of an answer to INSPECT."""
+        """Encode and authenticate the response to a client's INSPECT."""
         payload = encode(inspection)
         return _seal_for_one(payload, self._keys.client_keys(client)[1])
 
     def open(self, frame: bytes, digest: bytes = b"") -> Opened:
-        """Check a frame (see `core.ports.Authenticator`)."""
+        """Decode a frame and verify its authentication (see `core.ports.Authenticator`)."""
         envelope = decode_envelope(frame)
         message = decode(envelope.payload)
         if type(message) is Request:
@@ -356,13 +356,12 @@ class ReplicaAuthenticator:
         return half.public
 
     def learn(self, replica: int, half: bytes) -> None:
-        """Take another replica's new half (see `core.ports.Authenticator`)."""
+        """Install another replica's new key share (see `core.ports.Authenticator`)."""
         self._keys.learn(replica, half)
 
     def greet_clients(self, secret: bytes) -> bytes:
-        """KEY-5: make the keys of MACs to clients from *secret*, 32 fresh random bytes, once in each life of the
-        replica. Returns the public half, which clients learn in the handshake. So keys that were stolen in an
-        earlier life deceive no client.
+        """KEY-5: derive the MAC keys to clients from *secret*, 32 fresh random bytes, once per start. Return the public
+        key share, which clients learn in the handshake. Keys stolen before a restart then deceive no client.
 
         The keys for what clients send stay the same: a client makes one vector of MACs for all replicas, also for
         those to which it has no link at that moment."""
@@ -484,7 +483,7 @@ class ClientAuthenticator:
         self.follow(configuration)
 
     def follow(self, configuration: ClusterConfiguration) -> None:
-        """Use the keys of this configuration from now on. A mailbox has to be made anew."""
+        """Switch to this configuration's keys. The caller must create a new mailbox."""
         self._keys = _Keys(self._key_pair, configuration)
         self._policy = policy_of(configuration)
         state_format = max(configuration.state_format, features.RECONFIGURATION if configuration.chain else 0)
@@ -494,8 +493,8 @@ class ClientAuthenticator:
         self._mailbox: Mailbox | None = None
 
     def learn(self, replica: int, half: bytes | None) -> None:
-        """From now on believe only MACs of this replica that follow from its *half* (KEY-5); None: from its long-term
-        key. Raises AuthenticationFailed, and keeps the old key, if that is not possible."""
+        """Accept only MACs derived from this key share of the replica (KEY-5), or from its long-term key if *half* is
+        None. Raises AuthenticationFailed, and keeps the old key, if the share is invalid."""
         self._keys.learn_as_client(replica, half)
         self._tell_mailbox(replica)
 
@@ -509,9 +508,11 @@ class ClientAuthenticator:
             self._mailbox.learn(replica, self._keys.from_replicas[replica])
 
     def mailbox(self, replies_needed: int, quorum: int, separate_bytes: int) -> Mailbox | None:
-        """The compiled part that sends requests and counts the replies. It learns the same keys. So many equal replies
-        are believed, or a quorum if some are tentative. Longer requests go to all replicas. None: there is none, or
-        replies are signed."""
+        """Create the native object that sends requests and counts replies, with the same keys as this one.
+
+        It accepts *replies_needed* matching replies, or *quorum* if some are tentative, and sends requests larger than
+        *separate_bytes* to all replicas. Return None without the native extension, or if replies are signed.
+        """
         if native.is_used and self._policy[Reply] is Scheme.SINGLE:
             from quorate_native import Mailbox
 
@@ -522,19 +523,18 @@ class ClientAuthenticator:
         return self._mailbox
 
     def seal(self, request: Request, is_signed: bool = False) -> bytes:
-        """The frame of a request, for all replicas. With *is_signed* it is signed even if the policy is MACs
+        """Encode and authenticate a request for all replicas. *is_signed* forces a signature instead of MACs
         (REQ-3)."""
         payload = encode(request)
         return encode_envelope(Envelope(payload, self.forms.authenticate(payload, is_signed)))
 
     def seal_question(self, question: Question, receiver: int) -> bytes:
-        """The frame of a message to one replica."""
+        """Encode and authenticate a message to one replica."""
         payload = encode(question)
         return encode_envelope(Envelope(payload, _mac(self._keys.to_replicas[receiver], payload)))
 
     def seal_read(self, read: Read | Await) -> bytes:
-        """The frame of a READ or an AWAIT, for all replicas. It always has MACs: a replica shows it to nobody, and only
-        answers this client."""
+        """Encode and authenticate a READ or AWAIT for all replicas. MACs always suffice, as it is never forwarded."""
         return _seal_for_all(encode(read), self._keys.to_replicas)
 
     def open(self, frame: bytes) -> Reply | ReadReply | Inspection | BackupPieces:
@@ -555,7 +555,7 @@ class ClientAuthenticator:
 
 
 def _seal_for_all(payload: bytes, keys: list[bytes], attachments: tuple[bytes, ...] = ()) -> bytes:
-    """The frame of a payload with a MAC for each key, without a call for each; none for the replica itself."""
+    """Build a frame with one MAC per key, and zeros for the sender's own. `_mac` is inlined for speed."""
     macs = [blake2b(payload, key=key, digest_size=MAC_BYTES).digest() if key else _NO_MAC for key in keys]
     return encode_envelope(Envelope(payload, b"".join(macs), attachments))
 

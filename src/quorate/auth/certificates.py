@@ -23,18 +23,18 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 CERTIFICATE_FILE: Final = "tls.pem"
-"""A member's certificate, with those that lead from it to an authority, and its private key."""
+"""A member's certificate chain and private key."""
 AUTHORITY_FILE: Final = "authority.pem"
-"""The authorities whose certificates are believed."""
+"""The certificates of the trusted authorities."""
 
 AUTHORITY_DAYS: Final = 3650
 MEMBER_DAYS: Final = 730
 _CLOCKS_DIFFER: Final = timedelta(days=1)
-"""Certificates begin so long ago, for machines whose clocks are behind."""
+"""How far certificates are backdated, for machines whose clocks are behind."""
 
 
 def tls_password(key_pair: KeyPair) -> bytes:
-    """The password of the private key in a member's `tls.pem`. So that key is as safe as the member's own."""
+    """Derive the password of the private key in `tls.pem` from the member's key, so that both are equally safe."""
     return key_pair.derive(b"the private key of a certificate").hex().encode()
 
 
@@ -58,8 +58,7 @@ class Authority:
         return _pem(self._certificate)
 
     def issue(self, name: str, host: str | None, key_pair: KeyPair | None, days: int = MEMBER_DAYS) -> str:
-        """The text of a member's `tls.pem`: a new key and its certificate. The key is encrypted for the member if its
-        *key_pair* is at hand."""
+        """Return the contents of a new `tls.pem`: a key and its certificate. With *key_pair*, the key is encrypted."""
         from cryptography import x509
         from cryptography.hazmat.primitives import serialization
         from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -172,18 +171,18 @@ def _pem(certificate: x509.Certificate) -> str:
 
 
 def write_certificate(folder: Path, authority: Authority, name: str, host: str | None, key_pair: KeyPair) -> None:
-    """Give a member a certificate, and the authority's as the only one that it believes."""
+    """Write a member's certificate, and make *authority* the only one that it trusts."""
     replace_file(folder / AUTHORITY_FILE, authority.pem, 0o644)
     renew_certificate(folder, authority, name, host, key_pair)
 
 
 def renew_certificate(folder: Path, authority: Authority, name: str, host: str | None, key_pair: KeyPair) -> None:
-    """Replace a member's certificate. Whom it believes stays as it is."""
+    """Replace a member's certificate, leaving its trusted authorities unchanged."""
     replace_file(folder / CERTIFICATE_FILE, authority.issue(name, host, key_pair), 0o600)
 
 
 def open_authority(folder: Path, seed: bytes) -> Authority:
-    """The authority whose private key is *seed*, with the certificate that the folder of that key holds."""
+    """Load the authority with the private key *seed* and the certificate in *folder*. Raises ConfigurationError."""
     path = folder / AUTHORITY_FILE
     try:
         return Authority(seed, _read(path))

@@ -19,7 +19,7 @@ from quorate.messages.protocol import FromReplica, NewConfiguration
 
 
 def follow(configuration: ClusterConfiguration, chain: Iterable[bytes]) -> ClusterConfiguration:
-    """MEMBER-7: the latest configuration that these transitions prove, from a known one on. Anybody may have sent them.
+    """MEMBER-7: verify untrusted transitions from a known configuration, and return the latest one that they prove.
 
     Each has to name the one before, and a quorum of that one has to have signed it. Nothing else may count, such as
     the recovery epochs that the reader knows: a replica that follows signs no more, so all have to judge alike."""
@@ -70,7 +70,7 @@ def must_leave(public_key: bytes, before: ClusterConfiguration, after: ClusterCo
 
 
 class Departure:
-    """What a replica that has left learns from its handshakes with the members of *configuration*."""
+    """Tracks when a removed replica may exit, from its handshakes with the members of *configuration*."""
 
     def __init__(self, configuration: ClusterConfiguration, state_format: int) -> None:
         self._configuration = configuration
@@ -80,13 +80,13 @@ class Departure:
         """The ids of the members that have the transition."""
 
     def on_answer(self, replica_id: int, is_proved: bool) -> None:
-        """A member says that it is in the configuration. Version 0.3 does not prove its key to a former member, so
-        a proof is required only with a state format that 0.3 cannot run."""
+        """Record a member's claim to be in the new configuration. Version 0.3 does not prove its key to a former
+        member, so a proof is required only with a state format that 0.3 cannot run."""
         if is_proved or not self._needs_proofs:
             self.informed.add(replica_id)
 
     def on_chain(self, chain: Iterable[bytes]) -> None:
-        """Somebody claims to be in a later configuration."""
+        """Check whether a received chain proves a still later configuration."""
         self._has_successor |= follow(self._configuration, chain).number > self._configuration.number
 
     @property

@@ -1,5 +1,4 @@
-"""Files and folders that are written as a whole, and that only their owner can read at any moment; and text files as
-people save them."""
+"""Atomic creation of files and folders with private permissions, and tolerant reading of hand-edited text files."""
 
 from __future__ import annotations
 
@@ -24,7 +23,7 @@ _UTF_16_MARKS: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
 def write_new(path: Path, text: str, mode: int) -> None:
-    """Make a file. It is on disk when this returns."""
+    """Create a file, which must not exist, and fsync it."""
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
     with open(descriptor, "w", encoding="utf-8") as file:
         os.fchmod(descriptor, mode)
@@ -34,8 +33,7 @@ def write_new(path: Path, text: str, mode: int) -> None:
 
 
 def replace_file(path: Path, text: str, mode: int) -> None:
-    """Replace a file, or make it. At every moment one of the two is there as a whole. The new one is on disk when this
-    returns."""
+    """Create or replace a file atomically and durably."""
     replacement = path.with_name(f"{path.name}.new")
     replacement.unlink(missing_ok=True)
     write_new(replacement, text, mode)
@@ -47,8 +45,8 @@ def replace_file(path: Path, text: str, mode: int) -> None:
 
 
 def read_text(path: Path, remedy: str) -> str:
-    """The text of a file, without the byte-order mark that some editors write. Raises OSError; and
-    ConfigurationError with the *remedy* if it is no text."""
+    """Read a UTF-8 file, dropping any byte-order mark. Raises OSError, or ConfigurationError with *remedy* if it is not
+    text."""
     content = path.read_bytes()
     start = content[:2]
     if start in _UTF_16_MARKS or start.count(0) == 1:  # in UTF-16 each Latin letter has one zero byte
@@ -62,23 +60,22 @@ def read_text(path: Path, remedy: str) -> str:
 
 
 def is_empty(folder: Path) -> bool:
-    """Whether a folder has nothing in it but what a new disk has."""
+    """Whether a folder is empty, apart from `lost+found`."""
     return all(path.name == LOST_AND_FOUND for path in folder.iterdir())
 
 
 def is_free(path: Path) -> bool:
-    """Whether `new_folder` can make *path*: nothing has that name, or an empty folder has it."""
+    """Whether `new_folder` can create *path*: it does not exist, or is an empty folder."""
     return not path.is_symlink() and (not path.exists() or (path.is_dir() and is_empty(path)))
 
 
 @contextmanager
 def new_folder(path: Path, last: str) -> Iterator[Path]:
-    """A temporary folder to fill. At the end of the block its contents are in *path*. If the block fails, nothing is
-    left.
+    """Yield a temporary folder, and move its contents to *path* when the block succeeds. On failure nothing is left.
 
-    An empty folder that is there already is filled, and not replaced. It may be a mounted disk, which cannot be
-    renamed, or the only place where this user may write. Then the contents come piece by piece, and *last* comes
-    last: programs look for it, and find no cluster before."""
+    An existing empty folder is filled, not replaced: it may be a mount point, or the only place that this user may
+    write to. Entries then move one by one, and the one named *last* moves last, as programs recognise a cluster by it.
+    """
     exists = path.is_dir()
     place = path if exists else path.absolute().parent
     place.mkdir(parents=True, exist_ok=True)
@@ -98,7 +95,7 @@ def _move_content(temporary: Path, path: Path, last: str) -> None:
     """Move the contents of *temporary*, which is in *path*, one level up. If that fails, *path* is as before."""
     if any(other.name not in (temporary.name, LOST_AND_FOUND) for other in path.iterdir()):
         raise OSError(errno.ENOTEMPTY, os.strerror(errno.ENOTEMPTY))
-    with suppress(OSError):  # the folder may be somebody else's; the members' folders in it are closed themselves
+    with suppress(OSError):  # another user may own it; the members' folders in it are private anyway
         path.chmod(0o700)
     moved: list[Path] = []
     try:

@@ -13,12 +13,12 @@ _NO_INCARNATION: Final = "0" * 32
 
 
 def public_part(configuration: ClusterConfiguration) -> ClusterConfiguration:
-    """What a backup's file says of its cluster. Not the clients: whom it lets in stands in the access table."""
+    """Return the configuration without its clients, as a backup stores it. The clients are in the access table."""
     return msgspec.structs.replace(configuration, clients=())
 
 
 def fingerprint(configuration: ClusterConfiguration) -> str:
-    """What names a cluster, its keys and its settings in one line that can be written down; the incarnation apart."""
+    """Return a hex digest of a cluster's identity, replicas and settings. It does not depend on the incarnation."""
     part = msgspec.structs.replace(public_part(configuration), incarnation=_NO_INCARNATION, restored=False)
     transition = configuration.transition
     begun = b"" if transition is None else transition.digest()  # members may have other signatures of it

@@ -52,7 +52,8 @@ class _EncryptedKey(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def new_salt() -> bytes:
-    """A salt. Keys of one cluster with the same passphrase may share it. Then one derivation opens them all."""
+    """Generate a salt. A cluster's keys with the same passphrase may share it, so that one derivation opens them
+    all."""
     return os.urandom(nacl.pwhash.argon2id.SALTBYTES)
 
 
@@ -66,7 +67,7 @@ def render_key(seed: bytes, passphrase: str | None, salt: bytes) -> str:
 
 
 def read_seed(path: Path, passphrase_of: PassphraseSource | None = None) -> bytes:
-    """The seed in a key file. Without a source, the environment is asked for a passphrase."""
+    """Read the seed from a key file. The passphrase, if needed, comes from *passphrase_of* or else the environment."""
     text = _read_text(path)
     refuse_open_file(path)
     if not _is_encrypted(text):
@@ -100,7 +101,7 @@ def is_encrypted(path: Path) -> bool:
 
 
 def refuse_open_file(path: Path) -> None:
-    """Refuse a file with a secret if its group or everybody may open it."""
+    """Raise ConfigurationError if a secret file is accessible to its group or to others."""
     try:
         mode = path.stat().st_mode
     except OSError as error:
@@ -116,7 +117,7 @@ def given_passphrase() -> str | None:
 
 
 def passphrase_of_environment(path: Path) -> str:
-    """The passphrase that the environment names, for the key file of *path*."""
+    """Return the passphrase for *path* from the environment. Raises ConfigurationError if there is none."""
     passphrase = given_passphrase()
     if passphrase is not None:
         return passphrase
@@ -127,7 +128,7 @@ def passphrase_of_environment(path: Path) -> str:
 
 
 def read_passphrase(path: Path) -> str:
-    """The passphrase in a file, without the end of the line."""
+    """Read a passphrase from a file, without the trailing newline."""
     try:
         passphrase = path.read_text(encoding="utf-8").rstrip("\r\n")
         refuse_open_file(path)
@@ -177,8 +178,7 @@ def _checked(seed: bytes) -> bytes:
 
 @lru_cache(maxsize=4)
 def _derive(passphrase: str, salt: bytes, operations: int, memory_bytes: int) -> bytes:
-    """The key that opens the file. It is kept for a few salts, as it is slow to derive and a command reads several
-    key files."""
+    """Derive the encryption key from a passphrase. Cached, as it is slow and a command reads several key files."""
     return nacl.pwhash.argon2id.kdf(
         nacl.secret.SecretBox.KEY_SIZE, passphrase.encode(), salt, opslimit=operations, memlimit=memory_bytes
     )

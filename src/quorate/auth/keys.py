@@ -1,4 +1,4 @@
-"""Key pairs, and what follows from them. One Ed25519 pair names a member. Its X25519 form is used for session keys."""
+"""Key pairs and key derivation. An Ed25519 pair identifies a member, and its X25519 form yields session keys."""
 
 from __future__ import annotations
 
@@ -34,11 +34,11 @@ class KeyPair:
         return f"KeyPair({self.public_key.hex()[:8]}…)"
 
     def sign(self, data: bytes) -> bytes:
-        """The Ed25519 signature of *data*, 64 bytes. Equal data has an equal signature."""
+        """Return the deterministic 64-byte Ed25519 signature of *data*."""
         return self._signing_key.sign(data).signature
 
     def derive(self, purpose: bytes) -> bytes:
-        """A secret of this member for one purpose, 32 bytes. Nobody can compute the key from it."""
+        """Derive a 32-byte secret for one purpose. It does not reveal the private key."""
         return blake2b(purpose, key=bytes(self._signing_key), digest_size=32, person=b"quorate derived").digest()
 
     def agree(self, public_key: bytes) -> bytes:
@@ -46,16 +46,16 @@ class KeyPair:
         return _agree(self._exchange_key, exchange_form(public_key))
 
     def agree_half(self, half: bytes) -> bytes:
-        """The 32-byte secret that is shared with whoever made the public half *half*."""
+        """Return the 32-byte secret shared with the owner of the X25519 key share *half*."""
         return _agree(self._exchange_key, half)
 
     def verifier(self, public_key: bytes) -> PublicKey:
-        """What checks the signatures of another member."""
+        """Return a verifier for another member's signatures."""
         return PublicKey(public_key)
 
 
 class Half:
-    """An X25519 secret for a limited time. Session keys follow from it until the next one."""
+    """An ephemeral X25519 key, from which session keys are derived. Its public key share is called a *half*."""
 
     def __init__(self, secret: bytes) -> None:
         self._secret = secret
@@ -69,7 +69,7 @@ class Half:
         return _agree(self._secret, exchange_form(public_key))
 
     def agree_half(self, half: bytes) -> bytes:
-        """The 32-byte secret shared with whoever drew the public half *half*."""
+        """Return the 32-byte secret shared with the owner of the X25519 key share *half*."""
         return _agree(self._secret, half)
 
 

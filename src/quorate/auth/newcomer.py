@@ -23,21 +23,22 @@ from quorate.messages.protocol import (
 
 
 class NewcomerAuthenticator(ReplicaAuthenticator):
-    """Satisfies `core.ports.Authenticator`."""
+    """A `core.ports.Authenticator` that translates a newcomer's state transfer to and from backup messages."""
 
     def __init__(self, key_pair: KeyPair, configuration: ClusterConfiguration) -> None:
         super().__init__(configuration.replica_count, key_pair, configuration)
         self._as_client = ClientAuthenticator(key_pair, configuration)
 
     def seal(self, message: Message, attachments: tuple[bytes, ...] = (), receiver: int | None = None) -> bytes:
-        """Nodes that have no room in the question are asked for again, as are all that an answer lacks."""
+        """Seal a message, sending FETCH as FETCH-BACKUP. Paths that do not fit are dropped, and requested later."""
         if not isinstance(message, FetchState) or receiver is None:
             return super().seal(message, attachments, receiver)
         question = FetchBackup(self.public_key, 0, message.sequence_number, message.paths[:BACKUP_PATHS_MAX])
         return self._as_client.seal_question(question, receiver)
 
     def open(self, frame: bytes, digest: bytes = b"") -> Opened:
-        """The MAC of an answer is not checked: signatures and digests prove all that is in it."""
+        """Open a frame, turning BACKUP-PIECES into `StatePieces`. Its MAC is not checked, as signatures and digests
+        prove all its contents."""
         envelope = decode_envelope(frame)
         message = decode(envelope.payload)
         if not isinstance(message, BackupPieces):
@@ -47,7 +48,7 @@ class NewcomerAuthenticator(ReplicaAuthenticator):
         return Opened(StatePieces(message.sequence_number, message.paths, message.replica), envelope, frame)
 
     def learn(self, replica: int, half: bytes) -> None:
-        """It shares no session keys with replicas."""
+        """Do nothing: a newcomer shares no session keys with replicas."""
 
 
 def authenticator_of(key_pair: KeyPair, configuration: ClusterConfiguration) -> ReplicaAuthenticator:
