@@ -1,4 +1,4 @@
-"""The addresses that a host's name stands for."""
+"""Host name resolution, with a fallback to the last known addresses."""
 
 from __future__ import annotations
 
@@ -14,14 +14,16 @@ from typing import Final
 Addresses = list[tuple[str, int]]
 
 KNOWN_SECONDS: Final = 0.5
-"""The time limit of a lookup whose name is known. After it, the addresses of the last lookup are used."""
+"""Lookup timeout for a name that was resolved before. After it, the cached addresses are used."""
 _NAMES_MAX: Final = 1024
 
 
 class HostName:
-    """What is known of one host. Its name server may be in the site that has failed, so a lookup may take half a
-    minute. There is one at a time, in a thread of its own: the event loop has only a few, and waits for them at its
-    end. Any event loop may use it."""
+    """A caching resolver for one host name, usable from any event loop.
+
+    The name server may be in a failed site, so a lookup can take half a minute. Lookups run one at a time in a
+    dedicated thread, because the event loop has few threads and waits for them at shutdown.
+    """
 
     def __init__(self, host: str) -> None:
         self._host = host
@@ -31,11 +33,11 @@ class HostName:
         self._overdue_at = 0.0
         self._known: list[str] = []
         self.reached: Final[dict[int, tuple[str, int] | None]] = {}
-        """By port, the address of the last link."""
+        """The last address that was connected to successfully, by port."""
 
     @property
     def is_unanswered(self) -> bool:
-        """Whether a lookup takes long, and there is no earlier one to go by."""
+        """Whether a lookup is overdue, and no addresses are cached."""
         return self._is_looking_up and not self._known and monotonic() > self._overdue_at
 
     @property
@@ -43,8 +45,8 @@ class HostName:
         return self._thread.is_alive() and not self._lookup.done()  # a forked process has lost the thread
 
     async def addresses(self) -> list[str]:
-        """The present ones, or else the last. The handshake tells whether the member is still there. If the caller is
-        cancelled, the lookup goes on for the next."""
+        """Resolve the name, falling back to the cached addresses; the handshake detects a stale one. If the caller is
+        cancelled, the lookup continues for the next."""
         with suppress(OSError):
             return _resolve(self._host, socket.AI_NUMERICHOST)
         if not self._is_looking_up:
@@ -83,7 +85,7 @@ def host_name(host: str) -> HostName:
 
 
 async def addresses_of(host: str, port: int) -> Addresses:
-    """Where to connect to reach *host*, the best address first. For example, `localhost` is `::1` and `127.0.0.1`."""
+    """Resolve *host* to (address, port) pairs, best first. For example, `localhost` gives `::1` and `127.0.0.1`."""
     return [(address, port) for address in await host_name(host).addresses()]
 
 

@@ -1,4 +1,4 @@
-"""The one timer of a replica or a client in an event loop."""
+"""The single event loop timer of a replica or client."""
 
 from __future__ import annotations
 
@@ -8,19 +8,18 @@ from collections.abc import Callable
 from typing import Final
 
 MICROSECONDS: Final = 1_000_000
-"""In a second."""
+"""Microseconds per second."""
 _TICK_SECONDS: Final = 0.001
-"""The event loop's timers are no more exact than this. Waking up earlier than a deadline would only mean to wake up
-twice."""
+"""Resolution of the event loop's timers. It is added to each delay, as firing early would mean waking twice."""
 
 
 def microseconds_now() -> int:
-    """By the monotonic clock."""
+    """Return the monotonic clock in microseconds."""
     return time.monotonic_ns() // 1000
 
 
 class Alarm:
-    """One timer of the event loop. It is set anew only if it has to ring earlier, as ringing too early does no harm."""
+    """A timer that calls *ring*. It is rescheduled only for an earlier deadline, as firing early is harmless."""
 
     def __init__(self, ring: Callable[[], None], now: Callable[[], int] = microseconds_now) -> None:
         self._ring = ring
@@ -30,11 +29,11 @@ class Alarm:
 
     @property
     def deadline(self) -> int | None:
-        """When it will ring at the latest."""
+        """The scheduled deadline, or None."""
         return self._deadline
 
     def set(self, deadline: int | None) -> None:
-        """Ring at *deadline* at the latest, in microseconds of `now`. None changes nothing."""
+        """Fire no later than *deadline*, in microseconds of `now`. None changes nothing."""
         if deadline is None or (self._deadline is not None and self._deadline <= deadline):
             return
         self.stop()
@@ -43,7 +42,7 @@ class Alarm:
         self._handle = asyncio.get_running_loop().call_later(delay + _TICK_SECONDS, self._expire)
 
     def stop(self) -> None:
-        """Do not ring."""
+        """Cancel the timer."""
         if self._handle is not None:
             self._handle.cancel()
         self._handle = self._deadline = None

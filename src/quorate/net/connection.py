@@ -23,25 +23,25 @@ CLOSED_HERE: Final = "closed here"
 CLOSED_THERE: Final = "closed by the other side"
 FRAME_TOO_LARGE: Final = "frame too large"
 _CLOSE_SECONDS: Final = 1.0
-"""When a link is closed, queued frames have so long to leave."""
+"""Time allowed for flushing queued frames when a link is closed."""
 _LARGE_BYTES: Final = 8 << 10
-"""A frame counts as large while so many of its bytes have come, or wait to leave."""
+"""Minimum number of partly received or unsent bytes for which `Link.progress` reports a large frame."""
 _LATELY_MILLISECONDS: Final = 3000
 _WRITE_BUFFER_BYTES: Final = 256 << 10
 """Above this many bytes, frames wait in the link's own queue, where they are counted, and not in the transport's."""
 
 
 class LinkHandler(Protocol):
-    """Uses a link. The calls come from the event loop's thread. An exception out of one closes the link."""
+    """Callbacks for a link's events. They run in the event loop's thread, and an exception closes the link."""
 
     def link_opened(self, link: Link) -> None:
-        """The peer has proved who it is. Frames may be sent."""
+        """Called once the peer is authenticated and frames may be sent."""
 
     def frames_received(self, link: Link, frames: list[bytes]) -> None:
-        """One read has completed these frames, in order."""
+        """Called with the frames that one read has completed, in order."""
 
     def link_closed(self, link: Link, reason: str) -> None:
-        """The link is closed. This is called once for each link that opened."""
+        """Called once when an opened link has closed."""
 
 
 class FrameBytesMax(NamedTuple):
@@ -53,7 +53,7 @@ class FrameBytesMax(NamedTuple):
 
 @dataclass
 class LinkCounters:
-    """What went over a link."""
+    """Traffic counters of a link."""
 
     frames_in: int = 0
     frames_out: int = 0
@@ -62,7 +62,7 @@ class LinkCounters:
     dropped: int = 0
     """Frames that were not queued, as the queue was full or the link closed."""
     refused: int = 0
-    """Frames above the limit that should have been sent. The sender has a defect."""
+    """Outgoing frames rejected for exceeding the size limit, which indicates a bug in the sender."""
 
 
 class _Outbox:
@@ -112,7 +112,7 @@ class _Outbox:
             self._transport.write(b"".join(frames))
 
     def discard(self) -> None:
-        """The connection is gone. Forget what was queued."""
+        """Drop the queued frames after the connection is lost."""
         if self._handle is not None:
             self._handle.cancel()
         self._counters.dropped += len(self._frames) // 2
@@ -143,34 +143,34 @@ class Link:
 
     @property
     def counters(self) -> LinkCounters:
-        """What went over the link so far."""
+        """The link's traffic counters."""
         raise NotImplementedError
 
     @property
     def unsent_bytes(self) -> int:
-        """The bytes that wait to be written."""
+        """Number of bytes waiting to be written."""
         raise NotImplementedError
 
     @property
     def pending_bytes(self) -> int:
-        """How many bytes have come of a frame that is not complete yet."""
+        """Number of bytes received of an incomplete frame."""
         return 0
 
     @property
     def progress(self) -> int:
-        """0 unless the link is in the middle of a large frame, in either direction. Then it changes as bytes move."""
+        """A value that changes while a large frame is moving in either direction, and is 0 if there is none."""
         tcp = tcp_info_of(self._open_descriptor)
         arrived = self.counters.bytes_in if self.pending_bytes >= _LARGE_BYTES else 0
         return arrived + (tcp.bytes_acked if tcp.notsent_bytes >= _LARGE_BYTES else 0)
 
     @property
     def bytes_received(self) -> int:
-        """How many have come since it opened, also those of a frame that is not complete yet."""
+        """Total bytes received, including those of an incomplete frame."""
         return self.counters.bytes_in
 
     @property
     def brings_bytes(self) -> bool:
-        """Whether any have come in the last seconds; False if that is not known."""
+        """Whether data has arrived in the last three seconds; False if that is not known."""
         return tcp_info_of(self._open_descriptor).last_data_recv < _LATELY_MILLISECONDS
 
     @property
@@ -180,12 +180,12 @@ class Link:
 
     @property
     def _open_descriptor(self) -> int:
-        """That of its socket, or -1."""
+        """The socket's file descriptor, or -1."""
         return -1
 
     @property
     def is_closing(self) -> bool:
-        """Whether nothing can be sent any more."""
+        """Whether the link is closing or closed, and so drops frames."""
         return self._close_reason is not None
 
     def send(self, frame: bytes, at_once: bool = False) -> bool:
@@ -194,7 +194,7 @@ class Link:
         raise NotImplementedError
 
     def note(self, takes_part: bool) -> None:
-        """Its client has asked how this replica is, or for something else."""
+        """Record whether the client on this link sent a request (*takes_part*) or only a status query."""
 
     def close(self, reason: str = CLOSED_HERE) -> None:
         """Write what is queued, then close. The handler is told when the connection is gone."""
@@ -210,16 +210,16 @@ class Link:
             self._cut()
 
     def let_go(self) -> None:
-        """Close the copy of the connection in a process that was forked, without telling the other side. Otherwise
-        the connection would stay open when the parent process ends it."""
+        """Close a forked child's copy of the socket, without notifying the peer. Otherwise the connection would stay
+        open after the parent closes it."""
         raise NotImplementedError
 
     def data_received(self, data: bytes) -> None:
-        """These bytes have come."""
+        """Process received bytes."""
         raise NotImplementedError
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The connection is gone. Only the first call counts."""
+        """Clean up after the connection has ended, and notify the handler. Later calls do nothing."""
         if self._is_gone:
             return
         self._is_gone = True
@@ -247,12 +247,12 @@ class Link:
         raise NotImplementedError
 
     def _forget(self) -> None:
-        """The connection is gone, and needs nothing any more."""
+        """Release the resources of a closed connection."""
         raise NotImplementedError
 
 
 class StreamLink(Link, asyncio.Protocol):
-    """A link on a transport of the event loop, for those that the compiled parts do not take."""
+    """A link on an asyncio transport, used where the native extension does not take over the socket."""
 
     def __init__(
         self,
@@ -275,17 +275,17 @@ class StreamLink(Link, asyncio.Protocol):
 
     @property
     def counters(self) -> LinkCounters:
-        """What went over the link so far."""
+        """The link's traffic counters."""
         return self._counters
 
     @property
     def unsent_bytes(self) -> int:
-        """The bytes that wait to be written."""
+        """Number of bytes waiting to be written."""
         return len(self._outbox) + self._transport.get_write_buffer_size()
 
     @property
     def pending_bytes(self) -> int:
-        """How many bytes have come of a frame that is not complete yet."""
+        """Number of bytes received of an incomplete frame."""
         return self._buffer.pending_bytes
 
     @property
@@ -304,7 +304,7 @@ class StreamLink(Link, asyncio.Protocol):
         return True
 
     def let_go(self) -> None:
-        """Close the copy of the connection in a process that was forked."""
+        """Close a forked child's copy of the socket."""
         with suppress(OSError):
             os.close(self._transport.get_extra_info("socket").fileno())
 
@@ -340,11 +340,11 @@ class StreamLink(Link, asyncio.Protocol):
             self._handler.frames_received(self, frames)
 
     def pause_writing(self) -> None:
-        """The transport's buffer is full."""
+        """Hold frames in the link's queue while the transport's buffer is full."""
         self._outbox.is_paused = True
 
     def resume_writing(self) -> None:
-        """It has room again."""
+        """Flush the queue, now that the transport's buffer has drained."""
         self._outbox.is_paused = False
         if self._close_reason is None:
             self._outbox.flush()
@@ -362,7 +362,7 @@ class _Reading:
         self._handle: asyncio.TimerHandle | None = None
 
     def charge(self, size: int, frames: int) -> None:
-        """So much came in."""
+        """Account for received data, and pause reading if it exceeds the rate limit."""
         delay = self._meter.charge(size, frames, self._loop.time())
         if delay > 0 and self._handle is None:
             self._transport.pause_reading()
@@ -373,7 +373,7 @@ class _Reading:
         self._transport.resume_reading()
 
     def stop(self) -> None:
-        """The link closes."""
+        """Cancel the timer that would resume reading."""
         if self._handle is not None:
             self._handle.cancel()
             self._handle = None

@@ -1,4 +1,4 @@
-"""Frames on a stream of bytes, and the size of the largest legal one. Pure.
+"""Length-prefixed framing, and upper bounds on frame sizes. Pure.
 
 Before each frame stands its length in four big-endian bytes. No memory is allocated because of an announced length.
 A buffer holds at most what has come of one frame, and never more than the limit.
@@ -20,7 +20,7 @@ from quorate.messages.reads import READ_BYTES_MAX, READ_OPERATIONS_MAX
 _PREFIX: Final = Struct(">I")
 PREFIX_BYTES: Final = _PREFIX.size
 FRAME_BYTES_LIMIT: Final = 1 << 30
-"""No cluster may need a larger frame. So a peer can make a replica buffer only so much."""
+"""Hard limit on any cluster's frame size. It bounds what a peer can make a replica buffer."""
 
 
 class FrameTooLarge(QuorateError):
@@ -33,7 +33,7 @@ class FrameTooLarge(QuorateError):
 
 
 def frame(payload: bytes) -> bytes:
-    """*payload* as it travels: its length, then its bytes."""
+    """Prefix *payload* with its length."""
     return _PREFIX.pack(len(payload)) + payload
 
 
@@ -53,8 +53,10 @@ class FrameBuffer:
         return len(self._partial)
 
     def feed(self, data: bytes) -> list[bytes]:
-        """The frames that *data* completes. Raises FrameTooLarge, then and at every later call. Frames that the same
-        *data* completed before are lost then."""
+        """Consume *data*, and return the frames that it completes.
+
+        Raises FrameTooLarge, also on every later call. Earlier frames in the same *data* are then lost.
+        """
         frames: list[bytes] = []
         end = len(data)
         position = self._complete_partial(data, frames) if self._partial else 0
@@ -157,23 +159,23 @@ def _reply_bytes(configuration: ClusterConfiguration) -> int:
 
 
 def _read_reply_bytes(configuration: ClusterConfiguration) -> int:
-    """The frame of a READ-REPLY: beside each result stands a number."""
+    """The size of a READ-REPLY, in which each result has a sequence number."""
     answers = READ_BYTES_MAX + READ_OPERATIONS_MAX * (2 * _HEADER + _INTEGER)
     return _envelope_bytes(configuration, _FIXED + _HEADER + answers)
 
 
 def _inspection_bytes(configuration: ClusterConfiguration) -> int:
-    """The frame of an INSPECTION, whose report has at most a mebibyte."""
+    """The size of an INSPECTION, whose report has at most 1 MiB."""
     return _envelope_bytes(configuration, _FIXED + _HEADER + (1 << 20))
 
 
 def _backup_pieces_bytes(configuration: ClusterConfiguration) -> int:
-    """The frame of BACKUP-PIECES: a mebibyte of nodes, unless a single one is larger, and their paths."""
+    """The size of BACKUP-PIECES: 1 MiB of nodes, unless a single one is larger, and their paths."""
     return _fetch_backup_bytes(configuration) + BACKUP_PATHS_MAX * _HEADER + (1 << 20)
 
 
 def _fetch_backup_bytes(configuration: ClusterConfiguration) -> int:
-    """The frame of a FETCH-BACKUP: its paths have up to 16 elements, of five bytes each."""
+    """The size of a FETCH-BACKUP, whose paths have up to 16 elements of five bytes each."""
     return _envelope_bytes(configuration, _FIXED + _HEADER + BACKUP_PATHS_MAX * (_HEADER + 16 * 5))
 
 

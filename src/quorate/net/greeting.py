@@ -48,8 +48,8 @@ class Greeting(asyncio.Protocol):
         only_asks: bool = False,
         over_limit: OverLimit | None = None,
     ) -> None:
-        """With *only_asks* it hears the other's HELLO first, and says its own only to the expected key, or if one
-        side lacks the chain. Who asks may be no member, and would be logged as a stranger."""
+        """With *only_asks*, probe the peer: wait for its HELLO, and send ours only to the expected key or if one side
+        lacks the chain. The prober may not be a member, and would be logged as a stranger."""
         self._expected = expected_public_key
         self._number = identity.number
         self._owes_hello = only_asks
@@ -66,11 +66,11 @@ class Greeting(asyncio.Protocol):
 
     @property
     def hello(self) -> Hello | None:
-        """What the other side has said of itself."""
+        """The peer's unverified HELLO, once it has been received."""
         return self._handshake.heard
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Say HELLO."""
+        """Configure the socket, start the handshake timeout, and send HELLO unless this is a probe."""
         if self._is_over:
             cast(asyncio.Transport, transport).abort()
             return
@@ -122,7 +122,7 @@ class Greeting(asyncio.Protocol):
                 transport.write(self._handshake.hello)
 
     def close(self) -> None:
-        """Give up the handshake. Nobody is called."""
+        """Abort the handshake, without invoking a callback."""
         if not self._is_over:
             self._end()
             if self._transport is not None:
@@ -143,7 +143,7 @@ class Greeting(asyncio.Protocol):
         self._on_refused(self, error.reason)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The other side gave up, or the layer below says why there is no handshake."""
+        """Report an unfinished handshake as refused, with the TLS layer's reason if it gave one."""
         if not self._is_over:
             self._end()
             self._on_refused(self, exc.reason if isinstance(exc, HandshakeRefused) else CLOSED)

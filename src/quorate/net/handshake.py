@@ -53,19 +53,19 @@ HELLO_BYTES: Final = _NONCE_AT + NONCE_BYTES
 _PROOF: Final = b"P"
 _REFUSAL: Final = b"R"
 TLS_HANDSHAKE: Final = b"\x16"
-"""The first byte of somebody who speaks TLS."""
+"""The first byte of a TLS handshake."""
 HALF_BYTES: Final = 32
 NO_HALF: Final = bytes(HALF_BYTES)
-"""The session keys follow from the long-term key."""
+"""Sent in place of a key share if session keys are derived from the long-term key."""
 FOLLOWS_CHANGES: Final = (1).to_bytes(HALF_BYTES)
 """What a client sends in place of a half if it can follow the chain of configurations."""
 PROOF_BYTES: Final = 1 + HALF_BYTES + SIGNATURE_BYTES
 PROOF_BYTES_1: Final = 1 + 32
-"""The same in version 1."""
+"""Size of a PROOF in version 1."""
 _SIGNED: Final = b"quorate link proof"
 REFUSAL_BYTES: Final = 2
 _COMMON_BYTES: Final = 16
-"""So much of the digest in a HELLO is equal in all configurations."""
+"""Length of the prefix of a HELLO's digest that is the same in all configurations."""
 _NUMBER_BYTES: Final = 4
 _CHAIN_AT: Final = REFUSAL_BYTES + _NUMBER_BYTES
 
@@ -99,7 +99,7 @@ class Refusal(IntEnum):
 
     @property
     def text(self) -> str:
-        """For logs, counters and errors."""
+        """A description, for logs, counters and errors."""
         return _TEXTS[self]
 
 
@@ -139,7 +139,7 @@ _BETWEEN: Final = "or its TLS ends at somebody who stands between"
 
 
 class HandshakeRefused(QuorateError):
-    """The other side is not who it has to be, or says so of this side."""
+    """The handshake was refused, by this side or (`is_theirs`) by the peer."""
 
     def __init__(
         self, refusal: Refusal, is_theirs: bool = False, detail: str = "", chain: bytes = b"", code: Code | None = None
@@ -150,30 +150,30 @@ class HandshakeRefused(QuorateError):
         self.refusal = refusal
         self.is_theirs = is_theirs
         self.answer = b"" if is_theirs else refusal_bytes(refusal) + chain
-        """What the other side is told."""
+        """The bytes to send to the peer before closing."""
 
 
 class Hello(NamedTuple):
-    """What the other side says of itself. It has not proved that yet."""
+    """The identity that a peer claims in its HELLO, not yet verified."""
 
     public_key: bytes
     number: int
-    """Of its configuration."""
+    """The peer's configuration number."""
 
 
 class Peer(NamedTuple):
-    """Who is at the other end of a link, as its handshake has proved."""
+    """The authenticated identity of the other end of a link."""
 
     public_key: bytes
     replica_id: int | None
-    """None: a client."""
+    """None for a client."""
     name: str
     half: bytes = NO_HALF
-    """The session keys with clients follow from this."""
+    """A replica's key share, from which its session keys with clients are derived."""
 
 
 class Identity:
-    """Who this side is, and who may be at the other end."""
+    """A member's key and configuration, and the peers that it accepts in a handshake."""
 
     def __init__(
         self,
@@ -183,9 +183,9 @@ class Identity:
         half: bytes = NO_HALF,
         on_chain: Callable[[tuple[bytes, ...]], object] = lambda chain: None,
     ) -> None:
-        """`name_of_client` returns the name of a client, if this key may use the cluster at this moment. Without it,
-        these are the clients in the configuration. `half` is a replica's own, for clients
-        (`ReplicaAuthenticator.greet_clients`). `on_chain` gets what anybody says of later configurations."""
+        """`name_of_client` maps a currently authorised key to its name, and others to None; by default the
+        configuration's clients are authorised. `half` is a replica's key share for clients
+        (`ReplicaAuthenticator.greet_clients`). `on_chain` is called with unverified chains of later configurations."""
         self.configuration: Final = configuration
         self.public_key: Final = key_pair.public_key
         self.number: Final = configuration.number
@@ -204,7 +204,7 @@ class Identity:
         return f"Identity({self.public_key.hex()[:8]}…)"
 
     def number_in(self, domain_digest: bytes) -> int | None:
-        """The configuration that the digest in a HELLO names. None: it is of another cluster or incarnation."""
+        """Return the configuration number in a HELLO's digest, or None for another cluster or incarnation."""
         if domain_digest == self._first_digest:
             return 0
         number = int.from_bytes(domain_digest[_COMMON_BYTES : _COMMON_BYTES + _NUMBER_BYTES])
@@ -213,7 +213,7 @@ class Identity:
         return number if is_common and number and is_possible else None
 
     def chain_after(self, number: int) -> bytes:
-        """What follows MOVED: the transitions after this configuration, as far as they are known."""
+        """Encode the known transitions after configuration *number*, as the payload of a MOVED refusal."""
         chain = encode_members(self.configuration.chain[number - self.number :])
         return len(chain).to_bytes(_NUMBER_BYTES) + chain
 
@@ -232,7 +232,7 @@ class Identity:
         return {key: Peer(key, None, "former replica") for key in keys}
 
     def sign(self, proven: bytes) -> bytes:
-        """The signature of our PROOF."""
+        """Sign the handshake transcript for our PROOF."""
         return self._key_pair.sign(proven)
 
     def is_signed(self, peer: Peer, proven: bytes, signature: bytes) -> bool:
@@ -256,7 +256,7 @@ def version_of(configuration: ClusterConfiguration) -> int:
 
 
 def names_halves(configuration: ClusterConfiguration) -> bool:
-    """Whether the handshake of this cluster can tell clients a replica's half (KEY-5)."""
+    """Whether this cluster's handshake version carries a replica's key share (KEY-5)."""
     return version_of(configuration) > 1
 
 
@@ -288,16 +288,16 @@ class Handshake:
             raise ValueError(f"the nonce of a handshake has {NONCE_BYTES} bytes, not {len(nonce)}")
         self.peer: Peer | None = None
         self.hello: Final = MAGIC + bytes([identity.version]) + identity.domain_digest + identity.public_key + nonce
-        """What to send first."""
+        """Our HELLO, to be sent first."""
         self.channel = b""
-        """The name of the connection below, which is equal at both ends. With TLS it has to be set before `feed`."""
+        """The channel binding, equal at both ends. With TLS it must be set before `feed`."""
         self._identity = identity
         self._role = role
         self._over_limit = over_limit
         self._expected = expected_public_key
         self._received = b""
         self._claimed: Peer | None = None
-        """Who the other side says that it is."""
+        """The peer's claimed identity."""
         self._their_hello = b""
         self.heard: Hello | None = None
         """What its HELLO says, if that is of this cluster."""
@@ -328,12 +328,12 @@ class Handshake:
         return answer
 
     def rest(self) -> bytes:
-        """What came behind the handshake."""
+        """Return and clear the bytes received after the handshake."""
         rest, self._received = self._received, b""
         return rest
 
     def _read_hello(self, hello: bytes) -> Hello:
-        """A HELLO has to be of this cluster and incarnation. One of an earlier configuration gets the chain."""
+        """Parse a HELLO. Refuse another cluster or incarnation, and answer an earlier configuration with the chain."""
         identity = self._identity
         number = identity.number_in(hello[_DOMAIN_AT:_KEY_AT])
         if number in (None, identity.number) and hello[len(MAGIC)] != identity.version:
@@ -346,7 +346,7 @@ class Handshake:
         return heard
 
     def _await_chain(self) -> None:
-        """The other side knows a later configuration. Nothing is sent to it, so that it can close at once."""
+        """Read the chain from a peer in a later configuration. Nothing is sent, so that the peer can close at once."""
         received, moved = self._received, refusal_bytes(Refusal.MOVED)
         size = int.from_bytes(received[REFUSAL_BYTES:_CHAIN_AT]) if len(received) >= _CHAIN_AT else 0
         if not moved.startswith(received[:REFUSAL_BYTES]) or size > 2 * CHAIN_BYTES_MAX:

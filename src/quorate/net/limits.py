@@ -1,4 +1,4 @@
-"""What a connection may cost. It is charged before any signature is checked (decisions; B20)."""
+"""Rate and resource limits for connections, applied before any signature is checked (decisions; B20)."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from typing import NamedTuple
 
 
 class Rate(NamedTuple):
-    """How much a peer may send. What is above waits in the peer's own socket."""
+    """A limit on a peer's incoming traffic. Excess is delayed by TCP backpressure, not dropped."""
 
     bytes_per_second: float
     frames_per_second: float
     burst_seconds: float = 1.0
-    """A peer may send at once what it did not use in so many seconds."""
+    """Burst size, in seconds of unused allowance."""
 
 
 class LinkLimits(NamedTuple):
@@ -20,11 +20,11 @@ class LinkLimits(NamedTuple):
     replica_rate: Rate = Rate(1 << 30, 1_000_000)
     client_rate: Rate = Rate(128 << 20, 100_000)
     queue_bytes_max: int = 32 << 20
-    """So many bytes may wait for a slow peer. One frame may always wait. Beyond that the newest is dropped."""
+    """Maximum bytes queued for a slow peer, beyond which new frames are dropped. A single frame always fits."""
     handshake_seconds: float = 5.0
-    """The connection may take so long, and then the other side's HELLO and PROOF."""
+    """Timeout for connecting, and again for the peer's HELLO and PROOF."""
     handshakes_max: int = 256
-    """So many connections may be open that have not proved who they are. Beyond that the oldest is closed."""
+    """Maximum number of unauthenticated connections. Beyond that the oldest is closed."""
     links_per_client_max: int = 1024
     """Maximum number of links per client, one for each process with its key. Further ones are refused."""
     files_max: int = 65_536
@@ -45,7 +45,7 @@ class Meter:
         """The time up to which everything that came is paid for."""
 
     def charge(self, size: int, frames: int, now: float) -> float:
-        """So much came in at *now*. Returns for how many seconds to stop reading; zero or less: not at all."""
+        """Account for data received at *now*. Return the seconds to pause reading; zero or less means no pause."""
         cost = max(size * self._seconds_per_byte, frames * self._seconds_per_frame)
         self._paid_until = max(self._paid_until, now - self._burst_seconds) + cost
         return self._paid_until - now

@@ -67,10 +67,10 @@ _OTHER_ADDRESS_SECONDS: Final = 1.0
 """The time limit for an address where the member was not found before, if there is another to try. `quorate status`
 waits only two seconds, and a member that was found before most likely only restarts."""
 _STEADY_SECONDS: Final = 1.0
-"""A link that lived so long was a success. The next pause is the shortest again."""
+"""Lifetime after which a link counts as successful, which resets the reconnection backoff."""
 _LIMITS: Final = LinkLimits()
 Tell = Callable[[str, str], None]
-"""Is told who was refused in a handshake, or refused this side, and why."""
+"""Called with the peer's address and the reason when either side refuses a handshake."""
 
 
 def _tell_nobody(peer: str, reason: str) -> None:
@@ -84,7 +84,7 @@ def _count(counters: dict[str, int], reason: str) -> None:
 
 
 def _why(error: Exception) -> str:
-    """What went wrong, in the system's words. Those of the event loops differ."""
+    """Describe an error with the operating system's message, as those of event loops differ."""
     if isinstance(error, OSError) and not isinstance(error, gaierror) and error.errno:
         return os.strerror(error.errno)
     return getattr(error, "strerror", None) or str(error)
@@ -95,7 +95,7 @@ _JITTER: Final = random.SystemRandom()
 
 
 class _Opener:
-    """What all links of one listener or dialer have in common."""
+    """Creates the links of one listener or dialer, and holds their shared settings."""
 
     def __init__(
         self,
@@ -125,26 +125,26 @@ class _Opener:
         self._from_replica = frame_bytes_max_of(identity.configuration)
         self._from_client = client_frame_bytes_max_of(identity.configuration)
         self._meters: dict[bytes, Meter] = {}
-        """By client what it has sent. There are at most as many as rows in the access table."""
+        """One rate limiter per client. The access table bounds their number."""
         self._outgoing = self._from_client if own.replica_id is None else self._from_replica
 
     def carry(self, greeting: Greeting, role: Role) -> asyncio.Protocol:
-        """The greeting, with TLS below it if that is set."""
+        """Wrap the handshake protocol in TLS, if the cluster uses it."""
         return greeting if self._credentials is None else self._credentials.secure(greeting, role)
 
     def tell(self, peer: str, reason: Reason) -> None:
-        """A handshake was refused."""
+        """Report a refused handshake, unless its cause is harmless."""
         if reason.code not in (Code.HANDSHAKE_CLOSED, Code.OTHER_CONFIGURATION):  # neither says that anything is wrong
             self._tell(peer, reason.text)
 
     def meter_of(self, peer: Peer) -> Meter:
-        """What measures a peer. Each link of a replica is measured by itself, and all links of one client together."""
+        """Return a peer's rate limiter. Each link of a replica has its own; all links of a client share one."""
         if peer.replica_id is not None:
             return Meter(self.limits.replica_rate)
         return self._meters.setdefault(peer.public_key, Meter(self.limits.client_rate))
 
     def open(self, peer: Peer, transport: asyncio.Transport, on_gone: Callable[[Link, str], None]) -> Link:
-        """The link that takes over the connection."""
+        """Create the link for an authenticated connection, using the native extension if possible."""
         incoming = self._from_client if peer.replica_id is None else self._from_replica
         sizes = FrameBytesMax(incoming, self._outgoing)
         if self._switchboard is not None:
@@ -157,26 +157,26 @@ class _Opener:
 
 
 class Listener:
-    """A port on which peers connect. `listen` makes it."""
+    """A server that accepts links from peers. Create it with `listen`."""
 
     def __init__(self, opener: _Opener, counters: dict[str, int]) -> None:
         self.counters: Final = counters
-        """By reason how often it happened: links opened, handshakes refused, links closed."""
+        """Connection event counts, by reason: links opened, handshakes refused, links closed."""
         self.when_probed: Callable[[Hello], None] | None = None
-        """Gets each HELLO that no link follows. Without it these count as refusals."""
+        """Called with each HELLO that does not lead to a link. If unset, these count as refusals."""
         self._opener = opener
         self._server: asyncio.Server | None = None
         self._greetings: dict[Greeting, None] = {}
         """The connections that have not proved who they are, the oldest first."""
         self._links: dict[bytes, list[Link]] = {}
-        """By peer its open links, the oldest first."""
+        """Each peer's open links, oldest first."""
         self._is_closing = False
         self._emptied = asyncio.Event()
         self._buffer_check: asyncio.TimerHandle | None = None
 
     @property
     def port(self) -> int:
-        """The port, also if any free one was asked for."""
+        """The bound port, which is useful after listening on port 0."""
         if self._server is None or not self._server.sockets:
             raise ConfigurationError("the listener is closed: listen again")
         port: int = self._server.sockets[0].getsockname()[1]
@@ -197,7 +197,7 @@ class Listener:
         self._limit_buffers()
 
     def _limit_buffers(self) -> None:
-        """The limit of each link is not enough, as a key may have a thousand."""
+        """Periodically enforce `unsent_bytes_per_key_max`. A limit per link is not enough, as a key may have many."""
         for links in list(self._links.values()):
             room = self._opener.limits.unsent_bytes_per_key_max
             for link in sorted(links, key=lambda link: link.unsent_bytes):
@@ -207,7 +207,7 @@ class Listener:
         self._buffer_check = asyncio.get_running_loop().call_later(_BUFFER_CHECK_SECONDS, self._limit_buffers)
 
     def close(self) -> None:
-        """Accept nothing more, and close all links after what they have queued."""
+        """Stop accepting connections, and close all links once their queues are flushed."""
         if self._is_closing:
             return
         self._is_closing = True
@@ -312,10 +312,10 @@ async def listen(
 
 
 class Dialer:
-    """Keeps one link to one member open. If the link is lost it connects again, with growing pauses while that
-    fails.
+    """Keeps a link to one member open, reconnecting with exponential backoff.
 
-    It has to be made inside a running event loop, and begins at once."""
+    Create it inside a running event loop. It starts connecting at once.
+    """
 
     def __init__(
         self,
@@ -336,13 +336,13 @@ class Dialer:
         self.link: Link | None = None
         """The open link; None: there is none."""
         self.dropped = 0
-        """Frames that were sent while there was no link."""
+        """Number of frames dropped because there was no link."""
         self._failure = Reason("no answer yet")
         self._host, self._port, self._name = host, port, host_name(host)
         self._dialed: tuple[str, int] | None = None
         """The address that was tried last."""
         self._refused: tuple[str, int] | None = None
-        """The address where somebody answered last, and there was no link."""
+        """The last address at which the handshake failed."""
         self._expected_public_key = expected_public_key
         self._opener = _Opener(identity, handler, limits, credentials, tell, switchboard)
         self._greeting: Greeting | None = None
@@ -369,7 +369,7 @@ class Dialer:
         return self.link.send(frame, at_once)
 
     def close(self) -> None:
-        """Close the link, and connect no more."""
+        """Close the link, and stop reconnecting."""
         self._task.cancel()
         self._abandon_greeting()
         if self.link is not None:
@@ -386,7 +386,7 @@ class Dialer:
         while True:
             if await self._connect() >= _STEADY_SECONDS:
                 delay = _RECONNECT_SECONDS
-            # Spread out: or all who lost the same peer would dial it in the same moments.
+            # Jitter, so that those who lost the same peer do not all redial at once.
             await asyncio.sleep(delay * (0.5 + 0.5 * jitter()))
             delay = min(2 * delay, _RECONNECT_SECONDS_MAX)
 
@@ -453,8 +453,7 @@ class Dialer:
         return self._opener.carry(self._greeting, Role.DIALER)
 
     def _abandon_greeting(self) -> None:
-        """End a greeting that may exist although the connection never did: event loops differ in when they ask for
-        it."""
+        """Abort a pending handshake. One may exist without a connection, as some event loops create it earlier."""
         if self._greeting is not None:
             self._greeting.close()
             self._greeting = None

@@ -20,9 +20,10 @@ PROBE_SECONDS: Final = 5.0
 async def probe(
     identity: Identity, host: str, port: int, credentials: Credentials | None, *, greets: bytes | None = None
 ) -> Hello | None:
-    """What the other side says of itself, which it has not proved. None: nobody of this cluster answers in time.
+    """Return the unverified HELLO of whoever listens there, or None if nobody of this cluster answers in time.
 
-    If it has the public key *greets*, it is told who asks."""
+    If the peer has the public key *greets*, it is also sent our HELLO.
+    """
 
     async def ask(address: tuple[str, int], seconds: float) -> Hello | None:
         over = asyncio.Event()

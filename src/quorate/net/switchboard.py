@@ -1,8 +1,7 @@
-"""The links whose sockets compiled code reads and writes, after the handshake.
+"""Links whose sockets the native extension reads and writes after the handshake.
 
-All such links of one replica or one client are on one `Switchboard`. When anything has come, the event loop calls it
-once. It reads all sockets, lets its owner work on what came, and writes what that led to. Without it, each link costs
-the event loop several calls.
+All such links of a replica or client share one `Switchboard`. When any is readable, one event loop callback reads all
+sockets, lets the owner process the frames, and writes the output. Otherwise each link would cost several callbacks.
 """
 
 from __future__ import annotations
@@ -23,26 +22,25 @@ if TYPE_CHECKING or native.is_used:
     from quorate_native import Switchboard as Sockets
 
 FRAMES_MAX: Final = 256
-"""So many frames are taken in at once, from all links alike. The rest waits, so that a flood delays the others by
-milliseconds only."""
+"""Maximum number of frames read per turn, shared evenly among links, so that a flood delays others only briefly."""
 
 
 class Switchboard:
-    """The compiled links of one replica or one client, in one event loop. It needs the compiled parts."""
+    """Multiplexes the native links of one replica or client in one event loop. Requires the native extension."""
 
     def __init__(self) -> None:
         self.sockets: Final = Sockets()
-        """The compiled part."""
+        """The native set of sockets."""
         self.receive: Callable[[int], list[tuple[int, list[bytes]]]] = self.sockets.receive
-        """Takes in about so many frames. Returns, by the number of the link, those that its handler gets. Whoever owns
-        all links may put something quicker in this place."""
+        """Reads about the given number of frames, and returns those for the handlers, by link number. An owner of all
+        links may replace it with a faster function."""
         self.has_strays = False
         """Whether a link had to stay with its transport."""
         self._links: dict[int, CompiledLink] = {}
         self._on_readable: Callable[[], None] = self.wake
         self._is_awake = False
         self._alarm: asyncio.Handle | None = None
-        """The call of `wake` for which nothing has to come."""
+        """The scheduled call of `wake`, if any."""
         self._turn: Callable[[], None] | None = None
 
     def admit(
@@ -54,8 +52,8 @@ class Switchboard:
         sizes: FrameBytesMax,
         on_gone: Callable[[Link, str], None],
     ) -> Link | None:
-        """The link that takes over a connection; None: it has to stay with its transport."""
-        if transport.get_write_buffer_size():  # the end of the handshake
+        """Take over a connection's socket and return its link, or None if it must stay on its asyncio transport."""
+        if transport.get_write_buffer_size():  # the handshake is not fully sent yet
             self.has_strays = True
             return None
         rate = limits.client_rate if peer.replica_id is None else limits.replica_rate
@@ -75,13 +73,13 @@ class Switchboard:
         return link
 
     def use(self, on_readable: Callable[[], None]) -> None:
-        """Call this whenever something has come. It calls `wake` or `work` for what is not for itself."""
+        """Set the callback for readable sockets. It must call `wake` or `work` for whatever it does not handle."""
         self._on_readable = on_readable
         if self._links:
             asyncio.get_running_loop().add_reader(self.sockets.fileno(), on_readable)
 
     def disown(self) -> None:
-        """Its owner has other links now. What still comes goes to the handlers of these."""
+        """Remove the owner's callbacks, so that any further frames go to the links' own handlers."""
         self.receive = self.sockets.receive
         self.use(self.wake)
 
@@ -90,7 +88,7 @@ class Switchboard:
         return self._links[number]
 
     def route(self, client: bytes, is_request: bool, number: int) -> Link | None:
-        """`Roster.origin`, for compiled links."""
+        """Return the link on which a client's request or read arrived, like `Roster.origin`."""
         link = self.sockets.route(client, is_request, number)
         return None if link is None else self._links[link]
 
@@ -107,16 +105,16 @@ class Switchboard:
         self.wake_soon()
 
     def wake_soon(self) -> None:
-        """There is something to do, though nothing may have come."""
+        """Schedule a call of `wake`, even if no socket is readable."""
         if not self._is_awake and self._alarm is None:
             self._alarm = asyncio.get_running_loop().call_soon(self.wake)
 
     def wake(self) -> None:
-        """Read all sockets, let the owner work on what has come, and write what that has led to."""
+        """Read all sockets, dispatch the frames, and flush the output."""
         self.work(self.receive(FRAMES_MAX))
 
     def work(self, received: list[tuple[int, list[bytes]]]) -> None:
-        """The same with frames that were read before, by the numbers of their links."""
+        """Dispatch frames that were already read, given by link number, then run the pending turn and flush."""
         if self._alarm is not None:
             self._alarm.cancel()
             self._alarm = None
@@ -135,7 +133,7 @@ class Switchboard:
                 self.wake_soon()
 
     def look_after_links(self) -> None:
-        """Some links have ended, or sent too fast, or have more frames than their share."""
+        """Handle links that have closed, exceeded their rate limit, or have frames left to read."""
         loop = asyncio.get_running_loop()
         for number, pause_seconds, error in self.sockets.take_news():
             if pause_seconds is not None:
@@ -150,7 +148,7 @@ class Switchboard:
 
 
 def switchboard_if_compiled() -> Switchboard | None:
-    """A new switchboard; None: the compiled parts are not used."""
+    """Return a new switchboard, or None if the native extension is not in use."""
     return Switchboard() if native.is_used else None
 
 
@@ -175,21 +173,21 @@ class CompiledLink(Link):
         self._descriptor = descriptor
         self._socket_status = os.fstat(descriptor)
         self._final_counters: LinkCounters | None = None
-        """What it has counted; None: it is still counting."""
+        """The counters at the time of closing; None while the link is open."""
 
     @property
     def counters(self) -> LinkCounters:
-        """What went over the link so far."""
+        """The link's traffic counters."""
         return self._final_counters or LinkCounters(*self._sockets.counters(self._number))
 
     @property
     def unsent_bytes(self) -> int:
-        """The bytes that wait to be written."""
+        """Number of bytes waiting to be written."""
         return self._sockets.unsent_bytes(self._number)
 
     @property
     def pending_bytes(self) -> int:
-        """How many bytes have come of a frame that is not complete yet."""
+        """Number of bytes received of an incomplete frame."""
         return self._sockets.pending_bytes(self._number)
 
     @property
@@ -207,7 +205,7 @@ class CompiledLink(Link):
         return is_sent
 
     def hand_over(self, frames: list[bytes]) -> None:
-        """These frames have come. If the handler fails, it loses the link."""
+        """Pass received frames to the handler, and close the link if it raises."""
         if self._close_reason is not None:
             return
         try:
@@ -218,8 +216,8 @@ class CompiledLink(Link):
             self.connection_lost(error)
 
     def ended(self, error: BaseException | None) -> None:
-        """The compiled part has closed the connection. `ssl` runs the handlers of signals, so *error* may be one such
-        as KeyboardInterrupt, which is meant for the program."""
+        """Handle a connection that native code has closed. `ssl` runs signal handlers, so *error* may be meant for the
+        program, like KeyboardInterrupt, and is then re-raised."""
         if error is None or isinstance(error, Exception):
             self.connection_lost(error)
         else:
@@ -227,21 +225,21 @@ class CompiledLink(Link):
             raise error
 
     def data_received(self, data: bytes) -> None:
-        """These bytes came with the end of the handshake."""
+        """Pass on the bytes that arrived together with the end of the handshake."""
         self._sockets.put_back(self._number, data)
         self._switchboard.wake_soon()
 
     def note(self, takes_part: bool) -> None:
-        """Its client has asked how this replica is, or for something else."""
+        """Record whether the client on this link sent a request (*takes_part*) or only a status query."""
         self._sockets.note(self._number, takes_part)
 
     def let_go(self) -> None:
-        """Close the copy of the connection in a process that was forked."""
+        """Close a forked child's copy of the socket."""
         try:
             self._sockets.let_go(self._number)
         except RuntimeError:
-            # `ssl` lets other threads run. One of them forked then, so here the compiled part is in use for ever. If it
-            # had just closed the socket, the descriptor may be another file's by now.
+            # Another thread forked while `ssl` had released the GIL, so the native object stays borrowed in this child.
+            # If it had just closed the socket, the descriptor may belong to another file by now.
             with suppress(OSError):
                 if os.path.samestat(os.fstat(self._descriptor), self._socket_status):
                     os.close(self._descriptor)

@@ -1,4 +1,4 @@
-"""What Linux knows of a TCP connection."""
+"""Reads Linux's TCP_INFO statistics of a connection."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ _NOT_MEASURED: Final = 2**32 - 1
 
 
 class TcpInfo(NamedTuple):
-    """Some fields of `struct tcp_info`. The defaults are for a system that does not say."""
+    """Selected fields of `struct tcp_info`. The defaults apply where it is unavailable."""
 
     last_data_recv: int = _NOT_MEASURED
-    """The milliseconds since bytes last came."""
+    """Milliseconds since data was last received."""
     bytes_acked: int = 0
     notsent_bytes: int = 0
     min_rtt: int = _NOT_MEASURED
-    """In microseconds. The smoothed round trip of a quiet link includes delayed ACKs."""
+    """Minimum round trip in microseconds. The smoothed one would include the delayed ACKs of a quiet link."""
 
 
 def tcp_info_of(descriptor: int) -> TcpInfo:
-    """A negative descriptor stands for a connection that has ended."""
+    """Return a socket's statistics, or the defaults if they are unavailable or *descriptor* is negative (closed)."""
     if descriptor < 0:
         return TcpInfo()
     try:
@@ -33,6 +33,6 @@ def tcp_info_of(descriptor: int) -> TcpInfo:
 
 
 def round_trip_of(descriptor: int) -> float | None:
-    """The shortest round trip of the last minutes, in seconds. None: the system does not say."""
+    """Return the minimum round-trip time of the last minutes, in seconds, or None if it is unavailable."""
     microseconds = tcp_info_of(descriptor).min_rtt
     return None if microseconds == _NOT_MEASURED else microseconds / 1_000_000

@@ -1,11 +1,12 @@
-"""TLS 1.3 below a link. Both sides have a certificate that the other's authorities signed.
+"""Mutual TLS 1.3 beneath a link.
 
-TLS only keeps others from reading along. Who somebody is, the handshake of the link proves (`net.handshake`). It
-covers the certificates that both sides see: `CHANNEL`.
+TLS provides only confidentiality. The link's own handshake proves identity (`net.handshake`), and is bound to the
+certificates of both sides through `CHANNEL`.
 
-`ssl` is driven by hand here, and not by the event loop. So a connection that begins without TLS can be told why it
-is refused, in words that it understands, and a link reads and writes in the same way as without TLS.
-After the handshake compiled code may take over the socket, and with it the connection's `Records` (`net.switchboard`).
+This module drives `ssl` itself, instead of using the event loop's TLS. So a plaintext peer can be sent a refusal that
+it understands, and links read and write the same way with and without TLS.
+
+After the handshake, native code may take over the socket and the connection's `Records` (`net.switchboard`).
 """
 
 from __future__ import annotations
@@ -28,17 +29,16 @@ from quorate.messages.reasons import Code, Reason
 from quorate.net.handshake import MAGIC, TLS_HANDSHAKE, HandshakeRefused, Refusal, Role, refusal_bytes
 
 CHANNEL: Final = "quorate_channel"
-"""The extra information of a transport that names the connection. It is equal at both ends."""
+"""The `get_extra_info` key for the channel binding, which is equal at both ends."""
 RECORDS: Final = "quorate_records"
-"""The extra information of a transport that is its `Records`."""
+"""The `get_extra_info` key for the connection's `Records`."""
 RETRY_SECONDS: Final = 2.0
 _ALERT: Final = b"\x15"
 _RECORD_BYTES: Final = 16 << 10
-"""The most that one TLS record holds, and that one read returns."""
+"""Maximum payload of one TLS record, and of one read."""
 _RECORDS_MAX: Final = 1 << 24
-"""After so many records, both directions together, a connection is replaced. RFC 8446 (5.5) allows AES-GCM 2^24.5
-records in each direction under one key. Python cannot ask OpenSSL for new keys, so the side that connected makes a
-new connection."""
+"""Maximum number of records per connection, in both directions together. RFC 8446 (5.5) allows AES-GCM 2^24.5 in each
+direction under one key. Python cannot ask OpenSSL for a key update, so the dialer reconnects instead."""
 _USED_UP: Final = "its TLS keys are used up; the next connection has new ones"
 _RENEW: Final = "`quorate init DIR --renew-certificates` makes new ones; for your own, see docs/operations/security.md"
 _COPY: Final = "copy it from another member: all have the same"
@@ -46,17 +46,17 @@ _Look = tuple[int, int, int]
 
 
 class _Loaded(NamedTuple):
-    """The contents of the two files."""
+    """The TLS contexts loaded from `tls.pem` and `authority.pem`."""
 
     contexts: dict[Role, ssl.SSLContext]
     digest: bytes
     """The digest of the member's own certificate."""
     expires: int
-    """When the member's own certificate ends, or one that has signed it, in seconds since 1970."""
+    """The earliest expiry in the member's certificate chain, in seconds since 1970."""
 
 
 class Credentials:
-    """The certificate of a member, and whom it believes: the files `tls.pem` and `authority.pem` of its folder.
+    """A member's certificate and trusted authorities, from `tls.pem` and `authority.pem` in its folder.
 
     If the files are replaced while the program runs, new connections use them."""
 
@@ -74,7 +74,7 @@ class Credentials:
 
     @property
     def expires(self) -> int:
-        """When the certificate in use ends, or one that has signed it, in seconds since 1970."""
+        """The earliest expiry in the current certificate chain, in seconds since 1970."""
         self._look_again()
         return self._loaded.expires
 
@@ -85,7 +85,7 @@ class Credentials:
 
     @property
     def refused(self) -> str | None:
-        """Why the files as they are now cannot be used, so that the next start would fail. None: they are in use."""
+        """Why the current files cannot be loaded, which would make the next start fail; None if they are in use."""
         self._look_again()
         return self._complaint or None
 
@@ -133,8 +133,8 @@ class Credentials:
         return context
 
     def _try_out(self, contexts: dict[Role, ssl.SSLContext]) -> tuple[bytes, int]:
-        """Shake hands with itself, so that a certificate which others would refuse is noticed first. Returns the
-        digest of the certificate, and when it ends."""
+        """Run a handshake with ourselves, to detect a certificate that peers would refuse. Return its digest and
+        expiry."""
         to_dialer, to_listener = ssl.MemoryBIO(), ssl.MemoryBIO()
         dialer = contexts[Role.DIALER].wrap_bio(to_dialer, to_listener)
         listener = contexts[Role.LISTENER].wrap_bio(to_listener, to_dialer, server_side=True)
@@ -157,7 +157,7 @@ def credentials_of(folder: Path, key_pair: KeyPair, configuration: ClusterConfig
 
 
 class Records:
-    """Encrypts and decrypts for one connection, once TLS stands. It touches no socket.
+    """Encrypts and decrypts the records of an established TLS connection, without doing I/O.
 
     `seal` and `open` raise ConnectionAbortedError at the side that connected when the keys are used up."""
 
@@ -171,7 +171,7 @@ class Records:
         """How many records were written and read."""
 
     def seal(self, data: bytes | bytearray | memoryview) -> bytes:
-        """The records that carry *data*."""
+        """Encrypt *data* into TLS records."""
         if self._count >= _RECORDS_MAX and self._role is Role.DIALER:
             raise ConnectionAbortedError(_USED_UP)
         self._count += -(-len(data) // _RECORD_BYTES)
@@ -179,7 +179,7 @@ class Records:
         return self._outgoing.read()
 
     def open(self, data: bytes) -> tuple[bytes, bool]:
-        """What the records carry that *data* completes, and whether the other side has said that nothing more comes.
+        """Decrypt the records that *data* completes. Return the plaintext, and whether the peer has closed the stream.
         Raises HandshakeRefused if TLS fails."""
         if self._count >= _RECORDS_MAX and self._role is Role.DIALER:
             raise ConnectionAbortedError(_USED_UP)
@@ -200,14 +200,14 @@ class Records:
         return b"".join(pieces), is_over
 
     def end(self) -> bytes:
-        """The last bytes to send: that this is the end, or why TLS has failed."""
+        """Return the final bytes to send: close_notify, or an error alert."""
         with suppress(ssl.SSLError):
             self._tls.unwrap()  # the other side's end is not waited for
         return self._outgoing.read()
 
 
 class _SecureTransport(asyncio.Transport, asyncio.Protocol):
-    """The protocol of a connection, and at the same time the transport of whoever uses it."""
+    """The TLS layer: a protocol for the raw connection, and a transport for the protocol above."""
 
     def __init__(self, protocol: asyncio.Protocol, role: Role, context: ssl.SSLContext, own_digest: bytes) -> None:
         super().__init__()
@@ -220,7 +220,7 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
         self._unsent: list[bytes] = []
         """What was written before TLS was ready."""
         self._channel = b""
-        """Set once TLS stands."""
+        """The channel binding; empty until the TLS handshake completes."""
         self._has_begun = False
         """Whether anything was received."""
         self._error: Exception | None = None
@@ -243,7 +243,7 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
         self._raw.write(sealed)
 
     def close(self) -> None:
-        """Say that this is the end, and close."""
+        """Send close_notify, and close the connection."""
         if self._channel and self._error is None and not self._raw.is_closing():
             self._raw.write(self._records.end())
         self._raw.close()
@@ -257,15 +257,15 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
         return self._raw.is_closing()
 
     def pause_reading(self) -> None:
-        """Read no more."""
+        """Pause reading from the socket."""
         self._raw.pause_reading()
 
     def resume_reading(self) -> None:
-        """Read again."""
+        """Resume reading from the socket."""
         self._raw.resume_reading()
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
-        """When `pause_writing` is called."""
+        """Set the flow-control watermarks of the underlying transport."""
         self._raw.set_write_buffer_limits(high, low)
 
     def get_write_buffer_size(self) -> int:
@@ -273,11 +273,11 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
         return self._raw.get_write_buffer_size()
 
     def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
-        """Who is told of what comes from now on."""
+        """Set the protocol that receives the decrypted data."""
         self._protocol = cast(asyncio.Protocol, protocol)
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """What names this connection, its records, or what the connection beneath says."""
+        """Return `CHANNEL`, `RECORDS`, or the underlying transport's information."""
         if name == RECORDS:
             return self._records
         return self._channel if name == CHANNEL else self._raw.get_extra_info(name, default)
@@ -308,15 +308,15 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
             self._read(data)
 
     def pause_writing(self) -> None:
-        """The connection's buffer is full."""
+        """Tell the protocol above that the write buffer is full."""
         self._protocol.pause_writing()
 
     def resume_writing(self) -> None:
-        """It has room again."""
+        """Tell the protocol above that the write buffer has drained."""
         self._protocol.resume_writing()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The connection is gone; why, where TLS knows it."""
+        """Tell the protocol above that the connection has ended, with the TLS error if there was one."""
         self._protocol.connection_lost(self._error or exc)
 
     # ------------------------------------------------------------------------------------------------
@@ -352,7 +352,7 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
             self._raw.close()
 
     def _refuse_plain(self, data: bytes) -> None:
-        """The other side does not speak TLS. Tell it so in the words of `net.handshake`."""
+        """Refuse a peer that does not speak TLS, with a plaintext refusal if it speaks `net.handshake`."""
         if data[:1] == MAGIC[:1]:
             self._raw.write(refusal_bytes(Refusal.WITHOUT_TLS))
             self._fail(HandshakeRefused(Refusal.WITHOUT_TLS))
@@ -360,7 +360,7 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
             self._fail(HandshakeRefused(Refusal.NOT_QUORATE))
 
     def _fail(self, error: Exception) -> None:
-        """The connection ends with *error*. TLS tells the other side first."""
+        """Send any pending alert, and close the connection with *error*."""
         self._flush()
         self.close()
         self._error = error
@@ -371,7 +371,7 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
 
 
 def _look_at(path: Path, remedy: str) -> _Look:
-    """What a change of the files would change, including their mode, which may have kept them from being used."""
+    """Return a file's inode, size and ctime, to detect changes. ctime also reveals corrected permissions."""
     try:
         status = path.stat()
         return status.st_ino, status.st_size, status.st_ctime_ns
@@ -386,14 +386,14 @@ def _digest(side: ssl.SSLObject) -> bytes:
 
 
 def _end_of_chain(side: ssl.SSLObject) -> int:
-    """The earliest end among the certificates that OpenSSL has verified. The public method for these is new in Python
-    3.13, and does not decode them."""
+    """Return the earliest expiry in the verified chain. The public method for the chain needs Python 3.13, and does not
+    decode the certificates."""
     chain = cast(Any, side)._sslobj.get_verified_chain()
     return min(int(ssl.cert_time_to_seconds(certificate.get_info()["notAfter"])) for certificate in chain)
 
 
 def _reason(error: Exception) -> str:
-    """OpenSSL's words, without its numbers."""
+    """Return OpenSSL's reason as readable text, without error numbers."""
     reason = getattr(error, "reason", None) or getattr(error, "strerror", None) or "unknown"
     return str(reason).lower().replace("_", " ")
 
@@ -401,7 +401,7 @@ def _reason(error: Exception) -> str:
 _EXPIRED: Final = 10
 _NOT_YET: Final = 9
 _FOREIGN: Final = frozenset({2, 18, 19, 20, 21})
-"""OpenSSL's numbers for certificates whose issuer is unknown, or is the member itself, or is not believed."""
+"""OpenSSL's verification codes for an unknown issuer, a self-signed certificate, or an untrusted one."""
 _CERTIFICATE_ALERTS: Final = (
     *("SSLV3_ALERT_BAD_CERTIFICATE", "SSLV3_ALERT_CERTIFICATE_EXPIRED", "SSLV3_ALERT_CERTIFICATE_REVOKED"),
     *("SSLV3_ALERT_CERTIFICATE_UNKNOWN", "SSLV3_ALERT_NO_CERTIFICATE", "SSLV3_ALERT_UNSUPPORTED_CERTIFICATE"),
@@ -421,7 +421,7 @@ def _fault_of(error: ssl.SSLCertVerificationError, authorities: str) -> Reason:
 
 
 def _refusal_of(error: ssl.SSLError) -> HandshakeRefused:
-    """What went wrong: the other side's certificate; this side's, as the other side says; or TLS itself."""
+    """Convert an SSL error into a refusal that blames the peer's certificate, ours, or TLS itself."""
     if isinstance(error, ssl.SSLCertVerificationError):
         fault = _fault_of(error, f"no authority of our {AUTHORITY_FILE}")
         detail = f"{fault.text}; at the other side, replace {CERTIFICATE_FILE}"

@@ -32,7 +32,7 @@ async def wait_for_address(host: str, seconds: float = math.inf) -> None:
 
 
 async def _why_unavailable(host: str) -> str | None:
-    """None also for errors that waiting does not cure. The caller gets those when it listens."""
+    """Return why *host* cannot be bound yet, or None. Permanent errors also give None, and surface on listening."""
     try:
         async with asyncio.timeout(RETRY_SECONDS):
             addresses = await addresses_of(host, 0)
