@@ -1,4 +1,4 @@
-"""Making the names in a folder durable."""
+"""fsync a directory."""
 
 from __future__ import annotations
 
@@ -9,8 +9,7 @@ from quorate.host import system
 
 
 def sync_folder(folder: Path) -> None:
-    """Wait until the names in a folder are on disk. Until then a power cut may lose a new file, or bring an old one
-    back."""
+    """fsync a directory. Until then a power cut may lose a new file, or bring back a deleted one."""
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         system.sync_file(descriptor)

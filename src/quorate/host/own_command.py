@@ -1,4 +1,4 @@
-"""How Quorate is started again: by itself in another process, or by the user."""
+"""The command line that runs Quorate, for subprocesses and for messages to the user."""
 
 from __future__ import annotations
 
@@ -8,14 +8,17 @@ from pathlib import Path
 
 
 def own_command() -> list[str]:
-    """The words for `quorate`. With a bare `python -m`, a user's `secrets.py` in the current folder would replace the
-    standard module. So that folder is searched first only if Quorate itself is in it."""
+    """Return the argv prefix that runs `quorate` in a subprocess.
+
+    `-P` keeps a user's `secrets.py` in the current folder from shadowing the standard module. It is omitted only if
+    Quorate itself is in that folder.
+    """
     is_here = Path(__file__).resolve().parents[2] == Path.cwd().resolve()
     return [sys.executable, *([] if is_here else ["-P"]), "-m", "quorate"]
 
 
 def own_name() -> str:
-    """How the user can call this program again: by its name if the shell finds it, otherwise by its path."""
+    """Return the command to show in messages: `quorate` if the shell finds it, or else a path."""
     called = Path(sys.argv[0])
     found = shutil.which("quorate")
     if called.name != "quorate":

@@ -31,7 +31,7 @@ _UMASK_LOCK: Final = threading.Lock()
 
 
 def sync_file(descriptor: int) -> None:
-    """Wait until a file is on disk. On macOS, `fsync` alone leaves it in the drive's cache."""
+    """fsync a file. On macOS, use F_FULLFSYNC, as `fsync` alone leaves the data in the drive's cache."""
     if hasattr(fcntl, "F_FULLFSYNC"):
         try:
             fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
@@ -73,7 +73,7 @@ def anonymous_file(folder: Path | None = None) -> int:
 
 @contextmanager
 def short_path(folder: Path) -> Iterator[str]:
-    """Another path of a folder, short enough for the address of a Unix socket in it."""
+    """Yield an alias of a folder's path that is short enough for the address of a Unix socket in it."""
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
         if IS_LINUX and os.path.isdir(path := f"/proc/self/fd/{descriptor}"):
@@ -87,8 +87,8 @@ def short_path(folder: Path) -> Iterator[str]:
 
 
 def keep_alive(connected: socket.socket, idle: int, interval: int, *, timeout: int = 0) -> None:
-    """Close the connection if three probes after *idle* get no answer, or if data is not acknowledged within
-    *timeout*. All are seconds, and a timeout of 0 is the system's default."""
+    """Enable TCP keepalive: drop the connection if three probes after *idle* fail, or if data is not acknowledged
+    within *timeout*. All times are in seconds, and a timeout of 0 is the system's default."""
     connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     options = {"TCP_KEEPIDLE": idle, "TCP_KEEPALIVE": idle, "TCP_KEEPINTVL": interval, "TCP_KEEPCNT": 3}
     for name, value in (options | {"TCP_USER_TIMEOUT": timeout * 1000}).items():
@@ -150,7 +150,7 @@ def allow_open_files(wanted: int) -> int:
 
 
 def peak_memory() -> int:
-    """The most bytes that this process has had in memory."""
+    """Return this process's peak resident memory, in bytes."""
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1024 if IS_LINUX else 1)
 
 
@@ -160,7 +160,7 @@ def cpu_count() -> int:
 
 
 def umask() -> int:
-    """The umask of this process. `os.umask` is the last resort, since other threads notice that it changes it."""
+    """Return the umask. `os.umask` is the last resort, because it briefly changes the mask for all threads."""
     if mask := _status(Path("/proc/self")).get("Umask"):
         return int(mask, 8)
     with _UMASK_LOCK:
@@ -169,7 +169,7 @@ def umask() -> int:
 
 
 def limit_memory_growth(size: int) -> None:
-    """Limit the further bytes that this process may allocate. Other systems than Linux get no limit."""
+    """Allow this process to allocate at most *size* more bytes. Linux only; elsewhere this does nothing."""
     if used := _status(Path("/proc/self")).get("VmData"):
         limit = int(used.split()[0]) * 1024 + size
         with suppress(ValueError):  # it has a lower limit already
