@@ -1,1 +1,1 @@
-"""Programs of one machine: free ports, child processes that end with their parent, work that ends in order."""
+"""Local process management: free ports, child processes that exit with their parent, and graceful shutdown."""

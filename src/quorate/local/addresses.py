@@ -1,4 +1,4 @@
-"""Ports: finding free ones and keeping them, and finding out that one is taken before anything is started."""
+"""Finds and reserves free ports, and checks addresses before a server is started."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _TEXTS: Final = {errno.EADDRINUSE: "it is taken by another program", errno.EACCE
 _NOT_HERE: Final = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 _LOW: Final = 20_000
 _HIGH: Final = 32_000
-"""Below the range that the system takes the ports of outgoing connections from, so that they are free next time too."""
+"""Ports are chosen below the ephemeral range, so that they are likely to be free on the next start too."""
 _held: Final[set[int]] = set()
 
 
@@ -32,7 +32,7 @@ class Unavailable(NamedTuple):
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports of the loopback interface that nobody listens on. They are held: see `hold`."""
+    """Find and reserve *count* free loopback ports (see `hold`). Raises ConfigurationError if there are too few."""
     candidates = random.SystemRandom().sample(range(_LOW, _HIGH), _HIGH - _LOW)
     found: list[int] = []
     for port in candidates:
@@ -44,11 +44,11 @@ def free_ports(count: int) -> list[int]:
 
 
 def hold(port: int) -> bool:
-    """Keep a port of the loopback interface until this process ends: whether it was free, and nobody held it.
+    """Reserve a loopback port until this process exits. Return False if it is in use or already reserved.
 
-    Between the choice of a port and the start of who listens there, others choose ports too. A socket that is bound and
-    does not listen keeps the port from all who hold ports, and from outgoing connections; whoever sets SO_REUSEADDR, as
-    servers do, can listen there. Only Linux allows that, so elsewhere the port is kept only from this process.
+    This closes the race between choosing a port and starting its server. A bound socket that does not listen excludes
+    other reservations and outgoing connections, but not a server that sets SO_REUSEADDR. Only Linux allows that, so
+    elsewhere the reservation holds only within this process.
     """
     if port in _held:
         return False
@@ -57,16 +57,16 @@ def hold(port: int) -> bool:
             holder.bind((LOOPBACK, port))
         except OSError:
             return False
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # set before, it had shared the port with a holder
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # after bind, or two holders could share it
         if system.IS_LINUX:
-            holder.detach()  # what is detached stays open
+            holder.detach()  # keeps the descriptor open
     _held.add(port)
     return True
 
 
 def why_not_free(host: str, port: int, probes: ExitStack | None = None) -> Unavailable | None:
-    """Why nothing can listen there; None when it can. With *probes* the port stays taken until that stack is closed,
-    which shows whether several servers can listen side by side."""
+    """Return why a server could not listen at this address, or None. With *probes*, the port stays bound until that
+    stack is closed, to check that several servers can listen at once."""
     try:
         with ExitStack() as own:
             _listen(host, port, probes or own)

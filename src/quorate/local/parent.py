@@ -1,4 +1,4 @@
-"""A process that `quorate up` started ends with it, however that ends: also by SIGKILL."""
+"""Makes the children of `quorate up` exit with it, even if it is killed by SIGKILL."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ VARIABLE: Final = "QUORATE_PARENT"
 
 
 def environment_of_child() -> dict[str, str]:
-    """The environment for a child that shall end with this process."""
+    """Return the environment for a child that should exit with this process."""
     return os.environ | {VARIABLE: str(os.getpid())}
 
 
 def end_with_parent() -> None:
-    """Where a parent asked for it: have the system send SIGTERM to this process when the parent ends."""
+    """Arrange to receive SIGTERM when the parent exits, if the parent requested that through `VARIABLE`."""
     own_suffix = f":{os.getpid()}"
     parent = os.environ.pop(VARIABLE, "").removesuffix(own_suffix)
     if not parent.isdecimal():
         return
     os.environ[VARIABLE] = parent + own_suffix  # applies again after `exec`, but not to children
     system.terminate_with_parent(int(parent))
-    if os.getppid() != int(parent):  # it ended before the system knew
+    if os.getppid() != int(parent):  # the parent exited before the signal was set up
         sys.exit(1)

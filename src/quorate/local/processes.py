@@ -1,4 +1,4 @@
-"""The child processes of `quorate up`: started, watched, and ended with it."""
+"""Starts, watches and stops the child processes of `quorate up`."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from quorate.host.own_command import own_command
 from quorate.local.parent import environment_of_child
 
 STOP_SECONDS: Final = 5.0
-"""How long a process may take to stop by itself."""
+"""Grace period between SIGTERM and SIGKILL."""
 
 
 class Child:
-    """One process, `quorate` with some arguments."""
+    """A `quorate` subprocess."""
 
     def __init__(self, name: str, process: Process) -> None:
         self.name = name
@@ -30,23 +30,23 @@ class Child:
 
     @property
     def is_running(self) -> bool:
-        """Whether it was not seen to end."""
+        """Whether no exit has been observed yet."""
         return self.process.returncode is None
 
     async def first_line(self) -> bytes:
-        """What it says first, where its output is a pipe; nothing, when it ends without a word."""
+        """Read a line of standard output. Return no bytes at EOF, or if the output is not a pipe."""
         return b"" if self.process.stdout is None else await self.process.stdout.readline()
 
     async def next_words(self) -> str:
-        """What it says next, where its output is a pipe; nothing, when it has ended. A short write comes whole."""
+        """Read the next chunk of standard output, or "" at EOF or without a pipe. A short write is not split."""
         return "" if self.process.stdout is None else (await self.process.stdout.read(1 << 16)).decode(errors="replace")
 
     def end(self) -> None:
-        """Ask it to stop."""
+        """Send SIGTERM."""
         _send(self, signal.SIGTERM)
 
     def how_it_ended(self) -> str:
-        """For people: its exit code, or what killed it."""
+        """Describe the exit code or the fatal signal."""
         code = self.process.returncode
         if code is None:
             return "runs"
@@ -70,11 +70,10 @@ class Children:
         errors: int | None = None,
         output: int = DEVNULL,
     ) -> Child:
-        """Run `quorate` with *arguments* and call *when_ended* if it ends before `stop`. *inside* is a command that
-        runs its arguments somewhere else, as the same process. *errors* is the file for what it logs, and *output*
-        the one for what it says.
+        """Run `quorate` with *arguments*, and call *when_ended* if it exits before `stop`.
 
-        It gets a session of its own: Ctrl-C reaches this process alone, which then stops the others in order.
+        *inside* is a wrapper command that execs its arguments. *errors* and *output* are its stderr and stdout. The
+        child gets its own session, so Ctrl-C reaches only this process, which then stops the children in order.
         """
         starting = create_subprocess_exec(
             *(*inside, *own_command(), *arguments),
@@ -91,7 +90,7 @@ class Children:
         return child
 
     async def _adopt(self, name: str, starting: Coroutine[Any, Any, Process]) -> Child:
-        """Know the process also where whoever starts it is cancelled meanwhile: `stop` has to wait for it."""
+        """Register a starting process even if the caller is cancelled, because `stop` must wait for it."""
         task = asyncio.create_task(starting)
         try:
             await asyncio.shield(task)
@@ -106,7 +105,7 @@ class Children:
             when_ended(child)
 
     async def stop(self, first: Child | None = None) -> None:
-        """Ask all to stop, the last one first, and kill those that do not. The others wait for the end of *first*."""
+        """Terminate *first* and wait for it, then the rest in reverse order. Kill any that outlast the grace period."""
         self._is_stopping = True
         if first is not None and first.is_running:
             _send(first, signal.SIGTERM)

@@ -1,4 +1,4 @@
-"""Work that Ctrl-C, SIGTERM and SIGHUP end in order, so that nothing stays stopped, cut or behind."""
+"""Graceful cancellation on Ctrl-C, SIGTERM and SIGHUP, so that cleanup always runs."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from quorate.errors import QuorateError
 
 
 def until_stopped(work: Coroutine[Any, Any, Any]) -> Any:
-    """Run; Ctrl-C, SIGTERM and SIGHUP end it. Raises QuorateError when it was ended.
+    """Run a coroutine and return its result. Ctrl-C, SIGTERM and SIGHUP cancel it, and raise QuorateError.
 
-    Ctrl-C is handled here too: Python's own way would not let what ends in order come to its end the second time, and
-    would leave Ctrl-C ignored where a shell started this in its background.
+    Python's own SIGINT handling is replaced: it would let a second Ctrl-C interrupt the cleanup, and leave the signal
+    ignored in a shell's background job.
     """
 
     async def run() -> Any:
@@ -32,6 +32,6 @@ def until_stopped(work: Coroutine[Any, Any, Any]) -> Any:
 
 
 def _cancel_once(task: asyncio.Task[Any]) -> None:
-    """What ends in order already is not interrupted."""
+    """Cancel the task, unless it is already cleaning up."""
     if not task.cancelling():
         task.cancel()
