@@ -1,1 +1,1 @@
-"""Foreign protocols turned into client calls: a program that knows nothing of Quorate uses a replicated service."""
+"""Shared code of gateways, which translate other protocols into calls to a replicated service."""

@@ -1,4 +1,4 @@
-"""What a gateway needs from the client that it uses. `AsyncClient` has all of it."""
+"""The client interfaces that gateways depend on. `AsyncClient` implements them all."""
 
 from __future__ import annotations
 
@@ -6,16 +6,16 @@ import asyncio
 from typing import Final, Protocol, runtime_checkable
 
 POLL_SECONDS: Final = 0.5
-"""How often a gateway asks whether an answer has changed, if its client cannot tell."""
+"""Polling interval for a client that cannot watch for changes."""
 
 
 class Invoker(Protocol):
-    """Has operations executed by the cluster. The client of `quorate.connect` is one."""
+    """Submits operations to the cluster. The client from `quorate.connect` implements this."""
 
     def submit(
         self, operation: bytes, timeout: float | None = None, *, only_reads: bool = False
     ) -> asyncio.Future[bytes]:
-        """Start *operation*. Its result comes with the future, within *timeout* seconds if that is given.
+        """Submit *operation*, and return a future for its result. *timeout* is in seconds.
 
         With *only_reads* it need not be ordered. It still sees everything that was answered before.
 
@@ -29,7 +29,7 @@ class Notifier(Protocol):
     """An Invoker that can tell when an answer has changed."""
 
     async def until_changed(self, operation: bytes, answer: bytes) -> None:
-        """Return when *operation*, which only reads, probably has another answer than *answer*."""
+        """Wait until the result of the read-only *operation* probably differs from *answer*."""
 
 
 def bulk_of(invoker: Invoker) -> Invoker:
@@ -44,7 +44,7 @@ def is_throttled(invoker: object) -> bool:
 
 
 async def until_changed(invoker: Invoker, operation: bytes, answer: bytes) -> None:
-    """Return when it is time to ask again, since *operation* may have another answer by now."""
+    """Wait until the result of *operation* may differ from *answer*: by notification, or for one polling interval."""
     if isinstance(invoker, Notifier):
         await invoker.until_changed(operation, answer)
     else:

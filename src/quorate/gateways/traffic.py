@@ -1,4 +1,4 @@
-"""What a gateway has served, for monitoring."""
+"""A gateway's traffic statistics, for monitoring."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ class Traffic:
     commands: int = 0
     seconds: float = 0.0
     sizes: list[int] = field(default_factory=list)
-    """For each number of binary digits how many commands took so many microseconds."""
+    """Latency histogram: entry i counts the commands whose duration in microseconds has bit length i."""
     timeouts: int = 0
     """Commands to which the cluster gave no answer."""
     errors: int | None = None
     connections: int | None = None
-    """How many are open. None, as with `errors`: this gateway does not count them."""
+    """Number of open connections. This and `errors` are None if the gateway does not count them."""
 
     def note(self, seconds: float) -> None:
-        """One command took so long."""
+        """Record the latency of one command."""
         digits = int(seconds * 1e6).bit_length()
         self.sizes += [0] * (digits + 1 - len(self.sizes))
         self.sizes[digits] += 1
@@ -30,7 +30,7 @@ class Traffic:
         self.seconds += seconds
 
     def add(self, seconds: float, sizes: Sequence[int]) -> None:
-        """Add commands that were counted elsewhere, and took so long together."""
+        """Merge another latency histogram, whose commands took *seconds* in total."""
         self.sizes = [own + other for own, other in zip_longest(self.sizes, sizes, fillvalue=0)]
         self.commands += sum(sizes)
         self.seconds += seconds

@@ -1,4 +1,4 @@
-"""Which connections of a gateway are heavy. Pure.
+"""Classifies a gateway's connections as heavy or light, by the size of their traffic. Pure.
 
 Replicas keep an account for each of their own connections, and cannot see the gateway's. So the gateway sends the
 operations of heavy connections through a second client, which the replicas throttle if it really is heavy.
@@ -10,7 +10,7 @@ from typing import Final
 
 HEAVY_BYTES: Final = 16 << 10
 LIGHT_BYTES: Final = 4 << 10
-"""A heavy connection is light again only below this, so not after the short end of a pipeline."""
+"""Threshold for becoming light again. It is lower, so that the short tail of a pipeline does not cross it."""
 THROTTLED_BYTES: Final = 32 << 10
 """Target size of an operation and its result when a throttled pipeline is split."""
 
@@ -32,5 +32,5 @@ class Weight:
 
     @property
     def throttled_bytes(self) -> int:
-        """How many bytes of a heavy connection's pipeline move `THROTTLED_BYTES`."""
+        """The pipeline bytes to send at once, so that they and their results total about `THROTTLED_BYTES`."""
         return max(1, THROTTLED_BYTES * self._sent // (self._sent + self._received))
