@@ -6,8 +6,8 @@ from unittest.mock import Mock
 import pytest
 
 from quorate.admin import reloading
+from quorate.objects.code.archive import version_of
 from quorate.objects.code.sources import whole_source
-from quorate.objects.code.versions import version_of
 
 
 @pytest.mark.parametrize("edited", ["shop.py", "prices.py", "missing.py"])

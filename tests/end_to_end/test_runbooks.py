@@ -20,7 +20,7 @@ import quorate
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster, load_cluster
 from quorate.local.addresses import free_ports, hold
-from quorate.objects.code.versions import version_of
+from quorate.objects.code.archive import version_of
 from quorate.redis.tools import redis_operation
 
 pytestmark = pytest.mark.processes
@@ -263,6 +263,34 @@ def test_classes_on_a_new_machine(operator: Operator, tmp_path: Path) -> None:
     assert (balance, later > token) == (300, True)
 
 
+def test_classes_whose_code_is_read_only(operator: Operator, tmp_path: Path) -> None:
+    operator.replica_count = 1
+    create_cluster(tmp_path / "shop", [("127.0.0.1", free_ports(1)[0])], "bank", SETTINGS)
+    (tmp_path / "bank.py").write_text(BANK)
+    (tmp_path / "use.py").write_text(USE)
+    (tmp_path / "bank.versions").touch()  # now not even root can make that folder
+    operator.run("cp -a shop/client app && mkdir desk")
+    operator.start("shop/")
+    operator.wait_for("app")
+    operator.run("python -B use.py")
+    (tmp_path / "bank.py").write_text(WITH_A_FEE)
+    assert "--replica" in operator.run("quorate stage bank", code=2)
+    assert "WARNING" not in operator.run("quorate backup shop live.backup")
+    operator.run("quorate stage bank --replica shop/replica-0 && quorate upgrade shop bank")
+    operator.kill()
+
+    (tmp_path / "bank.py").write_text(BANK + "LATER = 1\n")
+    assert "WARNING" not in operator.run("cd desk && quorate backup ../shop/replica-0 ../file")
+    operator.run("quorate restore file new --keys shop && rm -r app && cp -a new/client app")
+    operator.run("mv new/replica-0/versions desk")
+    operator.start("new/")
+    operator.wait_for("app")
+    assert "new/replica-0/versions" in operator.run("quorate status app", code=1)
+    operator.run("cp desk/versions/* new/replica-0/versions/")
+    operator.helpers.eventually(lambda: operator.helpers.status(tmp_path / "app")["healthy"], "a ready replica")
+    assert "199" in operator.run("python -B use.py")
+
+
 def test_a_version_that_only_the_batches_name(operator: Operator, tmp_path: Path) -> None:
     """It was staged on the replica's machine, and the backup is made on another one."""
     operator.replica_count = 1
@@ -277,6 +305,7 @@ def test_a_version_that_only_the_batches_name(operator: Operator, tmp_path: Path
     operator.run("quorate stage bank && quorate upgrade shop bank && python -B use.py")
     operator.kill()
 
+    operator.run("rm -r shop/replica-0/versions")  # as a folder of release 0.4.0
     lacks = f"WARNING: it lacks version {version_of(WITH_A_FEE.encode())}"
     for command in ("backup ../shop/replica-0 file", "verify file --keys ../shop"):
         printed = operator.run(f"cd desk && quorate {command}")

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 import importlib
+import shutil
 import sys
 from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 
+from quorate.admin.newcomers import make_newcomers
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster, load_replica
-from quorate.objects.code.versions import version_of
+from quorate.objects.code.archive import version_of
+from quorate.objects.code.versions import stage
 from quorate.runtime.assembly import Assembly
-from quorate.runtime.disk.durability import find, storage_of
+from quorate.runtime.disk.durability import find, let_recover, storage_of
 from quorate.runtime.hand_over import hand_over
 from quorate.runtime.lifetime import mark_started
+from quorate.runtime.moving import unwrapped
+from quorate.services.objects import ObjectsService
 from quorate.storage.conditions import CONDITIONS_FILE
 
 SOURCE = "import quorate\n\n@quorate.replicated\nclass Box:\n    size: int = {}\n"
@@ -89,3 +94,51 @@ def test_it_is_handed_over_by_a_replica_without_a_disk(write) -> None:
     hand_over(assembly.replica, assembly.service, [], assembly.found.service)
     write("boxes", 22)
     assert first_version(folder) == FIRST
+
+
+def restarted(folder):
+    found = find(folder)
+    found.keeper.close()
+    return unwrapped(found.service)
+
+
+@pytest.mark.parametrize("has_module", [True, False])
+def test_the_folder_has_the_classes_after_a_deployment_and_a_clean_recovery(write, has_module) -> None:
+    write("boxes", 1)
+    folder = folder_with("sync")
+    restarted(folder)
+    shutil.rmtree("boxes.versions")
+    write("boxes", 22)
+    if not has_module:
+        Path("boxes.py").unlink()
+    let_recover(folder, is_clean=True)
+    service = restarted(folder)
+    service.load_version()
+    assert (service.first_version, service.version_trouble) == (FIRST, None)
+
+
+def test_versions_beside_the_module_reach_the_folder_and_that_of_a_new_member(write) -> None:
+    write("boxes", 1)
+    stage(Path("boxes.py").absolute())
+    write("boxes", 22)
+    restarted(folder := folder_with("sync"))
+    shutil.rmtree("boxes.versions")
+    make_newcomers(Path("c"), folder.configuration, 1, lambda _: "")
+    assert {path.stem for path in Path("c/replica-4/versions").iterdir()} == {FIRST, SECOND}
+
+
+def test_a_replica_is_not_ready_until_it_has_the_version_of_a_fetched_state(write) -> None:
+    other, leaves = ObjectsService({}), {}
+    other.record_changes(leaves)
+    other.adopt(SECOND)
+    digest = other.checkpoint(128)
+    while digest is None:
+        digest = other.digest(128)
+    write("boxes", 1)
+    assembly = Assembly(folder := folder_with("memory"))
+    assembly.found.service.install(128, leaves)
+    assert not assembly.could_vote()
+    assert str(folder.path / "versions") in assembly.inspector.brief_report().service_trouble
+    (folder.path / f"versions/{SECOND}.py").write_text(SOURCE.format(22))
+    assembly.found.service.load_version()
+    assert assembly.could_vote()

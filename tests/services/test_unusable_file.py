@@ -31,11 +31,12 @@ EDITS = {
 }
 START = """
 import sys
+from pathlib import Path
 from quorate.config import Settings
 from quorate.services import loading
 
 service = getattr(loading, sys.argv[1])("shop.bank", Settings())
-service.keep_classes()
+service.versions.keep_in(Path())
 print(service.first_version, service.sampled_kinds)
 """
 

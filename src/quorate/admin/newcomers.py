@@ -13,6 +13,7 @@ from quorate.address import Address
 from quorate.admin.certificates import certifier
 from quorate.admin.monitors import copy_monitors
 from quorate.auth.keyfile import PassphraseSource, is_encrypted
+from quorate.backup import classes
 from quorate.client.changes import has_left, named_former_replicas, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
@@ -49,6 +50,7 @@ def make_newcomers(
             create_member(directory / name, Member(host, port, NO_KEY, name), configuration, passphrase, certify)
         )
         copy_monitors(directory, directory / name)
+        classes.keep_in(directory / name, classes.sources_in(beside).values())
     return tuple(made)
 
 

@@ -12,8 +12,8 @@ from typing import Final
 from quorate.errors import RequestFailed
 from quorate.host.own_command import own_command
 from quorate.local.parent import environment_of_child
+from quorate.objects.code.archive import version_of
 from quorate.objects.code.sources import root_of, split, whole_source
-from quorate.objects.code.versions import version_of
 
 POLL_SECONDS: Final = 0.5
 UPGRADE_SECONDS: Final = 120.0

@@ -16,8 +16,9 @@ from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all
 from quorate.objects.calls import Returned, decode_answer, encode_plain
 from quorate.objects.classes import SWITCH, VERSION, Kind
+from quorate.objects.code.archive import version_of
 from quorate.objects.code.sources import whole_source
-from quorate.objects.code.versions import stage, version_of
+from quorate.objects.code.versions import stage
 from quorate.objects.evolution.migrations import read_catalogue
 from quorate.objects.evolution.plan import Plan, plan_upgrade, unsorted_sets
 from quorate.objects.inspection import READ_CATALOGUE
@@ -46,14 +47,6 @@ def path_of(module: str) -> Path:
             f"there is no module {module}: name a file of this folder without its .py, or a package with an __init__.py"
         )
     return path
-
-
-def keep(path: Path) -> str:
-    """Stage the present contents of a module's file. Returns their version."""
-    try:
-        return stage(path)
-    except OSError as error:
-        raise ConfigurationError(f"{path} cannot be kept: {error.strerror}; is its folder writable?") from error
 
 
 def _classes_on_disk(client: AsyncClient, module: str) -> dict[str, Kind]:
@@ -85,7 +78,10 @@ async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeo
 async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
     """Let the cluster use the present version of a module, if all replicas have it."""
     kinds = _classes_on_disk(client, module)  # a version that cannot be used would stop all replicas
-    version, plan = keep(path_of(module)), Plan(warnings=unsorted_sets(kinds))
+    source = whole_source(path_of(module))
+    version, plan = version_of(source), Plan(warnings=unsorted_sets(kinds))
+    with suppress(OSError):  # the code may be read-only; the replicas say below whether they have the version
+        stage(path_of(module), source)
     try:
         async with asyncio.timeout(timeout):
             if await _ask(client, VERSION) == version:
@@ -123,7 +119,8 @@ async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float
     if lacking:
         raise RequestFailed(
             f"nothing was changed: {', '.join(lacking)} did not answer, or did not have version {version} of "
-            f"{module}: copy the new file to each replica's working directory, and run `quorate stage {module}` there"
+            f"{module}: copy the new file to each replica's working directory, and run `quorate stage {module}` there, "
+            "or restart the replica with it"
         )
 
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from importlib import invalidate_caches
 from pathlib import Path as FilePath
 
@@ -13,17 +15,22 @@ from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.tree import Path
 from quorate.objects.calls import Call, Raised, decode_answer, encode_plain
 from quorate.objects.classes import SWITCH
+from quorate.objects.code.archive import (
+    IMPORTS,
+    VERSIONS_FOLDER,
+    Archive,
+    file_name,
+    folder_of,
+    read_sources,
+    version_of,
+    with_completions,
+    write_sources,
+)
 from quorate.objects.code.sources import is_whole, root_of, split, whole_source
-from quorate.objects.code.versions import IMPORTS, IMPORTS_END, completions, folder_of, staged, version_of, with_imports
 from quorate.service_import import search_current_folder
+from quorate.services.loading import has_versions as has_versions
 from quorate.services.loading import source_of
 from quorate.services.objects import VERSION_KEY, ObjectsService
-from quorate.services.registry import BUILT_IN
-
-
-def has_versions(service: str) -> bool:
-    """Whether a service is a module of the user's with replicated classes."""
-    return service not in BUILT_IN and ":" not in service
 
 
 def module_of(service: str) -> FilePath | None:
@@ -38,18 +45,34 @@ def present_version(service: str) -> str | None:
     return None if module is None else version_of(whole_source(module))
 
 
-def sources_of(service: str) -> tuple[bytes, ...]:
-    """Every version of the service's module that this machine has."""
+def sources_in(members: Iterable[FilePath]) -> dict[str, bytes]:
+    """By name the sources in these members' folders. No digest covers `IMPORTS`, so the most common contents win."""
+    copies = Counter(file for member in members for file in read_sources(member / VERSIONS_FOLDER).items())
+    return dict(file for file, _ in reversed(copies.most_common()))
+
+
+def sources_of(service: str, members: Iterable[FilePath] = ()) -> tuple[bytes, ...]:
+    """Every version of the service's module that this machine has, or the folder of one of these *members*."""
     module = module_of(service)
-    if module is None:
-        return ()
+    files = sources_in(members)
     try:
-        kept = _read(module, "*.py") or [module.read_bytes()]  # the version that an older Quorate would name
-        # Older versions are completed here, because the machine that restores may have other files.
-        imports = [*_read(module, f"*{IMPORTS}"), *completions(module, kept).values()]
-        return tuple(sorted({whole_source(module), *kept, *filter(is_whole, imports)}))
+        if module is not None:
+            files = read_sources(folder_of(module)) | files
+            own, present = module.read_bytes(), whole_source(module)
+            # Older versions are completed here, because the machine that restores may have other files. If none was
+            # kept, an older Quorate has named the module's own source.
+            files = with_completions(module, files or {file_name(own): own}) | {file_name(present): present}
     except OSError as error:
         raise ConfigurationError(f"{error.filename} cannot be read: {error.strerror}") from error
+    return tuple(sorted(source for name, source in files.items() if name.endswith(".py") or is_whole(source)))
+
+
+def keep_in(replica: FilePath, sources: Iterable[bytes]) -> None:
+    """Put versions into the folder of a replica."""
+    try:
+        write_sources(replica / VERSIONS_FOLDER, sources)
+    except OSError as error:
+        raise ConfigurationError(f"{replica / VERSIONS_FOLDER} cannot be written: {error.strerror}") from error
 
 
 def version_in(path: Path, leaf: bytes) -> str | None:
@@ -62,10 +85,10 @@ def version_in(path: Path, leaf: bytes) -> str | None:
 
 
 def unpack(service: str, sources: Sequence[bytes], version: str | None) -> FilePath | None:
-    """Put the versions of a backup beside the service's module. If this machine has no such module, *version* becomes
+    """Stage the versions of a backup, unless the code is read-only. If this machine lacks the module, *version* becomes
     it, in the current folder, and its path is returned."""
     module, made = module_of(service), None
-    files = {_name_of(source): source for source in sources}
+    files = {file_name(source): source for source in sources}
     whole = files.get(f"{version}{IMPORTS}") or files.get(f"{version}.py")
     if module is None and whole is not None and all(map(str.isidentifier, service.split("."))):
         stem = service.replace(".", "/")
@@ -74,32 +97,27 @@ def unpack(service: str, sources: Sequence[bytes], version: str | None) -> FileP
         _spread(module, whole)
         invalidate_caches()
     if module is not None:
-        for name, source in files.items():
-            _write(folder_of(module) / name, source)
+        with suppress(OSError):
+            write_sources(folder_of(module), sources)
     return made
 
 
-def _name_of(source: bytes) -> str:
-    """The name under which a source is kept."""
-    return f"{version_of(split(source)[0])}{IMPORTS}" if source.endswith(IMPORTS_END) else f"{version_of(source)}.py"
-
-
-def _read(module: FilePath, pattern: str) -> list[bytes]:
-    return [path.read_bytes() for path in folder_of(module).glob(pattern)]
-
-
-def begin_with(service: ObjectsService, name: str, version: str | None, adopts: bool) -> None:
-    """Put the version into force that was so at the checkpoint. If this machine lacks it, and the operator *adopts* the
-    present file, that takes its place."""
-    module = module_of(name)
-    if module is None or version is None:
+def begin_with(service: ObjectsService, sources: Sequence[bytes], version: str | None, adopts: bool) -> None:
+    """Put the version into force that was so at the checkpoint. If neither the backup's *sources* nor this machine
+    have it, and the operator *adopts* the present file, that takes its place."""
+    if service.versions is None:
         return
-    if version not in staged(module) and not adopts:
+    archive, present = service.versions.archive, service.versions.present
+    module, archive.held = archive.module, {file_name(source): source for source in sources}
+    if version is None:
+        return
+    is_here = version == present or f"{version}.py" in archive.read()
+    if not is_here and not adopts:
         raise ConfigurationError(
             f"the backup needs version {version} of {module.name}, which is neither in it nor in {folder_of(module)}: "
             f"put that file there as {version}.py, or give --adopt to go on with the present {module.name}"
         )
-    service.adopt(version if version in staged(module) else version_of(whole_source(module)))
+    service.adopt(version if is_here else present)
 
 
 def upgrade(service: ObjectsService, name: str, context: Context) -> None:
@@ -120,7 +138,8 @@ def end_with(service: ObjectsService, name: str, adopts: bool, made: FilePath | 
     Otherwise the operator may have chosen that it is put into force."""
     version, present = service.version_in_force, present_version(name)
     if made is not None and version != present:
-        _spread(made, with_imports(made, (folder_of(made) / f"{version}.py").read_bytes()))
+        archive = Archive(made)
+        _spread(made, archive.with_imports(archive.read()[f"{version}.py"]))
     elif adopts and present is not None:
         service.adopt(present)
 
@@ -128,10 +147,11 @@ def end_with(service: ObjectsService, name: str, adopts: bool, made: FilePath | 
 def _spread(module: FilePath, source: bytes) -> None:
     """Write a version as the files that it was made of. Files of the user's that are there already stay."""
     own, others = split(source)
+    kept = [split(one)[1] for one in read_sources(folder_of(module)).values()]
     _write(module, own)
     for path, text in others.items():
         file = root_of(module) / path
-        if not file.exists() or any(file.read_bytes() == split(kept)[1].get(path) for kept in _read(module, "*.*")):
+        if not file.exists() or any(file.read_bytes() == one.get(path) for one in kept):
             _write(file, text)
 
 

@@ -44,7 +44,8 @@ from quorate.runtime.divergence.recorder import read_saved
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.lifetime import LOCK_FILE, has_started, hold_folder
 from quorate.services.emptying import emptied
-from quorate.services.loading import resume_service
+from quorate.services.loading import load_service
+from quorate.services.objects import ObjectsService
 from quorate.services.store import tree_of
 from quorate.storage.state import StateLog
 from quorate.storage.votes import VOTES_FILE
@@ -303,7 +304,7 @@ def _supplement(tail: Tail, owner: _Kept, kept: Sequence[_Kept], remarks: list[s
     # A replica that began with a checkpoint may name any first version, and that checkpoint has the one in force.
     first_version = _usual("first version of the classes", versions, [] if owner.log.stable else remarks)
     authorities = {one.replica.path: authorities_in(one.replica.path, configuration) for one in voters}
-    sources = classes.sources_of(configuration.service)
+    sources = classes.sources_of(configuration.service, (one.replica.path for one in kept))
     # Without a dealer each member signs its own copy of the authority.
     authority = _usual(AUTHORITY_FILE, authorities, remarks if configuration.has_dealer else [])
     return Supplement(tail, sources, first_version, authority)
@@ -349,7 +350,8 @@ def _first_version(kept: _Kept) -> str | None:
 def _base_of(kept: _Kept, number: int, stack: ExitStack) -> _Base:
     """A checkpoint of a replica. Number 0 is the state with which the cluster began."""
     replica = kept.replica
-    service = resume_service(replica.configuration.service, replica.configuration.settings)
+    name = replica.configuration.service  # a checkpoint of classes is read without their code
+    service = ObjectsService({}) if classes.has_versions(name) else load_service(name, replica.configuration.settings)
     if not number:
         if replica.configuration.restored:
             raise _UnusableState("the state with which this incarnation began is not here")

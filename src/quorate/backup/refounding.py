@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from quorate.backup import stored
+from quorate.backup import classes, stored
 from quorate.backup.file import BackupReader, canonical_tables
 from quorate.backup.offline import last_batch_of
 from quorate.backup.replay import State
@@ -37,6 +37,7 @@ class First(NamedTuple):
     summary: Summary
     state: State
     digest: bytes
+    sources: tuple[bytes, ...] = ()
 
 
 @contextmanager
@@ -54,7 +55,9 @@ def first_checkpoint(
         interval = new.settings.checkpoint_interval
         number = max(1, -(-state.sequence_number // interval)) * interval
         state = state._replace(sequence_number=number, tables=_tables_for(new, state.tables, number))
-        yield First(summary, state, checkpoint_digest(state.service_digest, state.tables.digest()))
+        yield First(
+            summary, state, checkpoint_digest(state.service_digest, state.tables.digest()), reader.supplement.sources
+        )
 
 
 def _tables_for(new: ClusterConfiguration, tables: TablesSnapshot, number: int) -> TablesSnapshot:
@@ -122,6 +125,7 @@ def restore_own(replica: ReplicaFolder, first: First) -> None:
     checkpoint = CheckpointRecord(number, digest, state.service_digest, canonical_tables(state.tables))
     shutil.rmtree(storage_of(replica), ignore_errors=True)  # of a restore that was cut off
     try:
+        classes.keep_in(replica.path, first.sources)
         write_storage(replica, number, state, [checkpoint, StableRecord(number, digest, ())])
         state.leaves.clear()  # the replica's rules need the memory now
         read_back(replica, number, digest)

@@ -136,7 +136,7 @@ class Executor:
 
     def _remedy_for_missing(self) -> str:
         service = self._service_name
-        what = f"the folder {service}.versions" if has_versions(service) else "what is missing"
+        what = f"the folder `versions`, as {service}.versions," if has_versions(service) else "what is missing"
         return f"bring {what} from a replica's machine"
 
     def state(self) -> State:

@@ -215,7 +215,7 @@ class Restorer:
             return summary, state
         executor = Executor(configuration, service, state)
         if isinstance(service, ObjectsService):
-            classes.begin_with(service, configuration.service, summary.version, self._choices.adopts)
+            classes.begin_with(service, supplement.sources, summary.version, self._choices.adopts)
         if summary.tail is not None and supplement.tail is not None:
             differences = executor.execute(supplement.tail, self._choices.skipped, self.on_batch)
             _refuse_other_results(differences, self._choices)
@@ -255,6 +255,7 @@ class Restorer:
             StableRecord(number, digest, certificate),
         ]
         for replica in replicas:
+            classes.keep_in(replica.path, self._reader.supplement.sources)
             write_storage(replica, number, state, records)
         state.leaves.clear()  # a replica's rules need the memory now: they read the same state from the disk
         for replica in replicas:

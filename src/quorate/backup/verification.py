@@ -25,7 +25,7 @@ from quorate.folders.folder import CLUSTER_FILE, client_folder_of, load_configur
 from quorate.messages.access import AccessRow, decode_rows
 from quorate.messages.members import Member
 from quorate.messages.tree import Path
-from quorate.objects.code.versions import IMPORTS_END, version_of
+from quorate.objects.code.archive import IMPORTS_END, version_of
 from quorate.services.registry import describe
 from quorate.services.upgrades import versions_named_in
 

@@ -108,7 +108,7 @@ def backup(
     intact, all that was acknowledged is in the backup; otherwise it says what may be missing. All but one may be copies
     without their private keys.
 
-    For replicated classes, run the command in the folder of their module, so that the backup includes their source.
+    The backup includes the versions of replicated classes: those in the folders, and those beside their module.
     FILE is readable by you alone. No private key is in it.
 
     \b
@@ -171,8 +171,10 @@ def _nothing(path: object, data: bytes) -> None:
 
 async def _back_up(directory: Path, out: Any, tell: Tell, timeout: float, stable: bool) -> Result:
     key_pair, configuration = load_requester(directory, ask_passphrase)
+    own = client_folder_of(directory).resolve()
+    members = [own, *(own.parent / configuration.name_of(one) for one in range(configuration.replica_count))]
     supplement = Supplement(
-        sources=sources_of(configuration.service),
+        sources=sources_of(configuration.service, members),
         authorities=authorities_in(client_folder_of(directory), configuration),
     )
     beside = None if supplement == Supplement() else (supplement, key_pair)
@@ -408,7 +410,8 @@ def _warn(summary: Summary, lacks_classes: bool) -> None:
         say(f"WARNING: {summary.may_be_missing}")
     service = summary.configuration.service
     for version in summary.lacking_versions if lacks_classes else ():
-        say(f"WARNING: it lacks version {version} of {service}.py: bring {service}.versions from a replica's machine")
+        remedy = "copy a replica's `versions` into the client's folder or a rescued one, and back up again"
+        say(f"WARNING: it lacks version {version} of {service}.py: {remedy}")
 
 
 def _print_summary(summary: Summary, anchor: Anchor, is_all_used: bool) -> None:
@@ -448,9 +451,6 @@ def _print_restored(file: Path, restored: Restored, anchor: Anchor, is_new: bool
         say(f"client {name} may use the cluster, but cannot be written into cluster.toml: its prefixes do not fit")
     if restored.module is not None:
         say(f"{restored.module} was made from the backup")
-    if restored.summary.version is not None:
-        service = cluster.configuration.service
-        say(f"Each replica needs the source of {service} and its folder of versions where it is started.")
     what = "folder" if is_new else "folder, with `storage` and the new `cluster.toml`,"
     say(f"Nothing of the old cluster may run. On other machines, put each {what} in the place of the old one:")
     for replica_id, (folder, member) in enumerate(zip(cluster.replicas(), cluster.configuration.replicas, strict=True)):

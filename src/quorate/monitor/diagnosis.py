@@ -113,8 +113,8 @@ def differing_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator
         (usual, most), *others = group_by_value(told)
         for version, group in others:
             remedy = (
-                f"while all others run, stop replica {group[0]}, see that version {usual} is in the .versions folder "
-                f"beside its module, run `quorate recover DIR/{names[group[0]]} --clean`, and start it"
+                f"while all others run, stop replica {group[0]}, copy the `versions` of replica {most[0]} into its "
+                f"folder, run `quorate recover DIR/{names[group[0]]} --clean`, and start it"
                 if len(most) >= quorums.weak and len(most) > len(group)
                 else "the answers do not show which is right"
             )

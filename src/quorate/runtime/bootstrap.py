@@ -34,10 +34,11 @@ from quorate.runtime.leaving import leave
 from quorate.runtime.lifetime import has_started, hold_folder, mark_started
 from quorate.runtime.logged_service import SlowCalls
 from quorate.runtime.memory import drop_state, settle_memory
-from quorate.runtime.moving import keep_trying, keeps_service, probe_unconnected, tell_settings
+from quorate.runtime.moving import keep_trying, keeps_service, probe_unconnected, tell_settings, unwrapped
 from quorate.runtime.ports import SystemClock
 from quorate.runtime.schedule import Schedule, may_be_spared
 from quorate.runtime.stopping import Stopping
+from quorate.services.objects import ObjectsService
 
 NORMAL: Final = "normal"
 LOST_VOTES: Final = "lost-votes"
@@ -56,6 +57,7 @@ _LOOK_SECONDS: Final = 0.5
 """So often a replica checks whether it is its turn to recover."""
 _ALONE_SECONDS: Final = 2.0
 """So often a replica checks whether it is the only one whose replay differs."""
+_RETRY_SECONDS: Final = 2.0
 _STATUS_INTERVALS: Final = 30
 """A replica that sent no STATUS for so many status intervals may be away. An idle one sends three in that time."""
 _FILES: Final = 65_536
@@ -203,6 +205,9 @@ def _chores(
     """What runs beside the turns."""
     yield _recover_in_time(assembly, end, fittings)
     yield assembly.lookout.watch()
+    if isinstance(service := unwrapped(assembly.found.service), ObjectsService):
+        service.load_version()  # now, so that the first report is right
+        yield _retry_version(assembly, service)
     yield _log_missing_peers(assembly)
     yield _look_up_members(assembly.folder.configuration)
     yield assembly.space_watch.run(assembly.node)
@@ -211,6 +216,17 @@ def _chores(
     if assembly.results is not None:
         yield assembly.results.keep_on_disk()
         yield _recover_if_alone(assembly, assembly.results.replay, end, fittings)
+
+
+async def _retry_version(assembly: Assembly, service: ObjectsService) -> None:
+    """Load the version in force as soon as the operator has supplied it, even if no client calls."""
+    while True:
+        await asyncio.sleep(_RETRY_SECONDS)
+        if service.version_trouble is not None:
+            assembly.telemetry.say_now_and_then(
+                logging.WARNING, "classes-missing", (), {"why": service.version_trouble}
+            )
+            service.load_version()
 
 
 async def _log_missing_peers(assembly: Assembly) -> None:

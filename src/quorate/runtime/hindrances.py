@@ -12,11 +12,9 @@ from typing import Final
 from quorate.core.ports import Service
 from quorate.errors import NotReady
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder
-from quorate.objects.code.versions import folder_of
 from quorate.runtime.moving import may_save_configuration, unwrapped
 from quorate.runtime.reachability import Reachability
 from quorate.runtime.telemetry import Telemetry
-from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
 
 QUIET_US: Final = 3_000_000
@@ -43,9 +41,9 @@ class Hindrances:
 
     def check(self) -> bool:
         """Whether something keeps the newcomer from joining. The first reason is logged."""
-        name, path, say = self._folder.configuration.service, self._folder.path, self._telemetry.say_now_and_then
-        if (lacking := next(_lacking_versions(name, unwrapped(self._service)), None)) is not None:
-            remedy = f"bring {name}.versions and its libraries from a replica's machine; until then it does not join"
+        path, say = self._folder.path, self._telemetry.say_now_and_then
+        if (lacking := next(_lacking_versions(unwrapped(self._service)), None)) is not None:
+            remedy = f"copy a member's `versions` into {path}, and install its libraries; until then it does not join"
             say(logging.WARNING, "classes-missing", (), lacking | {"remedy": remedy})
         elif not may_save_configuration(path):
             why = f"{path / CLUSTER_FILE} cannot be replaced; until then this replica does not join"
@@ -60,17 +58,17 @@ class Hindrances:
         return True
 
 
-def _lacking_versions(name: str, service: Service) -> Iterator[dict[str, str]]:
+def _lacking_versions(service: Service) -> Iterator[dict[str, str]]:
     """The versions of the replicated classes that the state needs and this machine cannot load, as fields of a log
     line. Versions do not travel with the state, and all members without one would stop at the same call.
 
     An empty file says that an earlier version is lost everywhere. Otherwise no member could ever be replaced."""
-    if (path := source_of(name)) is None or not isinstance(service, ObjectsService):
+    if not isinstance(service, ObjectsService) or service.versions is None:
         return
     for version in sorted(service.needed_versions()):
-        kept = folder_of(path) / f"{version}.py"
+        kept = (path for path in service.versions.archive.paths() if path.stem == version)
         try:
-            if version == service.version_in_force or not kept.exists() or kept.stat().st_size:
+            if version == service.version_in_force or all(path.stat().st_size for path in kept):
                 service.try_version(version)
         except (NotReady, OSError) as error:
             yield {"version": version, "why": str(error)}

@@ -19,6 +19,7 @@ from quorate.core.ports import Service
 from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.access import STATE_FORMAT
 from quorate.objects.classes import Kind, kinds_in
+from quorate.objects.code.archive import Archive
 from quorate.objects.code.sources import files_of, imported_by_name, syntax_errors
 from quorate.objects.code.versions import Versions, fallback_versions
 from quorate.objects.evolution.migrations import Catalogue, updated
@@ -91,17 +92,19 @@ def with_settings(settings: Settings, service: Service) -> Service:
     return service
 
 
-def resume_service(name: str, settings: Settings) -> Service:
-    """The same for a cluster that has run before. That needs only the versions of its classes that it has kept, so a
-    bad edit of their file does not stop it."""
+def resume_service(name: str, settings: Settings, replica: Path | None = None) -> Service:
+    """The same for a *replica* that has run before. That needs only the versions of its classes that it has kept, so a
+    bad edit or the loss of their file does not stop it."""
     try:
         return load_service(name, settings)
     except ConfigurationError as error:
-        if (path := source_of(name)) is None or not path.is_file():
+        if not has_versions(name):
             raise
-        for version in fallback_versions(path):
+        path = source_of(name) or Path(f"{name.replace('.', '/')}.py").absolute()
+        for version in fallback_versions(Archive(path, replica)):
             with suppress(NotReady, ConfigurationError):
                 versions = Versions(name, path, _kinds_of, kept=version)
+                versions.archive.replica = replica
                 service = service_of(name, versions.kinds(version), versions)()
                 fields = {"why": str(error), "meanwhile": "the version that is in force goes on from its kept copy"}
                 logging.getLogger("quorate").warning("classes-unusable", extra={"fields": fields})
@@ -139,9 +142,14 @@ def service_named(word: str) -> str:
     return word if source_of(word) else SHORT_NAMES[word]
 
 
+def has_versions(service: str) -> bool:
+    """Whether a service is a module of the user's with replicated classes."""
+    return service not in BUILT_IN and ":" not in service
+
+
 def source_of(name: str) -> Path | None:
     """The file of a service that is a module of the user's with replicated classes; None for any other service."""
-    if name in BUILT_IN or ":" in name:
+    if not has_versions(name):
         return None
     try:
         spec = find_spec(name)

@@ -6,10 +6,11 @@ import logging
 import sys
 from array import array
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from functools import partial
 from random import Random
 from traceback import format_exception_only
-from typing import Any, Final, Protocol
+from typing import Any, Final
 from zlib import crc32
 
 import msgspec
@@ -40,6 +41,7 @@ from quorate.objects.calls import (
 from quorate.objects.checks.samples import sample_call
 from quorate.objects.classes import VERSION, Kind
 from quorate.objects.code.environment import set_portable
+from quorate.objects.code.versions import Versions
 from quorate.objects.direct import Entries, Request, begin_request, may_be_direct, plans_of
 from quorate.objects.evolution.losses import losses_of_upgrade
 from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
@@ -73,23 +75,6 @@ _SWEPT_A_TICK: Final = 2000
 """A tick does some milliseconds of work. Requests are executed before the next one."""
 
 
-class Versions(Protocol):
-    """The versions of a service's classes (`objects.code.versions`)."""
-
-    @property
-    def present(self) -> str:
-        """The one that the replica was started with."""
-
-    def kinds(self, version: str) -> dict[str, Kind]:
-        """The classes of a version, whose modules are used from now on. Raises NotReady if it is not here."""
-
-    def sources(self, version: str) -> dict[str, bytes]:
-        """By module the sources of a loaded version that are equal at all replicas."""
-
-    def keep_present(self) -> None:
-        """Let the present version outlast an edit of its files. Raises OSError."""
-
-
 class ObjectsService(TableService, format_2.NoLaterFeatures):
     """Replicated objects of the given classes."""
 
@@ -101,6 +86,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self.first_version = self._version
         """The version that is in force while the state names none. A replica sets the one that it began with, so that
         its log is executed again by the code that answered it."""
+        self.version_trouble: str | None = None
+        """Why the version in force could not be loaded; None: it could."""
         self._format_in_force = 0
         """The state format under which the state is known to say that they are in force; 0: none."""
         self._served: tuple[bytes, Served] | None = None
@@ -120,10 +107,15 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             self._native = DirectCalls(self.table, self.stored_checksums, self.request_budget, *callbacks)
             self.execute = self._native.execute  # type: ignore[method-assign]
 
-    def keep_classes(self) -> None:
-        """Keep the source of the classes, as the state may need it after the file has changed. Raises OSError."""
-        if self._versions is not None:
-            self._versions.keep_present()
+    @property
+    def versions(self) -> Versions | None:
+        """The versions of the classes; None if they come with Quorate."""
+        return self._versions
+
+    def load_version(self) -> None:
+        """Load the version in force before a call needs it, or set `version_trouble`."""
+        with suppress(NotReady):
+            self._follow()
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Run the calls of an operation in their order. If one raises, none of them has changed anything."""
@@ -315,6 +307,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """Replace the contents with those of another replica's checkpoint, whose classes are in force from now on."""
         self._note_force(0)
         super().install(sequence_number, leaves)
+        if self.version_in_force is not None:
+            self.load_version()
 
     def _prepare(self, context: Context) -> Served | None:
         """Use the classes that are in force, and let the state say so unless a query is asked. None: the state has
@@ -341,7 +335,12 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if self._versions is None:
             return
         version = self.table.get(VERSION_KEY) or self.first_version or self._versions.present
-        self._kinds, self._version = self._versions.kinds(version), version
+        try:
+            self._kinds, self._version = self._versions.kinds(version), version
+        except NotReady as error:
+            self.version_trouble = str(error)
+            raise
+        self.version_trouble = None
 
     def _serve(self, rows: ChangedRows, state_format: int) -> Served:
         """The classes of the version that is in force. *rows* get the catalogue, if that is not up to date."""

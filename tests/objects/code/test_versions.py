@@ -13,7 +13,8 @@ from quorate.errors import NotReady
 from quorate.lab.sim.disk import leaves_of
 from quorate.objects.calls import Call, decode_answer, encode, encode_all
 from quorate.objects.classes import OF_SERVICE, SWITCH, VERSION
-from quorate.objects.code.versions import folder_of, stage, staged, version_of
+from quorate.objects.code.archive import folder_of, version_of
+from quorate.objects.code.versions import stage, staged
 from quorate.runtime.health.inspection import _versions_of
 from quorate.services.loading import load_service
 
@@ -114,7 +115,7 @@ def test_a_replica_that_starts_again_uses_the_version_that_its_state_needs(machi
 def test_a_replica_without_the_version_waits_for_it(machine: Machine) -> None:
     machine.ask("deposit", 5)
     version = version_of(SECOND.encode())
-    with pytest.raises(NotReady, match=f"version {version} of .* is not here: put that file here"):
+    with pytest.raises(NotReady, match=f"version {version} of .* is not here: copy the files"):
         machine.ask(SWITCH, version, is_administrator=True)
     assert machine.ask("deposit", 5) == 10
     assert machine.switch(SECOND) is None
@@ -176,6 +177,6 @@ def load_version(machine: Machine) -> None:
 def test_a_version_that_was_not_staged_is_not_offered_and_is_kept_once_it_is_used(machine: Machine) -> None:
     """`quorate upgrade` goes by what replicas offer. This file is untried here, and the next edit loses it."""
     machine.path.write_text(SECOND)
-    assert _versions_of(machine.name) == [machine.first]
+    assert _versions_of(machine.service) == [machine.first]
     machine.service._versions.kinds(second := version_of(SECOND.encode()))
-    assert _versions_of(machine.name) == sorted([machine.first, second])
+    assert _versions_of(machine.service) == sorted([machine.first, second])

@@ -13,7 +13,8 @@ import quorate
 from quorate.core.ports import Context
 from quorate.errors import NotReady
 from quorate.objects.calls import Call, decode_answer, encode
-from quorate.objects.code.versions import folder_of, stage
+from quorate.objects.code.archive import folder_of
+from quorate.objects.code.versions import stage
 from quorate.objects.rows import GARBAGE
 from quorate.objects.values.hints import type_of
 from support.objects.migrations import EUROS, HEAD, with_libraries

@@ -90,8 +90,8 @@ def find(folder: ReplicaFolder) -> Found:
     was_started = has_started(folder.path, configuration.incarnation)
     is_founder = folder.is_member and not configuration.chain
     was_there = was_started or (folder.is_member and (configuration.restored or not is_founder))
-    load = resume_service if was_there else load_service
-    service = load(configuration.service, configuration.settings)
+    name, settings = configuration.service, configuration.settings
+    service = resume_service(name, settings, folder.path) if was_there else load_service(name, settings)
     if configuration.settings.durability == "memory":
         return _in_memory(folder, service, was_there)
     place = storage_of(folder)
@@ -125,7 +125,7 @@ def _sync_found(folder: ReplicaFolder, journal: FileJournal) -> None:
 
 def _in_memory(folder: ReplicaFolder, service: Service, was_there: bool) -> Found:
     check_settings(folder)
-    keep_classes(service)
+    keep_classes(service, folder.path)
     _put_aside(storage_of(folder))
     lost = "it was started before in this incarnation and its votes were in memory" if was_there else None
     lost = NOT_RESTORED if folder.configuration.restored else lost

@@ -13,7 +13,7 @@ from typing import Final
 import quorate
 from quorate import native
 from quorate.folders.folder import ReplicaFolder
-from quorate.objects.code.versions import version_of
+from quorate.objects.code.archive import version_of
 from quorate.runtime.disk.changed_settings import values_of
 from quorate.runtime.disk.skipped import read_skipped
 from quorate.services.loading import source_of

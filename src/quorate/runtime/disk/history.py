@@ -31,7 +31,7 @@ def first_version_of(service: str, place: Path, owner: Owner, records: Sequence[
         is_same_service = recorded.settings.get("service") == f'"{service}"'
         return recorded.first_version if batches or is_same_service else None
     folder = place.parent.parent
-    if path is None or not (batches or has_started(folder, place.name)):
+    if path is None or not path.is_file() or not (batches or has_started(folder, place.name)):
         return None
     lock = folder / LOCK_FILE
     started = (lock if lock.exists() else place / VOTES_FILE).stat().st_mtime_ns
@@ -40,23 +40,14 @@ def first_version_of(service: str, place: Path, owner: Owner, records: Sequence[
     return version if batches or version in staged(path) else None
 
 
-def keep_classes(service: Service) -> None:
-    """Keep the source with which a service of replicated classes starts, or warn."""
+def keep_classes(service: Service, replica: Path) -> None:
+    """Keep the versions of a service of replicated classes in the replica's folder, or warn."""
     try:
-        if isinstance(service, ObjectsService):
-            service.keep_classes()
+        if isinstance(service, ObjectsService) and service.versions is not None:
+            service.versions.keep_in(replica)
     except OSError as error:
-        why = f"{error.filename}: {error.strerror}; without a copy, do not edit the classes while the state needs them"
+        why = f"{error.filename or replica}: {error.strerror}"
         logging.getLogger("quorate").warning("classes-not-kept", extra={"fields": {"why": why}})
-
-
-def _use_first_version(service: Service, name: str, version: str | None) -> str | None:
-    """Let a service of replicated classes begin with *version*, or the present one. Returns which that is."""
-    if source_of(name) is None or not isinstance(service, ObjectsService):
-        return None
-    service.first_version = version or service.first_version
-    keep_classes(service)
-    return service.first_version
 
 
 def record_conditions(
@@ -64,7 +55,10 @@ def record_conditions(
 ) -> Conditions:
     """Record what the storage in *place* is written under from now on. Raises ConfigurationError."""
     recorded, name = read_conditions(place, owner), folder.configuration.service
-    first_version = _use_first_version(service, name, first_version_of(name, place, owner, records))
+    first_version = None
+    if isinstance(service, ObjectsService) and service.versions is not None:
+        first_version = service.first_version = first_version_of(name, place, owner, records) or service.first_version
+    keep_classes(service, folder.path)
     return _record(folder, place, owner, recorded, first_version)
 
 

@@ -27,7 +27,6 @@ from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import CONNECTED, STRANGERS, ClientWork, Heard, Refused, Report
 from quorate.net.handshake import NO_HALF, Refusal, names_halves
 from quorate.net.links import Dialer
-from quorate.objects.code.versions import kept_versions
 from quorate.runtime.disk.durability import Found
 from quorate.runtime.divergence.recorder import Recorder
 from quorate.runtime.driver import Outlet
@@ -41,7 +40,6 @@ from quorate.runtime.ports import Clock, Link
 from quorate.runtime.proof_handler import ProofHandler
 from quorate.runtime.reception import Refusals
 from quorate.runtime.throttle import Throttle
-from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
 
 _NAMES_MAX: Final = 16
@@ -143,6 +141,8 @@ class Inspector:
         signed = {str(number): digest for number, digest in told.checkpoints.get(parts.folder.replica_id, {}).items()}
         fields = asdict(told)
         fields |= {"checkpoints": signed, "incidents": {**told.incidents, **parts.driver.damages}}
+        if isinstance(service := unwrapped(parts.found.service), ObjectsService):
+            fields["service_trouble"] = told.service_trouble or service.version_trouble
         return Report(**fields, storage_trouble=parts.driver.trouble, disk=parts.lookout.disk)
 
     def report(self) -> Report:
@@ -178,7 +178,7 @@ class Inspector:
             recent_view_changes=lookout.recent_view_changes,
             certificate_expires=lookout.certificate_expires,
             certificate_refused=lookout.certificate_refused,
-            class_versions=_versions_of(folder.configuration.service),
+            class_versions=_versions_of(unwrapped(found.service)),
             class_version=_version_in_force(found.service, replica),
             approved_version=replica.core.tables.approvals.permitted_version or None,
             conditions=lookout.conditions,
@@ -263,11 +263,12 @@ def settings_of(configuration: ClusterConfiguration) -> dict[str, object]:
     }
 
 
-def _versions_of(service: str) -> list[str]:
+def _versions_of(service: Service) -> list[str]:
     """The versions of the replicated classes that this machine has kept. A file that was only put here is untried."""
-    path = source_of(service)
+    if not isinstance(service, ObjectsService) or service.versions is None:
+        return []
     try:
-        return [] if path is None else kept_versions(path)
+        return sorted({path.stem for path in service.versions.archive.paths()})
     except OSError:
         return []
 

@@ -1,0 +1,117 @@
+"""The files in which the versions of a module are kept.
+
+    replica-0/versions/3f0c9a5be1d27c44.py    a replica's own copy, which belongs to its state
+    bank.versions/3f0c9a5be1d27c44.py         the staging folder beside `bank.py`, shared by one machine's processes
+
+A replica reads both, and copies what is staged. So the code's folder may be read-only, or be replaced.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from hashlib import sha256
+from pathlib import Path
+from typing import Final
+
+from quorate.host.folder_sync import write_durably
+from quorate.objects.code.sources import is_whole, join, split, whole_source
+
+VERSIONS_FOLDER: Final = "versions"
+_DIGITS: Final = 16
+IMPORTS: Final = ".imports"
+"""The suffix of the file that completes a version of an older Quorate, which kept only the module's own source. It adds
+the imported modules, as this Quorate first found them."""
+IMPORTS_END: Final = b"# These imports were found on disk.\n"
+"""The last line of such a file. It tells it from a version in a backup."""
+NO_IMPORTS: Final = b"# This version was kept whole: it imports no module of the user's.\n" + IMPORTS_END
+"""The end of that file for a version of one file, which looks like one of an older Quorate but lacks nothing."""
+
+
+def version_of(source: bytes) -> str:
+    """The name of a version: the first digits of its source's digest."""
+    return sha256(source).hexdigest()[:_DIGITS]
+
+
+def file_name(source: bytes) -> str:
+    """The name under which a source is kept."""
+    if source.endswith(IMPORTS_END):
+        return f"{version_of(split(source.removesuffix(IMPORTS_END))[0])}{IMPORTS}"
+    return f"{version_of(source)}.py"
+
+
+def folder_of(module: Path) -> Path:
+    """The staging folder of a module. It stays in its place when `bank.py` becomes `bank/__init__.py`."""
+    before = module.parent.with_name(f"{module.parent.name}.versions") if module.stem == "__init__" else None
+    return before if before is not None and before.is_dir() else module.with_suffix(".versions")
+
+
+def read_sources(folder: Path) -> dict[str, bytes]:
+    """By name the files of a folder, without those that are damaged or unreadable."""
+    files = {}
+    for path in folder.glob("*"):
+        with suppress(OSError):
+            if file_name(source := path.read_bytes()) == path.name:
+                files[path.name] = source
+    return files
+
+
+def write_sources(folder: Path, sources: Iterable[bytes]) -> None:
+    """Write the sources that a folder lacks. Raises OSError."""
+    for source in sorted(sources, key=file_name):  # the `IMPORTS` of a version come before it
+        path = folder / file_name(source)
+        if not path.exists() or path.read_bytes() != source:
+            write_durably(path, source, 0o666)
+
+
+def with_completions(module: Path, files: Mapping[str, bytes]) -> dict[str, bytes]:
+    """The files, and the `IMPORTS` that they lack, made of the modules that are on disk now."""
+    older = {f"{version_of(own)}{IMPORTS}": own for name, own in files.items() if name.endswith(".py")}
+    lacking = {name: own for name, own in older.items() if name not in files and not is_whole(own)}
+    return {**files, **{name: whole_source(module, own) + IMPORTS_END for name, own in lacking.items()}}
+
+
+class Archive:
+    """The kept versions of a module: those that are staged, and those in the folder of a *replica*."""
+
+    def __init__(self, module: Path, replica: Path | None = None) -> None:
+        self.module: Final = module
+        self.replica = replica
+        self.held: Mapping[str, bytes] = {}
+        """By name the files that are in memory. It is replaced and never changed, as other threads read it."""
+
+    @property
+    def folders(self) -> list[Path]:
+        """The folders that are read. The first is written."""
+        return [*([self.replica / VERSIONS_FOLDER] if self.replica else []), folder_of(self.module)]
+
+    def paths(self) -> list[Path]:
+        """The files of the versions. Their contents are not checked."""
+        return [path for folder in self.folders for path in folder.glob("*.py")]
+
+    def read(self) -> dict[str, bytes]:
+        """All intact files by name."""
+        files = dict(self.held)
+        for folder in self.folders:
+            files = read_sources(folder) | files
+        return files
+
+    def keep(self, source: bytes | None = None) -> None:
+        """Write all versions into the first folder, with a new *source*. Raises OSError."""
+        files = self.read()
+        if source is not None:
+            files[file_name(source)] = source
+            if not is_whole(source):
+                files.setdefault(f"{version_of(source)}{IMPORTS}", join(source, {}) + NO_IMPORTS)
+        files = with_completions(self.module, files)
+        try:
+            write_sources(self.folders[0], files.values())
+        finally:
+            self.held = files
+
+    def with_imports(self, source: bytes) -> bytes:
+        """A version with the modules that it imports, also if an older Quorate has kept it."""
+        if is_whole(source):
+            return source
+        kept = self.read().get(f"{version_of(source)}{IMPORTS}")
+        return whole_source(self.module, source) if kept is None else kept.removesuffix(IMPORTS_END)
