@@ -72,3 +72,8 @@ RETURNED_VIEWS: Final = 4  # a method may return the view of a dictionary
 MEASURED_LUA_PRICES: Final = 4
 TYPED_REFUSALS: Final = 4  # an error that a Redis script returns is never taken for the service's own refusal
 RANK_RANGES_IGNORE_OFFSET: Final = 4  # as Redis does in ZRANGE key 0 9 LIMIT 1 -1
+
+# Format 5
+NET_CHANGES: Final = 5  # a write that changes nothing is in no checksum, call log or charge
+UNIFORM_LIMITS: Final = 5  # classes with simple fields are charged and rolled back like all others
+READS_NEVER_WRITE: Final = 5  # an entry of a Map or Log that a method only reads or logs stays as it is stored

@@ -11,10 +11,12 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, TextIO
 
+from quorate import features
 from quorate.contract.nesting import call_nested
 from quorate.folders.folder import ReplicaFolder
+from quorate.objects.evolution.outdated import as_one_call
 from quorate.objects.output import OUTPUT, Line
-from quorate.objects.surroundings import Surroundings, current_surroundings, surround
+from quorate.objects.surroundings import Surroundings, current_surroundings, has_feature, surround
 from quorate.runtime.disk.durability import storage_of
 from quorate.runtime.disk.results_file import highest_noted
 from quorate.services.registry import has_classes
@@ -72,6 +74,14 @@ class MethodStream:
 
 
 class _MethodHandler(logging.Handler):
+    def handle(self, record: logging.LogRecord) -> bool:
+        """An entry that cannot be migrated fails only the message, as replicas at another level do not read it."""
+        if _origin_of(record) is None or not has_feature(features.READS_NEVER_WRITE):
+            return super().handle(record)
+        with suppress(Exception):  # `emit` has reported it
+            as_one_call(super().handle, record)
+        return True
+
     def emit(self, record: logging.LogRecord) -> None:
         if (surroundings := _origin_of(record)) is not None:
             try:

@@ -851,12 +851,14 @@ def test_entries_are_migrated_in_the_version_that_makes_them_entries(bank_of, be
     assert "00" not in bank["a"].show("self.y")
 
 
-def test_an_entry_that_a_call_has_used_is_not_migrated_again(bank_of):
+@pytest.mark.parametrize(("state_format", "use"), [(4, "assert self.x[0] == 300"), (5, "self.x[0] = self.x[0]")])
+def test_an_entry_that_a_call_has_stored_is_not_migrated_again(bank_of, state_format, use):
     body = 'x: quorate.Log[int] = quorate.Log()\n@quorate.migration("m")\n' + ENTRIES
     bank = bank_of("x: quorate.Log[int] = quorate.Log()")
     bank["a"].do("self.x += [3, 4]")
     bank.switch(body.format("100 * old"))
-    bank["a"].do("assert self.x[0] == 300")
+    bank.state_format = state_format
+    bank["a"].do(use)
     bank.switch(body.format("1000 * old"))
     assert bank["a"].show("self.x") == "[300, 4000]"
 

@@ -13,10 +13,12 @@ from typing import Any, Final, Self
 
 import msgspec
 
+from quorate import features
 from quorate.contract.nesting import with_equal_nesting
 from quorate.objects.checks.floats import warn_of_floats
 from quorate.objects.evolution.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
+from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec
 from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, classes_of, type_of
 from quorate.objects.values.scopes import OpenScope, Scope
@@ -149,13 +151,14 @@ _ANYTHING: Final = Contents("a container", ANY, ANY, OpenScope())
 class Container:
     """What `Map` and `Log` have in common: rows, and the values that a method has stored or looked at.
 
-    These values are written at the end of the call. So a change in place is kept, as with a `dict`."""
+    They are compared with their rows at the end of the call. So a change in place is kept, as with a `dict`."""
 
     def __init__(self) -> None:
         self._rows: Rows = MemoryRows()
         self._head_key = b""
         self._contents = _ANYTHING
         self._live: dict[Any, Any] = {}
+        self._assigned: set[Any] = set()
         self._migrated: Migrated = {}
 
     def attach(self, rows: Rows, prefix: bytes, types: tuple[Any, ...] | Contents) -> None:
@@ -171,8 +174,8 @@ class Container:
         return bool(self._head_key)
 
     def flush(self, owners: codec.Owners | None = None, *, only_changes: bool = False) -> None:
-        """Write the values that were stored or looked at. With *only_changes*, one that has not changed stays in its
-        row, even if an older version wrote that."""
+        """Write the values that were assigned or changed in place. One that was only read stays as it is, even if an
+        older version wrote it. With *only_changes*, so does one that was assigned an equal value."""
         if self._live:
             self._flush(owners, only_changes)
 
@@ -183,7 +186,8 @@ class Container:
             entry, written = self._known(place), contents.write(value, owners)
             if entry.stamp == stamp and bytes(entry.value) == written:
                 continue
-            if not only_changes or entry.stamp == NEW or not self._means_the_same(entry, written):
+            is_forced = not only_changes and (place in self._assigned or not has_feature(features.READS_NEVER_WRITE))
+            if is_forced or entry.stamp == NEW or not self._means_the_same(entry, written):
                 entry.value, entry.stamp = msgspec.Raw(written), stamp
                 self._put(place, entry)
 
@@ -206,6 +210,10 @@ class Container:
 
     def _put(self, place: Any, entry: Entry) -> None:
         raise NotImplementedError
+
+    def _assign(self, place: Any, value: Any) -> None:
+        self._live[place] = value
+        self._assigned.add(place)
 
     def _value(self, place: Any, entry: Entry | None = None) -> Any:
         if place in self._live:

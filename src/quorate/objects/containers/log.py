@@ -62,7 +62,7 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
         ends.end += 1
         self._rows.put(self._head_key, encode(ends))
         self._rows.put(self._prefix(ends) + encode(ends.end - 1), _MARK + encode(Entry(UNWRITTEN, stamp=NEW)))
-        self._live[ends.end - 1] = item
+        self._assign(ends.end - 1, item)
 
     def popleft(self) -> _Item:
         """Remove the first item and return it. Raises IndexError if there is none."""
@@ -121,7 +121,7 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
 
     def __setitem__(self, index: Any, item: Any) -> None:
         if not isinstance(index, slice):
-            self._live[self._place(index, "list assignment index out of range")] = item
+            self._assign(self._place(index, "list assignment index out of range"), item)
             return
         start, stop, step = index.indices(len(self))
         items: list[Any] = []
@@ -132,7 +132,8 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
         places = self._places()[index]
         if len(items) != len(places):
             raise ValueError(f"attempt to assign sequence of size {len(items)} to extended slice of size {len(places)}")
-        self._live.update(zip(places, items, strict=True))
+        for place, one in zip(places, items, strict=True):
+            self._assign(place, one)
 
     def __delitem__(self, index: SupportsIndex | slice) -> None:
         places = self._places()

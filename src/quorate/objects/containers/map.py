@@ -80,7 +80,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         place, entry = self._find(key, is_to_be_set=True)
         if entry is None:
             self._add(place, key)
-        self._live[place] = value
+        self._assign(place, value)
 
     def __delitem__(self, key: _Key) -> None:
         place, entry = self._find(key)
