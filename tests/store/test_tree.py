@@ -246,7 +246,7 @@ def test_damage_to_the_first_state_is_repaired_without_peers():
 def test_a_changed_leaf_counts_as_growth_once_in_an_interval(monkeypatch, changed_bytes_max, is_declared):
     monkeypatch.setattr(tree, "CHANGED_BYTES_MAX", changed_bytes_max)
     store = opened(MemoryEngine())
-    store.tree.deterministic_access = is_declared
+    store.deterministic_access = is_declared
     for begin in (store.tree.revert, store.tree.skip_checkpoint, lambda: store.tree.write_checkpoint(1)) * 2:
         begin()
         is_counted = is_declared or store.read_block(0) != bytes(200)

@@ -36,7 +36,7 @@ class StoreService:
         """Make the store here, so that a subclass may have an `__init__` that does not call this class's."""
         service = super().__new__(cls)
         store = service.store = Store()
-        store.tree.deterministic_access = has_deterministic_access(service)
+        store.deterministic_access = has_deterministic_access(service)
         vars(service).update({name: _guarded(getattr(service, name), store) for name in ("execute", "query", "tick")})
         if cls.next_deadline is not StoreService.next_deadline:
             vars(service)["next_deadline"] = _due_if_damaged(service.next_deadline, store.tree)
@@ -143,8 +143,9 @@ def _guarded(method: Callable[P, R], store: Store) -> Callable[P, R]:
 
     @wraps(method)
     def guarded(*arguments: P.args, **named: P.kwargs) -> R:
+        context = arguments[-1] if arguments else None  # the core passes it last, but a test need not
         try:
-            with store.operation():
+            with store.operation(context.state_format if isinstance(context, Context) else 1):
                 return method(*arguments, **named)
         finally:
             store.tree.nodes.raise_if_damaged()

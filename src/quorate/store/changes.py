@@ -15,21 +15,6 @@ _DISK_OVERHEAD: Final = 1024
 """What it takes on disk besides, mostly for the inner nodes above it."""
 
 
-class NetChanges:
-    """The leaves that differ from what they were at the start, whichever writes led there."""
-
-    def __init__(self) -> None:
-        self.sizes: dict[Path, int] = {}
-        self._originals: dict[Path, bytes] = {}
-
-    def note(self, path: Path, before: bytes, after: bytes, size: int) -> None:
-        """A write has taken a leaf from one digest to another."""
-        if self._originals.setdefault(path, before) == after:
-            self.sizes.pop(path, None)
-        else:
-            self.sizes[path] = size
-
-
 class ChangedLeaves:
     """A leaf is in one of the two tables."""
 
@@ -41,7 +26,8 @@ class ChangedLeaves:
         """The leaves that are among the nodes already."""
         self.charged: dict[Path, int] = {}
         """By leaf, the growth that was counted for it."""
-        self.net = NetChanges()
+        self.originals: dict[Path, bytes] = {}
+        """By leaf, its digest at the checkpoint. It is known only where net changes are counted."""
 
     def __len__(self) -> int:
         return len(self.contents) + len(self.digests)

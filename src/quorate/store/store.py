@@ -5,15 +5,16 @@ from __future__ import annotations
 from array import array
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Final
+from hashlib import sha256
+from typing import Final, NamedTuple
 from zlib import crc32
 
+from quorate import features
 from quorate.contract.budget import new_budget
 from quorate.contract.call_log import WRITE, CallLog
 from quorate.contract.tracking import Tracker
-from quorate.messages.tree import leaf_digest
+from quorate.messages.tree import Path, leaf_digest
 from quorate.store import layout
-from quorate.store.changes import NetChanges
 from quorate.store.tree import Tree
 
 _BLOCK: Final = b"block %d"
@@ -22,6 +23,16 @@ _BYTE_WORK: Final = 5
 """What an access costs (`quorate.contract.budget`), whether its leaf is in memory or on disk."""
 _NESTED_CALLS: Final = 32
 """No method of a store nests its calls deeper."""
+
+
+class _Original(NamedTuple):
+    """A leaf before the present operation wrote to it. It has no contents, as these may not fit into memory."""
+
+    digest: bytes
+    rows: dict[bytes, bytes]
+    """The digests of the former values of the rows that were written."""
+    block: bytes | None
+    """The name of the block; None: the leaf has rows."""
 
 
 class Store:
@@ -44,6 +55,9 @@ class Store:
         self.budget: Final = new_budget()
         self.tracker: Final = Tracker()
         self.call_log: CallLog | None = None
+        self.deterministic_access = False
+        self._originals: dict[Path, _Original] | None = None
+        self._logs_net_changes = False
 
     def get(self, key: bytes) -> bytes | None:
         """The value of a row; None: there is none."""
@@ -89,51 +103,93 @@ class Store:
         _check_number(number)
         _check_bytes("a block", data, self.BLOCK_BYTES)
         self._note_change(b"", _BLOCK % number, data)
-        self.tree.write(layout.path_of_block(number), data)
+        self._write(layout.path_of_block(number), data, _BLOCK % number)
 
     @contextmanager
-    def operation(self) -> Iterator[None]:
-        """Charge for one operation and its net changes, unless each access is charged. A service's cache may save
-        reads, redundant writes and nested operations at some replicas only, so these are free."""
-        if self.tree.deterministic_access or self.tree.operation_changes is not None:
+    def operation(self, state_format: int = 1) -> Iterator[None]:
+        """Account for one operation by its net changes, unless each access counts. A service's cache may save
+        reads, redundant writes and nested operations at some replicas only, so these must leave no trace."""
+        if self.deterministic_access or self._originals is not None:
             yield
             return
-        changes = self.tree.operation_changes = NetChanges()
+        originals = self._originals = {}
+        self._logs_net_changes = state_format >= features.NET_CHANGES
         try:
             yield
         finally:
-            self.tree.operation_changes = None
-            self.budget[0] -= _ACCESS_WORK * (1 + len(changes.sizes)) + _BYTE_WORK * sum(changes.sizes.values())
+            self._originals = None
+            self.budget[0] -= _ACCESS_WORK
+            for path in sorted(originals):
+                self._account_for(path, originals[path])
+
+    def _account_for(self, path: Path, original: _Original) -> None:
+        """Add the net change of a leaf to the budget, the growth, the checksum and the call log."""
+        leaf = self.tree.read(path)
+        if (digest := leaf_digest(path, leaf)) == original.digest:
+            return
+        self.budget[0] -= _ACCESS_WORK + _BYTE_WORK * len(leaf)
+        self.tree.count_net_growth(path, len(leaf), original.digest, digest)
+        if not self._logs_net_changes:
+            return
+        if original.block is not None:
+            self._log(b"", original.block, leaf)
+            return
+        rows = layout.decode_bucket(leaf)
+        for key, before in sorted(original.rows.items()):
+            if _row_digest(value := rows.get(key)) != before:
+                self._log(_verb(value), key, value or b"")
 
     def _change_row(self, key: bytes, value: bytes | None) -> bool:
-        self._note_change(b"delete " if value is None else b"put ", key, value or b"")
+        self._note_change(_verb(value), key, value or b"")
         path = layout.path_of_row(key)
         rows = layout.decode_bucket(self.tree.read(path))
-        was_there = rows.pop(key, None) is not None
+        before = rows.pop(key, None)
         if value is not None:
             rows[key] = value
-        if was_there or value is not None:
-            self.tree.write(path, layout.encode_bucket(rows))
-        return was_there
+        if before is not None or value is not None:
+            self._write(path, layout.encode_bucket(rows))
+            if self._originals is not None:
+                self._originals[path].rows.setdefault(key, _row_digest(before))
+        return before is not None
+
+    def _write(self, path: Path, leaf: bytes, block: bytes | None = None) -> None:
+        if self.deterministic_access:
+            self.tree.count_growth(path, len(leaf))
+        elif self._originals is None:  # outside of an operation, as in `__init__`
+            self.tree.count_net_growth(path, len(leaf), self.tree.digest_of_leaf(path), leaf_digest(path, leaf))
+        elif path not in self._originals:
+            self._originals[path] = _Original(self.tree.digest_of_leaf(path), {}, block)
+        self.tree.write(path, leaf)
 
     def _note_change(self, verb: bytes, key: bytes, data: bytes) -> None:
-        """DISK-7: a replay has to write the same."""
-        what = verb + key
         if self.is_asked:
-            raise RuntimeError(f"`only_reads` says that this operation changes nothing, but it does: {what!r}")
-        self.checksums[0] = crc32(data, crc32(what, self.checksums[0]))
-        if self.tree.deterministic_access:
+            raise RuntimeError(f"`only_reads` says that this operation changes nothing, but it does: {verb + key!r}")
+        if self.deterministic_access:
             self.budget[0] -= _ACCESS_WORK + _BYTE_WORK * len(data)
-        if self.call_log is not None:
-            self.call_log.add(WRITE, key, data)
+        if self._originals is None or not self._logs_net_changes:
+            self._log(verb, key, data)
         if self.tracker.watched:
             self.tracker.change_key(key)
 
+    def _log(self, verb: bytes, key: bytes, data: bytes) -> None:
+        """DISK-7: a replay has to log the same."""
+        self.checksums[0] = crc32(data, crc32(verb + key, self.checksums[0]))
+        if self.call_log is not None:
+            self.call_log.add(WRITE, key, data)
+
     def _note_read(self, key: bytes, data: bytes) -> None:
-        if self.tree.deterministic_access:
+        if self.deterministic_access:
             self.budget[0] -= _ACCESS_WORK + _BYTE_WORK * len(data)
         if self.tracker.reads:
             self.tracker.read_key(key)
+
+
+def _verb(value: bytes | None) -> bytes:
+    return b"delete " if value is None else b"put "
+
+
+def _row_digest(value: bytes | None) -> bytes:
+    return b"" if value is None else sha256(value).digest()
 
 
 def _check_key(key: bytes) -> None:

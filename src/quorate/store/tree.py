@@ -8,7 +8,7 @@ from typing import Final
 
 from quorate.contract.headroom import new_headroom
 from quorate.messages.tree import EMPTY, Path, leaf_digest
-from quorate.store.changes import ChangedLeaves, NetChanges, rebuild
+from quorate.store.changes import ChangedLeaves, rebuild
 from quorate.store.engine import Engine, MemoryEngine
 from quorate.store.garbage import Garbage
 from quorate.store.gathering import Gathering, Whole
@@ -43,9 +43,6 @@ class Tree:
         self._changed = ChangedLeaves()
         self._has_disk = False
         self.headroom: Final = new_headroom()
-        self.deterministic_access = False
-        """Whether all replicas make the same reads and writes. Otherwise only net changes may be counted."""
-        self.operation_changes: NetChanges | None = None
         self._begin(MemoryEngine(), None)
 
     def _begin(self, engine: Engine, stable: int | None) -> None:
@@ -127,14 +124,7 @@ class Tree:
 
     def write(self, path: Path, data: bytes) -> None:
         """Change the contents of a leaf."""
-        changed, length = self._changed, len(data)
-        if not self.deterministic_access:
-            write = path, self.digest_of_leaf(path), leaf_digest(path, data), length
-            if self.operation_changes is not None:
-                self.operation_changes.note(*write)
-            changed.net.note(*write)
-            length = changed.net.sizes.get(path, 0)
-        self.headroom[0] -= changed.charge(path, length)
+        changed = self._changed
         if (before := changed.put(path, data)) is not None:
             self._garbage.suspect(path, before)
         if changed.size > CHANGED_BYTES_MAX and self._has_disk:
@@ -142,10 +132,18 @@ class Tree:
                 changed.add_one_to(self.nodes)
             self.nodes.wait_for_room()
 
+    def count_growth(self, path: Path, length: int) -> None:
+        """Count a written leaf against the headroom."""
+        self.headroom[0] -= self._changed.charge(path, length)
+
+    def count_net_growth(self, path: Path, length: int, before: bytes, after: bytes) -> None:
+        """The same for a change between two digests. A leaf that equals the checkpoint's again takes no room."""
+        self.count_growth(path, 0 if self._changed.originals.setdefault(path, before) == after else length)
+
     def skip_checkpoint(self) -> None:
         """Count further growth as if a checkpoint had been taken."""
         self._changed.charged.clear()
-        self._changed.net = NetChanges()
+        self._changed.originals.clear()
 
     def revert(self) -> None:
         """Go back to the newest checkpoint."""
