@@ -91,7 +91,7 @@ INTERNAL: Final = {
         "read_tracker",
         "request_budget",
     },
-    "Store": {"operation", "tree", "checksums", "is_asked", "budget", "tracker", "call_log"},
+    "Store": {"operation", "tree", "checksums", "is_asked", "deterministic_access", "budget", "tracker", "call_log"},
     "Table": {
         *("is_asked", "freeze", "is_hashed", "unhashed", "hash_some", "record_changes", "digest", "checkpoint"),
         *("revert", "release", "fetch", "install", "damage_value", "damage_digest", "count_growth", "tracker"),

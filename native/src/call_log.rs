@@ -6,15 +6,18 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 pub const OPERATION: u8 = 0;
-pub const WRITE: u8 = 2;
+const WRITE: u8 = 2;
 pub const RESULT: u8 = 3;
 const HEADER_BYTES: usize = 13;
 const VALUE_BYTES_MAX: usize = 16 << 10;
 const PREFIX_BYTES: usize = 256;
+/// `features.NET_CHANGES`.
+const NET_CHANGES: u64 = 5;
 
 #[derive(Clone, Default)]
 struct Batch {
     number: u64,
+    is_net: bool,
     checksum: u32,
     is_truncated: bool,
     records: Vec<u8>,
@@ -42,11 +45,12 @@ impl CallLog {
         CallLog { batches, window, batch_bytes, sums_writes }
     }
 
-    pub fn begin(&self, sequence_number: u64) {
+    pub fn begin(&self, sequence_number: u64, state_format: u64) {
         let (mut batches, slot) = (self.lock(), (sequence_number % self.window) as usize);
         batches.current = Some(slot);
         let batch = &mut batches.slots[slot];
         (batch.number, batch.checksum, batch.is_truncated) = (sequence_number, 0, false);
+        batch.is_net = state_format >= NET_CHANGES;
         batch.records.clear();
     }
 
@@ -54,16 +58,25 @@ impl CallLog {
         self.lock().current = None;
     }
 
+    pub fn change(&self, key: &[u8], before: &[u8], after: &[u8]) {
+        let mut batches = self.lock();
+        let Some(slot) = batches.current else { return };
+        let batch = &mut batches.slots[slot];
+        if batch.is_net && before == after {
+            return;
+        }
+        if self.sums_writes {
+            let replaced = if batch.is_net { checksum_of(key, before) } else { 0 };
+            batch.checksum = batch.checksum.wrapping_add(checksum_of(key, after)).wrapping_sub(replaced);
+        }
+        drop(batches);
+        self.add(WRITE, key, after);
+    }
+
     fn add(&self, kind: u8, key: &[u8], value: &[u8]) {
         let mut batches = self.lock();
         let Some(slot) = batches.current else { return };
         let batch = &mut batches.slots[slot];
-        if self.sums_writes && kind == WRITE {
-            let mut checksum = crc32fast::Hasher::new();
-            checksum.update(key);
-            checksum.update(value);
-            batch.checksum = batch.checksum.wrapping_add(checksum.finalize());
-        }
         let (kept, rest) = value.split_at(if value.len() > VALUE_BYTES_MAX { PREFIX_BYTES } else { value.len() });
         let size = HEADER_BYTES + key.len() + kept.len();
         batch.is_truncated = batch.is_truncated
@@ -100,6 +113,14 @@ impl CallLog {
         let batch = &batches.slots[(number % self.window) as usize];
         (batch.number == number).then(|| read(batch))
     }
+}
+
+/// The CRC-32 of a key and its value.
+pub fn checksum_of(key: &[u8], value: &[u8]) -> u32 {
+    let mut checksum = crc32fast::Hasher::new();
+    checksum.update(key);
+    checksum.update(value);
+    checksum.finalize()
 }
 
 /// `CallLog.add`, if there is a log.

@@ -10,6 +10,7 @@ import pytest
 from quorate import StoreService, TableService
 from quorate.contract import call_log
 from quorate.core.ports import Context
+from quorate.messages.access import STATE_FORMAT
 from quorate.messages.batch_report import BatchReport, CallReport, Output
 from quorate.monitor.answers import Answer
 from quorate.monitor.divergence import BATCHES_MAX, Divergence, compare_answers, differing_batches, distinct, name_call
@@ -56,7 +57,7 @@ def reports_of(*operations, kind=OnTable, shows_data=True):
     for replica in range(4):
         log = attach_call_log(service := kind(), "own:Service", 4096)
         watched = WatchedService(service, Telemetry(replica, lambda: 0, dict), None, log)
-        log.begin(7)
+        log.begin(7, STATE_FORMAT)
         for operation in operations:
             watched.execute(operation, Context(bytes(32), 1, bytes(32), 7))
         reports[replica] = Reporter(getattr(service, "table", None), False, b"seed", shows_data).report(*log.records(7))
@@ -136,7 +137,9 @@ def test_the_native_log_records_what_python_does():
     random, logs = Random(1), [kind(4, 20_000, True) for kind in (CallLog, call_log.CallLog)]
     for _ in range(500):
         number, value = random.randrange(1, 9), random.randbytes(random.choice([0, 9, 16_384, 16_385]))
-        method, *arguments = random.choice([("begin", number), ("end",), *(("add", k, b"k", value) for k in range(4))])
+        writes = [("change", b"k", before, value) for before in (b"", b"old", value)]
+        writes += [("add", kind, b"k", value) for kind in range(4)]
+        method, *arguments = random.choice([("begin", number, random.choice([4, 5])), ("end",), *writes])
         for log in logs:
             getattr(log, method)(*arguments)
         assert len({(log.checksum(number), log.records(number)) for log in logs}) == 1

@@ -256,7 +256,7 @@ def history(seed, state_format, *, is_fast, request_size):
     return seen, service.checkpoint(1)
 
 
-@pytest.mark.parametrize("state_format", [3, 4])
+@pytest.mark.parametrize("state_format", [3, 4, 5])
 @pytest.mark.parametrize("has_module_values", [False, True])
 def test_it_gives_what_the_general_path_gives(has_module_values, state_format, monkeypatch):
     seed = state_format + 2 * has_module_values
@@ -304,7 +304,8 @@ def test_the_check_of_an_argument_has_the_same_effects_and_recursion_limit():
         assert call_nested(fast.execute, each, context) == general.go_on(each, context), amount
 
 
-def test_a_call_that_raises_takes_it():
+def test_a_call_that_raises_takes_it(monkeypatch):
+    monkeypatch.setattr(kind_of(Simple), "module_values", ModuleValues([]))
     service, context = new_service(), Context(b"c" * 32, 1, b"", 1)
     service.execute(operation("Simple", "add", 1), context)
     with patch.object(service, "_execute", side_effect=AssertionError):

@@ -16,6 +16,7 @@ use pyo3::types::{PyBytes, PyDict, PyFrozenSet, PyTuple};
 
 use self::guard::{Baseline, Guard};
 use self::plan::Plan;
+use crate::call_log::checksum_of;
 use crate::headroom::Budget;
 use crate::python::{get, try_bytes, Object};
 use crate::state::leaf::Value;
@@ -222,7 +223,7 @@ impl DirectCalls {
                 self.note_stored(py, &key, row)?;
             }
         }
-        let store_work = if plan.only_reads || outcome.row.is_none() { 0 } else { plan.row_work };
+        let store_work = outcome.row.map_or(0, |row| if row == before { plan.rewrite_work } else { plan.row_work });
         self.budget.subtract(py, work + store_work);
         self.replace_request(outcome.is_untouched.then_some(request));
         Ok(Some(try_bytes(py, &outcome.answer)?.into_any()))
@@ -244,12 +245,9 @@ impl DirectCalls {
 
     /// As in `ObjectsService._write`.
     fn note_stored(&self, py: Python<'_>, key: &[u8], row: &[u8]) -> PyResult<()> {
-        let mut checksum = crc32fast::Hasher::new();
-        checksum.update(key);
-        checksum.update(row);
         let mut stored = [0];
         self.stored.copy_to_slice(py, &mut stored)?;
-        self.stored.copy_from_slice(py, &[stored[0].wrapping_add(checksum.finalize())])
+        self.stored.copy_from_slice(py, &[stored[0].wrapping_add(checksum_of(key, row))])
     }
 
     /// The written fields of an object. None: there is no such object.

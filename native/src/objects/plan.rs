@@ -32,6 +32,7 @@ pub struct Plan {
     write_result: Py<PyAny>,
     pub only_reads: bool,
     pub row_work: i64,
+    pub rewrite_work: i64,
     pub byte_work: i64,
     pub repeats_failures: bool,
     #[pyo3(from_py_with = flag)]

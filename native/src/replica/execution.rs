@@ -177,7 +177,7 @@ impl Replica {
             return Ok(None);
         }
         set!(self.python.objects.guard.bind(py), is_skipping, false);
-        self.state.replay.begin(py, number)?;
+        self.state.replay.begin(py, number, self.state.state_format)?;
         let began = Instant::now();
         let executions = self.run_requests(py, number, batch).and_then(|executions| {
             if began.elapsed() >= SLOW_BATCH {

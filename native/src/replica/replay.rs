@@ -38,9 +38,9 @@ impl Replay {
     }
 
     /// `Replay.begin`.
-    pub fn begin(&self, py: Python<'_>, number: u64) -> PyResult<()> {
+    pub fn begin(&self, py: Python<'_>, number: u64, state_format: u64) -> PyResult<()> {
         if let Some(calls) = &self.calls {
-            calls.get().begin(number);
+            calls.get().begin(number, state_format);
         }
         self.stored.as_ref().map_or(Ok(()), |stored| stored.copy_from_slice(py, &[NOTHING_STORED]))
     }

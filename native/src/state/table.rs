@@ -18,7 +18,7 @@ use super::tracker::{Tracker, EVERYTHING, KEY_SET};
 use super::tree::Tree;
 use super::unhashed::Unhashed;
 use super::values::{path_tuple, Values};
-use crate::call_log::{self, CallLog};
+use crate::call_log::CallLog;
 use crate::headroom::Headroom;
 use crate::python::{broken_invariant, error, try_bytes};
 
@@ -151,10 +151,7 @@ impl Table {
         self.refuse_if_asked(key)?;
         let Ok(key) = key.cast::<PyBytes>() else { return Ok(false) };
         let is_none = self.find(key.as_bytes()).is_some_and(|item| is_none(key.py(), item));
-        if let Some(headroom) = &self.headroom {
-            headroom.subtract(key.py(), -self.size_of(key.py(), self.find(key.as_bytes()))?);
-        }
-        call_log::add(&self.call_log, call_log::WRITE, key.as_bytes(), b"");
+        self.account_for(key.py(), self.address_of(key.as_bytes()), key.as_bytes(), None)?;
         Ok(self.remove(key.as_bytes()) && !is_none)
     }
 
@@ -395,12 +392,25 @@ impl Table {
 
     /// `set_at` that counts the growth.
     fn put_at(&mut self, py: Python<'_>, address: Address, item: &NewItem) -> PyResult<()> {
-        if let Some(headroom) = &self.headroom {
-            let before = self.find_at(address, item.look().key());
-            headroom.subtract(py, self.size_of(py, [item.look()])? - self.size_of(py, before)?);
-        }
+        self.account_for(py, address, item.look().key(), Some(item.look()))?;
         self.set_at(address, item);
-        self.values.log_write(py, item.look(), &self.call_log)
+        Ok(())
+    }
+
+    /// `Table._account_for`.
+    fn account_for(&self, py: Python<'_>, address: Address, key: &[u8], item: Option<Item<'_>>) -> PyResult<()> {
+        if self.headroom.is_none() && self.call_log.is_none() {
+            return Ok(());
+        }
+        let (before, after) = (self.values.bytes_of(py, self.find_at(address, key))?, self.values.bytes_of(py, item)?);
+        if let Some(headroom) = &self.headroom {
+            let size = |value: &[u8]| if value.is_empty() { 0 } else { (key.len() + value.len()) as i64 };
+            headroom.subtract(py, size(&after) - size(&before));
+        }
+        if let Some(log) = &self.call_log {
+            log.get().change(key, &before, &after);
+        }
+        Ok(())
     }
 
     pub fn has_headroom(&self, py: Python<'_>, size: usize) -> bool {

@@ -3,13 +3,14 @@
 //! Bytes, integers and text are held in msgpack, which takes less memory than objects and is what a checkpoint hashes. So
 //! are the strings of the Redis service. All other values stay the objects that they are.
 
+use std::borrow::Cow;
+
 use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyInt, PyString, PyTuple, PyType};
 
 use super::leaf::{Item, Leaf, NewItem, Object, Value};
 use super::msgpack::{self, Plain, Reader};
-use crate::call_log::{self, CallLog};
 use crate::python::try_bytes;
 
 /// What is known of a table's codec.
@@ -155,15 +156,15 @@ impl Values {
         }
     }
 
-    /// Adds an item to the call log, if there is one.
-    pub fn log_write(&self, py: Python<'_>, item: Item<'_>, log: &Option<Py<CallLog>>) -> PyResult<()> {
-        let add = |value: &[u8]| call_log::add(log, call_log::WRITE, item.key(), value);
-        match item.value() {
-            _ if log.is_none() => {}
-            Value::Written(written) => add(written),
-            Value::Object(object) => add(self.encode.bind(py).call1((&object.value,))?.cast::<PyBytes>()?.as_bytes()),
-        }
-        Ok(())
+    /// An item's value in msgpack; empty if there is no item.
+    pub fn bytes_of<'a>(&self, py: Python<'_>, item: Option<Item<'a>>) -> PyResult<Cow<'a, [u8]>> {
+        Ok(match item.map(|item| item.value()) {
+            None => Cow::default(),
+            Some(Value::Written(written)) => written.into(),
+            Some(Value::Object(object)) => {
+                self.encode.bind(py).call1((&object.value,))?.cast::<PyBytes>()?.as_bytes().to_vec().into()
+            }
+        })
     }
 
     /// Appends the canonical contents of a leaf.

@@ -13,6 +13,8 @@ from struct import Struct
 from typing import Final, NamedTuple
 from zlib import crc32
 
+from quorate import features
+
 OPERATION: Final = 0
 TIMER: Final = 1
 WRITE: Final = 2
@@ -38,6 +40,7 @@ class Record(NamedTuple):
 class _Batch:
     number: int
     records: bytearray
+    is_net: bool = False
     checksum: int = 0
     is_truncated: bool = False
 
@@ -51,20 +54,27 @@ class CallLog:
         self._batch_bytes = batch_bytes
         self.sums_writes: Final = sums_writes
 
-    def begin(self, sequence_number: int) -> None:
+    def begin(self, sequence_number: int, state_format: int) -> None:
         """Record a batch, in place of any earlier execution of it."""
-        self._current = self._slots[sequence_number % len(self._slots)] = _Batch(sequence_number, bytearray())
+        batch = _Batch(sequence_number, bytearray(), state_format >= features.NET_CHANGES)
+        self._current = self._slots[sequence_number % len(self._slots)] = batch
 
     def end(self) -> None:
         """Record nothing until the next batch."""
         self._current = None
 
+    def change(self, key: bytes, before: bytes, after: bytes) -> None:
+        """Record a write to a table. The replaced value is subtracted from the sum, so that only net changes count."""
+        if (batch := self._current) is None or (batch.is_net and before == after):
+            return
+        if self.sums_writes:
+            batch.checksum += crc32(after, crc32(key)) - (crc32(before, crc32(key)) if batch.is_net else 0)
+        self.add(WRITE, key, after)
+
     def add(self, kind: int, key: bytes, value: bytes) -> None:
         """Append a record."""
         if (batch := self._current) is None:
             return
-        if self.sums_writes and kind == WRITE:
-            batch.checksum += crc32(value, crc32(key))
         rest = 0
         if len(value) > VALUE_BYTES_MAX:
             value, rest = value[:PREFIX_BYTES], crc32(memoryview(value)[PREFIX_BYTES:])

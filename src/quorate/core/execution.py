@@ -184,7 +184,7 @@ def run_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
     core.guard.is_skipping = core.guard.attempts.is_skipped(sequence_number, batch.digest)
     if core.guard.is_skipping:
         core.note("batch-skipped", sequence_number=sequence_number, digest=batch.digest)
-    core.replay.begin(sequence_number)
+    core.replay.begin(sequence_number, core.tables.state_format)
     try:
         with equal_nesting():
             return run_requests(core, sequence_number, batch)

@@ -86,12 +86,12 @@ class Replay:
         self.differs_at = 0
         """The batch whose replay had other results; 0: none had."""
 
-    def begin(self, sequence_number: int) -> None:
+    def begin(self, sequence_number: int, state_format: int) -> None:
         """A batch is executed from now on."""
         if self.stored is not None:
             self.stored[0] = NOTHING_STORED
         if self.calls is not None:
-            self.calls.begin(sequence_number)
+            self.calls.begin(sequence_number, state_format)
 
     def end(self) -> None:
         """The service has finished the batch, or has failed."""

@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple, NoReturn
 
 from msgspec import Raw
 
+from quorate import features
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
 from quorate.objects.arguments import read_arguments
@@ -57,6 +58,8 @@ class Plan(NamedTuple):
     write_result: Callable[[Any], bytes]
     only_reads: bool
     row_work: int
+    rewrite_work: int
+    """The charge for the object's row if the method leaves it unchanged."""
     byte_work: int
     repeats_failures: bool
     """Whether `objects.execution` has to repeat a call that raises, to see if it has changed a module's value."""
@@ -67,15 +70,16 @@ class Plan(NamedTuple):
 class Entries:
     """The containers of an object during a direct call. Its length is the number of rows that they have changed."""
 
-    __slots__ = ("containers", "rows")
+    __slots__ = ("_state_format", "containers", "rows")
 
-    def __init__(self, stored: StoredClass, table: Rows, key: bytes, fields: dict[str, Any]) -> None:
+    def __init__(self, stored: StoredClass, state_format: int, table: Rows, key: bytes, fields: dict[str, Any]) -> None:
+        self._state_format: Final = state_format
         self.rows: Final = ChangedRows(table)
         self.containers: Final = {name: stored.container(self.rows, key, name) for name in stored.kind.containers}
         fields.update(self.containers)
 
     def __len__(self) -> int:
-        return len(self.rows.changed)
+        return self.rows.charged(self._state_format)
 
 
 class _NeedsPython(BaseException):
@@ -131,12 +135,13 @@ def plans_of(served: Served, state_format: int) -> dict[str, dict[str, Plan]]:
     }
 
 
-def may_be_direct(served: Served, calls: Sequence[Call]) -> bool:
-    """Whether these calls are free of charge, and exempt from the limit of replies. State format 3 grants that to all
-    that its native extension could execute."""
-    is_one_method = len(calls) == 1 and calls[0].method not in OF_SERVICE
+def is_exempt(served: Served, calls: Sequence[Call], state_format: int) -> bool:
+    """Whether these calls are free of charge, and keep their changes if the result is too large. State formats 3 and 4
+    grant that to all that the native extension of format 3 could execute."""
+    if state_format >= features.UNIFORM_LIMITS or len(calls) != 1 or calls[0].method in OF_SERVICE:
+        return False
     try:
-        return is_one_method and served.named(calls[0].kind).kind.has_simple_fields
+        return served.named(calls[0].kind).kind.has_simple_fields
     except LookupError:
         return False
 
@@ -148,17 +153,17 @@ def _is_ordinary(stored: StoredClass) -> bool:
 
 def _plan(served: Served, stored: StoredClass, method: Method, state_format: int) -> Plan:
     kind, parameters = stored.kind, _simple_parameters(method)
-    is_simple = kind.has_simple_fields
+    is_free = kind.has_simple_fields and state_format < features.UNIFORM_LIMITS  # see `is_exempt`
     arguments, result = stored.codecs_of(method)
     function: Callable[..., Any] = method.run if parameters is None else partial(call_nested, method.function)
     return Plan(
         cls=kind.cls,
         prefix=f"{stored.name}/",
         header=stored.header,
-        simple_fields=[(name, one.hint) for name, one in kind.types.items()] if is_simple else None,
+        simple_fields=[(name, one.hint) for name, one in kind.types.items()] if kind.has_simple_fields else None,
         read_fields=partial(_read_fields, stored, method.only_reads),
         write_fields=partial(_write_fields, stored, method.only_reads),
-        attach=partial(Entries, stored) if kind.containers else None,
+        attach=partial(Entries, stored, state_format) if kind.containers else None,
         simple_parameters=parameters,
         read_arguments=partial(_read_arguments, stored, method, arguments, state_format),
         function=partial(as_one_call, function) if kind.containers else function,  # an entry may be outdated
@@ -166,9 +171,10 @@ def _plan(served: Served, stored: StoredClass, method: Method, state_format: int
             method.write_result, write=served.write_for_any_client if stored.is_neutral else result.write_any
         ),
         only_reads=method.only_reads,
-        row_work=0 if is_simple else ROW_WORK,  # see `may_be_direct`
-        byte_work=0 if is_simple else BYTE_WORK,
-        repeats_failures=not is_simple and bool(kind.module_values),
+        row_work=0 if is_free else ROW_WORK,
+        rewrite_work=0 if is_free or method.only_reads or state_format >= features.NET_CHANGES else ROW_WORK,
+        byte_work=0 if is_free else BYTE_WORK,
+        repeats_failures=not is_free and bool(kind.module_values),
     )
 
 

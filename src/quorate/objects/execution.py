@@ -127,7 +127,7 @@ class Execution:
     @property
     def work(self) -> int:
         """The charge to the budget. Reading a container is free, since logging may do it at one replica only."""
-        return self._load_work + ROW_WORK * len(self._rows.changed)
+        return self._load_work + ROW_WORK * self._rows.charged(self._context.state_format)
 
     def call(self, call: Call, *, has_types: bool) -> bytes:
         """The written result of one call."""

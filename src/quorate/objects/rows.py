@@ -6,6 +6,8 @@ from typing import Any, Final, Protocol
 
 import msgspec
 
+from quorate import features
+
 _CONTAINERS: Final = b"\0containers"
 """The key under which containers are counted."""
 GARBAGE: Final = b"\0garbage"
@@ -64,6 +66,14 @@ class ChangedRows:
         """Set a row; None removes it."""
         self.changed[key] = row
         self.changes += 1
+
+    def net(self) -> dict[bytes, Any]:
+        """The rows that differ from those beneath."""
+        return {key: row for key, row in self.changed.items() if row != self._table.get(key)}
+
+    def charged(self, state_format: int) -> int:
+        """The number of rows that count towards the budget."""
+        return len(self.net() if state_format >= features.NET_CHANGES else self.changed)
 
     def pass_on(self) -> None:
         """Make the changes in the rows beneath."""

@@ -42,7 +42,7 @@ from quorate.objects.checks.samples import sample_call
 from quorate.objects.classes import VERSION, Kind
 from quorate.objects.code.environment import set_portable
 from quorate.objects.code.versions import Versions
-from quorate.objects.direct import Entries, Request, begin_request, may_be_direct, plans_of
+from quorate.objects.direct import Entries, Request, begin_request, is_exempt, plans_of
 from quorate.objects.evolution.losses import losses_of_upgrade
 from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
 from quorate.objects.evolution.outdated import is_outdated
@@ -135,7 +135,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         rows, opened = ChangedRows(self.table), self.objects_opened
         execution = None if served is None else Execution(served, self, context, rows)
         has_types = execution is not None and calls[:1] == [WITH_TYPES]
-        is_direct = served is not None and not self.table.is_asked and may_be_direct(served, calls[has_types:])
+        is_free = served is not None and is_exempt(served, calls[has_types:], context.state_format)
         values: list[msgspec.Raw] = []
         before = surround(surroundings := Surroundings(context, self if execution is None else execution))
         try:
@@ -157,10 +157,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             surround(before)
             if surroundings.has_output:
                 OUTPUT.flush(surroundings, is_abandoned=not isinstance(sys.exception(), Exception | None))
-            if execution is not None and (not is_direct or opened != self.objects_opened):
-                self.request_budget[0] -= execution.work  # calls that native code may run are free everywhere
+            if execution is not None and (not is_free or opened != self.objects_opened):
+                self.request_budget[0] -= execution.work
         answer = encode_plain(ReturnedWithTypes(values) if has_types else Returned(values))
-        if served is not None and not self.table.is_asked and not is_direct:
+        if served is not None and not self.table.is_asked and not is_free:
             self._raise_own_trouble(None)
             if len(answer) > self.reply_bytes_max:  # the protocol drops it, so the call must change nothing
                 return answer
@@ -171,9 +171,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """Write changes into the table, and add up their checksums, in which order does not count."""
         self._raise_own_trouble(None)
         checksums = self.stored_checksums[0]
-        for key, row in rows.changed.items():
-            if row == self.table.get(key):
-                continue
+        for key, row in rows.net().items():
             written = row or b"" if row is None or type(row) is bytes else str(row).encode()
             checksums += crc32(written, crc32(key))
             if row is None:

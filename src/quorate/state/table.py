@@ -22,7 +22,7 @@ from typing import Any, Final, Generic
 
 import msgspec
 
-from quorate.contract.call_log import WRITE, CallLog
+from quorate.contract.call_log import CallLog
 from quorate.contract.tracking import EVERYTHING, KEY_SET, Tracker
 from quorate.errors import require
 from quorate.messages.tree import EMPTY, Path, leaf_digest
@@ -39,6 +39,10 @@ _KEYS_A_NODE: Final = 30
 
 _KEYS_SORTED_AS_FAST: Final = 8
 """Sorting one key by its leaf takes as long as passing over so many that are sorted."""
+
+
+def _size_of(key: bytes, encoded: bytes) -> int:
+    return len(key) + len(encoded) if encoded else 0
 
 
 class _Checkpoint(Generic[Value]):
@@ -108,22 +112,29 @@ class Table(Generic[Value]):
         self._refuse_if_asked(key)
         if self._check is not None:
             self._check(key, value)
-        if self._headroom is not None:
-            self._headroom[0] -= self._size_of(key, value) - self._size_of(key, self._values.get(key))
+        self._account_for(key, value)
         if self.tracker.watched:
             self.tracker.change_key(key)
             if key not in self._values:
                 self.tracker.change(KEY_SET)
         self._set(key, value)
-        if self.call_log is not None:
-            self.call_log.add(WRITE, key, self._encode(value))
 
     def count_growth(self, headroom: array[int]) -> None:
         """From now on subtract added bytes from *headroom*, and give removed ones back (`contract.headroom`)."""
         self._headroom = headroom
 
-    def _size_of(self, key: bytes, value: Value | None) -> int:
-        return 0 if value is None else len(key) + len(self._encode(value))
+    def _account_for(self, key: bytes, value: Value | None) -> None:
+        """Add a write that is about to happen to the growth and the call log. None deletes."""
+        if self._headroom is None and self.call_log is None:
+            return
+        before, after = self._bytes_of(self._values.get(key)), self._bytes_of(value)
+        if self._headroom is not None:
+            self._headroom[0] -= _size_of(key, after) - _size_of(key, before)
+        if self.call_log is not None:
+            self.call_log.change(key, before, after)
+
+    def _bytes_of(self, value: Value | None) -> bytes:
+        return b"" if value is None else self._encode(value)
 
     def _set(self, key: bytes, value: Value) -> None:
         before = self._changes.before
@@ -148,10 +159,8 @@ class Table(Generic[Value]):
     def delete(self, key: bytes) -> bool:
         """Remove a key. Returns whether it was there."""
         self._refuse_if_asked(key)
-        if self._headroom is not None:
-            self._headroom[0] += self._size_of(key, self._values.get(key))
-        if self.call_log is not None and isinstance(key, bytes):
-            self.call_log.add(WRITE, key, b"")
+        if isinstance(key, bytes):
+            self._account_for(key, None)
         value = self._values.pop(key, None)
         if value is None:
             return False
@@ -165,7 +174,7 @@ class Table(Generic[Value]):
         self._refuse_if_asked(b"")
         self.tracker.change(EVERYTHING)
         if self._headroom is not None:
-            self._headroom[0] += sum(map(self._size_of, self._values, self._values.values()))
+            self._headroom[0] += sum(_size_of(key, self._bytes_of(value)) for key, value in self._values.items())
         before = self._changes.before
         if len(before) > len(self._values):  # else each further `clear` would cost as much as the first
             for key, value in self._values.items():
