@@ -278,3 +278,14 @@ def test_without_a_limit_the_memory_is_estimated(subject: Subject) -> None:
     assert abs(estimate - _sum(subject)) < _sum(subject) // 10
     assert subject.ask("MEMORY", "USAGE", KEYS[0]) == b":455\r\n"
     assert b"$13\r\ndataset.bytes\r\n:%d\r\n" % estimate in subject.ask("MEMORY", "STATS")
+
+
+def test_eviction_is_due_again_after_a_rollback(subject: Subject) -> None:
+    subject.ask("MSET", *(f"key:{number // 2}" for number in range(40_000)))
+    subject.ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", "100kb")
+    subject.checkpoint(1)
+    time_of_checkpoint = subject.time
+    subject.time += 5000
+    subject.service.tick(subject.context())
+    subject.service.revert()
+    assert subject.service.next_deadline() <= time_of_checkpoint

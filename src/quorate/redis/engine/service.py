@@ -348,7 +348,7 @@ class RedisService:
         """The first agreed time at which the key that expires next is gone; or now, if there are too many keys."""
         clock = self._keyspace.clock
         if self._keyspace.memory.has_to_remove:
-            return (clock.milliseconds - clock.offset) * _MICROSECONDS
+            return 0  # not the clock's time, which a rollback does not restore
         deadlines = (self._keyspace.deadlines.next(), self._keyspace.pieces.next_deadline())
         deadline = min((each for each in deadlines if each is not None), default=None)
         return None if deadline is None else (deadline + 1 - clock.offset) * _MICROSECONDS
