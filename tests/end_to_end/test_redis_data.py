@@ -50,6 +50,14 @@ def test_what_cannot_be_kept_is_named_and_may_be_skipped(shared_cluster: Any, he
     assert (client.pfcount("visitors"), client.exists("expiring")) == (3, 0)
 
 
+def test_nothing_is_copied_from_a_truncated_file(shared_cluster: Any, helpers: Any, tmp_path: Path) -> None:
+    file = tmp_path / "dump.rdb"
+    file.write_bytes(b"REDIS0009" + b"".join(b"\0\7cut%04d\1x" % number for number in range(2000)))
+    refused = helpers.quorate("redis", "import", str(file), str(shared_cluster.directory), "--replace")
+    assert (refused.returncode, "ends too early" in refused.stderr) == (1, True)
+    assert redis.Redis(port=shared_cluster.redis_port).keys("cut*") == []
+
+
 def test_values_may_be_larger_than_a_message(shared_cluster: Any) -> None:
     """By default a request has room for 2 MiB."""
     client = redis.Redis(port=shared_cluster.redis_port)

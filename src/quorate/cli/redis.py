@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Awaitable, Callable
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Final
 
@@ -203,10 +203,12 @@ async def _refuse_data(place: Place, may_replace: bool) -> None:
 
 
 async def _refuse_unsupported(reading: Reading, tell: Tell) -> None:
-    """Raise MovingFailed if something cannot be kept, before anything is written."""
+    """Raise MovingFailed if something cannot be read or kept, before anything is written."""
     found = Omissions()
-    with suppress(MovingFailed):  # copying meets it again, and has saved what can be read of a damaged file by then
+    try:
         await read_all(reading._replace(skip=found.add), tell.begin("checking"))
+    except MovingFailed as error:
+        raise MovingFailed(f"{error}. Nothing was copied; --skip-unsupported copies what can be read") from None
     if found.count:
         click.echo("\n".join(["cannot be kept:", *map(printable, found.lines())]), file=sys.stderr)
         items = counted(found.count, "item")

@@ -120,3 +120,18 @@ def test_the_checksum_is_that_of_redis() -> None:
 def test_strings_of_all_sizes_fit_into_listpacks(size: int) -> None:
     elements: list[bytes | int] = [b"x" * size, 5, -(2**63), b"end"]
     assert read_listpack(write_listpack(elements)) == elements
+
+
+@pytest.mark.parametrize(
+    ("fact", "rest", "reason"),
+    [
+        (b"\x0caof-preamble\xc0\1", b"*1\r\n$8\r\nFLUSHALL\r\n", "append-only file"),
+        (b"\x08aof-base\xc0\1", b"", "append-only file"),
+        (b"\x08aof-base\xc0\0", b"*", "data after the snapshot"),
+    ],
+)
+def test_a_snapshot_that_is_only_part_of_the_data_is_refused(fact: bytes, rest: bytes, reason: str) -> None:
+    snapshot = b"REDIS0009\xfa" + fact + b"\0\1a\1b\xff" + bytes(8)
+    for source in Source(snapshot + rest), Source(snapshot, more=lambda _: rest):
+        with pytest.raises(MalformedData, match=f"{reason}.*SAVE"):
+            list(read_snapshot(source))

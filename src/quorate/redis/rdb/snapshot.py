@@ -20,6 +20,8 @@ _head: Final = re.compile(rb"(REDIS|VALKEY)([0-9]+)").fullmatch
 _FIRST_CODE: Final = 240
 """Servers number the forms of values upwards from 0, and all else downwards from 255."""
 _BLOCK: Final = 1 << 20
+_APPEND_ONLY_FACTS: Final = ((b"aof-preamble", b"1"), (b"aof-base", b"1"))
+_REMEDY: Final = "Import from the running server, or run SAVE there and import its dump.rdb"
 
 
 class Code(IntEnum):
@@ -82,7 +84,7 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
     if head is None:
         raise MalformedData("this is no RDB file: it does not begin with REDIS or VALKEY and a version")
     version, is_valkey = int(head[2]), head[1] != _MAGIC
-    database, deadline = 0, None
+    database, deadline, is_append_only = 0, None, False
     while (code := source.byte()) != Code.END:
         source.begin_value()
         name = None
@@ -96,6 +98,8 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
                     deadline = int.from_bytes(source.take(8), "little", signed=True)
                 case Code.LIBRARY:
                     yield Library(source.string())
+                case Code.FACT:
+                    is_append_only |= (source.string(), source.string()) in _APPEND_ONLY_FACTS
                 case _ if code >= _FIRST_CODE:
                     _skip(source, code)
                 case _:
@@ -110,13 +114,14 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
     expected = source.checksum
     if version >= 5 and int.from_bytes(source.take(8), "little") not in (0, expected):  # 0: Redis was to write none
         raise MalformedData("the checksum at the end of the RDB file is wrong: the file is damaged")
+    if is_append_only or not source.is_at_end():
+        rest = "the writes after the snapshot of an append-only file" if is_append_only else "data after the snapshot"
+        skip(Skipped(0, None, f"{rest}, so any key may be out of date. {_REMEDY}"))
 
 
 def _skip(source: Source, code: int) -> None:
     """Pass over what says nothing about the contents."""
     match code:
-        case Code.FACT:
-            source.string(), source.string()
         case Code.SIZES:
             source.length(), source.length()
         case Code.SLOT:

@@ -74,6 +74,12 @@ class Source:
         """The checksum of all bytes that were taken."""
         return checksum(self._block[: self._place], self._checksum)
 
+    def is_at_end(self) -> bool:
+        """Whether all bytes were taken."""
+        if self._place == len(self._block) and self._more is not None:
+            self._block += self._more(1)
+        return self._place == len(self._block)
+
     def take(self, count: int) -> bytes:
         """The next bytes."""
         self._spend(1)
