@@ -80,7 +80,10 @@ def verify(receipt, trusted):
     data += u64(receipt["sequence_number"]) + u64(receipt["time"])
     data += digest(b"quorate reply" + msgpack.encode([0, [result]]))
     signing.require_quorum([(one["replica"], data, b64decode(one["signature"])) for one in receipt["signatures"]])
-    return msgpack.decode(request)[4][0], result
+    operation = msgpack.decode(request)[4][0]
+    if trusted["service"] == "quorate.files":  # it cannot tell reads from writes, so it allows a token in neither
+        require(not any(msgpack.decode(operation)[4:]), "a call with a token")
+    return operation, result
 
 
 if __name__ == "__main__":

@@ -21,6 +21,8 @@ import quorate
 from proofs import other_verifier
 from quorate.auth.fingerprint import fingerprint
 from quorate.cli.main import cli
+from quorate.files.protocol import calls as file_calls
+from quorate.files.protocol.operations import Write
 from quorate.folders.cluster_file import render_configuration
 from quorate.objects.calls import WITH_TYPES, Call, ReturnedWithTypes, encode_plain
 from quorate.objects.values import codec
@@ -66,6 +68,16 @@ def test_keys_of_any_time_verify_and_so_does_an_earlier_fingerprint(signing, tru
     else:
         with pytest.raises(quorate.InvalidProof, match="not of the cluster with this fingerprint"):
             verify(data, fingerprint(HISTORY[trusted]))
+
+
+def test_a_file_write_with_a_token_proves_nothing():
+    cluster = replace(FIRST, service="quorate.files")
+    plain, with_token = (file_calls.encode_call(file_calls.Call(Write(2, 0, b"900"), token=one)) for one in (b"", b"t"))
+    data = receipt_of(cluster, plain)
+    assert verify(data, cluster).operation == by_the_other(data, cluster)[0] == plain
+    fields = json.loads(receipt_of(cluster, with_token))
+    assert_refused(fields, cluster)
+    assert_refused(fields | {"cluster": fields["cluster"] | {"service": "counter"}}, cluster)
 
 
 def changed_bytes(text):

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from quorate.files.protocol.calls import is_refusal
+from quorate.files.protocol.calls import is_refusal, why_unprovable
 from quorate.services.registry import Description, Gateway, lazy
 
 DESCRIPTION: Final = Description(
@@ -14,6 +14,7 @@ DESCRIPTION: Final = Description(
     for_people=lazy("quorate.files.text:for_people"),
     for_programs=lazy("quorate.files.text:for_programs"),
     is_error=is_refusal,
+    why_unprovable=why_unprovable,
     load=lazy("quorate.files.tools:load"),
     sample_operation=lazy("quorate.files.tools:sample_operation"),
     dialect=lazy("quorate.files.lab.dialect:FilesAsRegisters"),

@@ -9,10 +9,12 @@ from typing import Final
 
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
+from quorate.errors import InvalidProof
 from quorate.proofs import receipt
 from quorate.proofs.files import decode_file, read_file
 from quorate.proofs.readable import describe_exchange
 from quorate.proofs.trust import Anchor, Trust, anchor_of, trust
+from quorate.services.registry import describe
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _LATEST: Final = (datetime.max.replace(tzinfo=UTC) - _EPOCH) // timedelta(microseconds=1)
@@ -75,6 +77,8 @@ def verify(data: bytes, anchor: Anchor) -> VerifiedReceipt:
     trusted = trust(anchor, signing)
     request = receipt.check(signing, claim)
     operation = request.operations[0]  # EXEC-3: with one result, no other was executed
+    if why := describe(trusted.service).why_unprovable(operation):
+        raise InvalidProof(f"the receipt proves nothing, as {why}")
     return VerifiedReceipt(
         *describe_exchange(trusted.service, operation, claim.result),
         operation=operation,

@@ -89,6 +89,8 @@ class Description(NamedTuple):
     clients agree on the size of their calls with the kernel when they start, and cannot take that back."""
     show_operation: Callable[[bytes], str] = _as_text
     """For `receipt verify`: an operation as it is shown in a terminal."""
+    why_unprovable: Callable[[bytes], str | None] = lambda operation: None
+    """For receipts: why the result of an operation does not prove its execution; None: it does."""
 
 
 def describe(name: str) -> Description:

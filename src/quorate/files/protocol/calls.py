@@ -87,6 +87,14 @@ def decode_call(data: bytes) -> Call | None:
         return None
 
 
+def why_unprovable(data: bytes) -> str | None:
+    """Why there can be no receipt for a call; None: there can."""
+    call = decode_call(data)
+    if call is None or not call.token or call.only_reads:
+        return None
+    return "a file call with a token may get an earlier call's answer without being executed: send it without a token"
+
+
 def encode_answer(outcome: results.Result | Errno) -> bytes:
     """What the service returns."""
     return bytes([outcome]) if isinstance(outcome, Errno) else _SUCCESS + _encode(outcome)
