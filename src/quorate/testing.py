@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 import math
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from copy import copy
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
@@ -23,10 +23,14 @@ from types import ModuleType, TracebackType
 from typing import Any, Final, Generic, Self, TypeVar, get_origin, overload
 
 from quorate import batteries
+from quorate.client.request_sizes import check_operation
 from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, checked, seconds_left
+from quorate.config import ClusterConfiguration, Settings
+from quorate.core.execution import limit_result
 from quorate.core.ports import Context
-from quorate.errors import RequestFailed, WatchTimeout
+from quorate.errors import OperationFailed, RequestFailed, WatchTimeout
 from quorate.messages.access import STATE_FORMAT
+from quorate.messages.members import Member
 from quorate.objects.classes import NAMES, kind_of, kinds_in
 from quorate.objects.code.environment import environment
 from quorate.objects.inspection import PAGE_DEFAULT, SHOW
@@ -110,8 +114,11 @@ class _Service(ObjectsService):
 class _Replica:
     """What all clients of a `LocalCluster` share: the state and the clock."""
 
-    def __init__(self, time: int, seed: int) -> None:
+    def __init__(self, time: int, seed: int, settings: Settings) -> None:
+        members = tuple(Member("localhost", number, f"{number:064x}") for number in range(1, 5))
+        self._configuration: Final = ClusterConfiguration("0" * 32, "0" * 32, "objects", members, (), settings)
         self.service: Final = _Service()
+        self.service.reply_bytes_max = settings.reply_bytes_max
         self.service.on_timer_failure = lambda title, error: self._failures.append((title, error))
         self.time = time
         self.state_format = STATE_FORMAT
@@ -126,6 +133,7 @@ class _Replica:
 
     def ask(self, client: bytes, operation: bytes, only_reads: bool) -> bytes:
         """The answer to an operation."""
+        check_operation(self._configuration, operation)
         self.service.allow_patches()
         context = Context(client, 0, b"", 0, state_format=self.state_format, is_administrator=True)
         with environment(is_portable=True):
@@ -133,6 +141,8 @@ class _Replica:
             if answer is None:
                 answer = self.service.execute(operation, context := self._next_context(client))
         self._record(operation, context)
+        if limit_result(answer, limit := self.service.reply_bytes_max) is None:
+            raise OperationFailed(f"the result has {len(answer)} bytes, above reply_bytes_max of {limit}: return less")
         return answer
 
     def _record(self, operation: bytes | None, context: Context) -> None:
@@ -201,12 +211,21 @@ class LocalCluster:
     or modules. The clock begins at *now*, and stands still until `advance` moves it. A watch or a blocking call moves
     it instead of sleeping. *seed* decides what `quorate.random()` gives. Use it from one thread.
 
+    Calls and results have the size limits of a cluster of four replicas. *settings* changes them, with the names of
+    `cluster.toml`: `settings={"reply_bytes_max": 32 << 20}`.
+
     Example: `alice = LocalCluster().open(Account, "alice")`"""
 
-    def __init__(self, *served: type | ModuleType, now: datetime = _START, seed: int = 0) -> None:
+    def __init__(
+        self,
+        *served: type | ModuleType,
+        now: datetime = _START,
+        seed: int = 0,
+        settings: Mapping[str, Any] | None = None,
+    ) -> None:
         if not isinstance(now, datetime) or now.utcoffset() is None:
             raise ValueError("the time needs a time zone: datetime(2030, 1, 1, tzinfo=UTC)")
-        self.clock: Final = _Replica((now - _BEGINNING) // _MICROSECOND, seed)
+        self.clock: Final = _Replica((now - _BEGINNING) // _MICROSECOND, seed, Settings(**settings or {}))
         """What blocking calls use in place of the machine's clock."""
         self._key = sha256(b"").digest()
         self._is_closed = False

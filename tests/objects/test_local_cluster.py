@@ -179,3 +179,33 @@ def test_a_watch_sees_a_result_that_changes_with_the_time_alone(timeout):
     assert (next(watch), next(watch), cluster.now) == (True, False, until)
     with pytest.raises(quorate.WatchTimeout if timeout else RuntimeError):
         next(watch)
+
+
+@quorate.replicated
+class Report:
+    exports: int = 0
+
+    def export(self, size: int, template: bytes = b"") -> bytes:
+        self.exports += 1
+        return bytes(size)
+
+    @quorate.reads
+    def preview(self, size: int) -> bytes:
+        return bytes(size)
+
+
+def test_it_has_the_size_limits_of_real_replicas():
+    report = (cluster := LocalCluster()).open(Report, "a")
+    report.export(1)
+    for method in report.export, report.preview:
+        with pytest.raises(quorate.OperationFailed, match="reply_bytes_max"):
+            method(17 << 20)
+    with pytest.raises(quorate.errors.OperationTooLarge, match="request_bytes_max"):
+        report.export(1, bytes(2 << 20))
+    assert cluster.show(report)["fields"] == {"exports": 1}
+
+
+def test_its_limits_follow_the_settings():
+    cluster = LocalCluster(settings={"reply_bytes_max": 32 << 20, "request_bytes_max": 3 << 20})
+    assert len(cluster.open(Report, "a").export(17 << 20, bytes(2 << 20))) == 17 << 20
+    assert cluster.show(cluster.open(Report, "a"))["fields"] == {"exports": 1}

@@ -175,7 +175,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "__main__": {"cli"},
     "blocking": {"client", "errors", "objects"},
     "batteries": {"blocking", "client", "objects"},
-    "testing": {"batteries", "client", "core", "errors", "messages", "objects", "services"},
+    "testing": {"batteries", "client", "config", "core", "errors", "messages", "objects", "services"},
     "pytest_plugin": {"testing"},
     "former_places": set(),
     "__init__": {

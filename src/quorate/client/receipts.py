@@ -14,14 +14,14 @@ from typing import Final, NamedTuple
 from quorate import features
 from quorate.client.coalescer import error_of
 from quorate.client.inspection import Inspections, new_nonce
-from quorate.client.request_sizes import largest_operation
+from quorate.client.request_sizes import check_operation
 from quorate.client.signatures import Signatures
 from quorate.client.silence import NO_ANSWER, Reach, explain
 from quorate.client.solo import SoloSession
 from quorate.client.waiting import CLOSED
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
-from quorate.errors import NoReceipt, OperationTooLarge, RequestFailed, RequestNotSent, RequestRefused, RequestTimeout
+from quorate.errors import NoReceipt, RequestFailed, RequestNotSent, RequestRefused, RequestTimeout
 from quorate.messages.proofs import Attest
 from quorate.messages.protocol import Inspection, Request
 from quorate.net.alarm import microseconds_now
@@ -158,9 +158,7 @@ class Receipts:
 
     async def _execute(self, solo: SoloSession, operation: bytes) -> bytes:
         while not self._is_closed:
-            if len(operation) > (room := largest_operation(self._configuration)):
-                why = f"the operation has {len(operation)} bytes; request_bytes_max leaves room for {room}: divide it"
-                raise OperationTooLarge(why, room)
+            check_operation(self._configuration, operation)
             solo.session.begin((operation,), microseconds_now())
             completed = await solo.complete()
             if completed.results:  # otherwise it was not executed (EXEC-3, SESS-3)

@@ -7,7 +7,7 @@ from typing import Final
 
 from quorate.auth.authenticator import authentication_bytes
 from quorate.config import ClusterConfiguration
-from quorate.errors import RequestRefused
+from quorate.errors import OperationTooLarge, RequestRefused
 from quorate.messages.protocol import OPERATIONS_MAX
 
 OPERATION_HEADER_BYTES: Final = 5
@@ -28,6 +28,13 @@ def check_size(configuration: ClusterConfiguration, operations: tuple[bytes, ...
         raise RequestRefused(
             f"the request needs {size} bytes, above the cluster's request_bytes_max of {limit}: make it smaller"
         )
+
+
+def check_operation(configuration: ClusterConfiguration, operation: bytes) -> None:
+    """Raise OperationTooLarge unless the operation fits into a request."""
+    if len(operation) > (room := largest_operation(configuration)):
+        why = f"the operation has {len(operation)} bytes; request_bytes_max leaves room for {room}: divide it"
+        raise OperationTooLarge(why, room)
 
 
 def first_that_fit(configuration: ClusterConfiguration, operations: tuple[bytes, ...]) -> tuple[bytes, ...]:

@@ -344,13 +344,16 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
             outcome = Outcome.DISK_FULL
             results.append(None)
             continue
-        result = execute_operation(core, operation, context)
         room = limit if tables.state_format >= features.LIMIT_PER_RESULT else limit - size
-        if result is not None and len(result) > room:
-            result = None
+        result = limit_result(execute_operation(core, operation, context), room)
         size += 0 if result is None else len(result)
         results.append(result)
     return outcome, tuple(results)
+
+
+def limit_result(result: bytes | None, room: int) -> bytes | None:
+    """EXEC-3: a result of more than *room* bytes is dropped."""
+    return None if result is None or len(result) > room else result
 
 
 def fill_budget(core: Core) -> Budget | None:
