@@ -11,8 +11,7 @@
     with quorate.connect_sync("quorate-data/client") as cluster:
         print(cluster.open(Account, "alice").deposit(5))
 
-What is listed in `__all__` is the public interface. It is imported when it is used: the modules below stay free to
-import one another.
+`__all__` lists the public interface. Its names are imported lazily, which avoids import cycles between submodules.
 """
 
 from __future__ import annotations
@@ -171,7 +170,7 @@ _MODULES = {
     "VerifiedReceipt": "quorate.proofs.verification",
     "verify_receipt": "quorate.proofs.verification",
 }
-"""Where a public name is; an error is in `quorate.errors`."""
+"""The module of each public name. Names that are not listed are in `quorate.errors`."""
 
 
 def __getattr__(name: str) -> object:

@@ -1,4 +1,4 @@
-"""A host and a port, as options take them and as messages show them."""
+"""Parses and formats HOST:PORT addresses."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Address(NamedTuple):
 
     @property
     def url_host(self) -> str:
-        """The host as a URL has it."""
+        """The host, in brackets if it is an IPv6 address."""
         return f"[{self.host}]" if ":" in self.host else self.host
 
     def __str__(self) -> str:

@@ -1,6 +1,6 @@
-"""What the ready-made classes do in the client: waiting for a lock or an item, and holding a lease in a `with` block.
+"""Client-side behaviour of the ready-made classes: waiting for a lock or item, and holding a lease in a `with` block.
 
-Each such thing is written once, as a generator of steps (`client.steps`).
+Each is written once for the blocking and the asyncio client, as a generator of steps (`client.steps`).
 """
 
 from __future__ import annotations
@@ -44,17 +44,17 @@ SECONDS_MAX: Final = 10**10
 """The longest lease or visibility timeout: about 300 years."""
 LEASE_SECONDS: Final = 30.0
 _RENEWALS: Final = 3
-"""How often a lease is renewed within its length. So one renewal may fail."""
+"""Renewals per lease duration, so that one may fail."""
 _LATE_GRANTS_MAX: Final = 3
-"""So often a block asks for a lease, if the answer takes longer than the lease lasts."""
+"""Maximum attempts to acquire a lease whose grant keeps arriving after it has expired."""
 _LOOK_AGAIN_SECONDS: Final = 1.0
-"""Formats 1 and 2 have no timers, so no watch hears that a time is up. A client that waits tries again this often."""
+"""Polling interval in formats 1 and 2, which have no timers to notify a watch of an expiry."""
 _CLOCK_RESOLUTION: Final = 1e-3
 _BLOCKS: Final = "__quorate_blocks__"
 
 
 def span_of(seconds: float) -> timedelta:
-    """The length of a lease or of a visibility timeout. Raises ValueError if it is none."""
+    """Convert the length of a lease or visibility timeout to a timedelta. Raises ValueError if it is out of range."""
     if not hasattr(seconds, "__float__") or not 0 <= seconds <= SECONDS_MAX:
         raise ValueError(f"`seconds` has to be a number from 0 to {SECONDS_MAX:,} (about 300 years)")
     return timedelta(seconds=seconds)
@@ -64,7 +64,7 @@ def span_of(seconds: float) -> timedelta:
 
 
 def in_steps(steps: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function]:
-    """Let a client take these steps in place of sending a call of the method."""
+    """Decorate a method so that clients run *steps* instead of sending the call."""
 
     async def later(*arguments: Any, **named: Any) -> Any:
         return await run_steps_later(steps(*arguments, **named))
@@ -77,7 +77,7 @@ def in_steps(steps: Callable[..., Steps[Any]]) -> Callable[[_Function], _Functio
 
 
 def without_last_parameter(steps: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function]:
-    """Let a client take these steps, and keep the method's last parameter from the replicas."""
+    """Like `in_steps`, for a method whose last parameter only the client handles. Replicas do not accept it."""
 
     def mark(function: _Function) -> _Function:
         signature = inspect.signature(function)
@@ -88,7 +88,7 @@ def without_last_parameter(steps: Callable[..., Steps[Any]]) -> Callable[[_Funct
 
 
 def sent_as(other: Callable[..., Any]) -> Callable[[_Function], _Function]:
-    """Let a client call *other* in place of the method. That does the same, and all formats have it."""
+    """Decorate a method so that clients call *other* instead, an equivalent that every state format has."""
 
     def steps(opened: Any, *arguments: Any) -> Steps[Any]:
         return (yield call(getattr(opened, other.__name__), *arguments))
@@ -97,7 +97,7 @@ def sent_as(other: Callable[..., Any]) -> Callable[[_Function], _Function]:
 
 
 def or_else(older: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function]:
-    """Let a client take the steps *older* if the replicas do not have the method."""
+    """Decorate a method so that clients fall back to the steps *older* if the replicas do not have it."""
 
     def mark(function: _Function) -> _Function:
         def steps(opened: Any, *arguments: Any) -> Steps[Any]:
@@ -114,7 +114,7 @@ def or_else(older: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function
 
 
 def _is_unknown_method(error: BaseException) -> bool:
-    """Replicas also raise a plain LookupError for an unknown class or a bad name. The fallback then gets it again."""
+    """Whether an error may mean an unknown method. An unknown class or bad name matches too, and fails the fallback."""
     return type(error) is LookupError
 
 
@@ -122,9 +122,11 @@ def _is_unknown_method(error: BaseException) -> bool:
 
 
 def waits(otherwise: str | None = None) -> Callable[[_Function], _Function]:
-    """Let a client repeat a method `(seconds, *, wait)` while it returns None, whenever the object's `available()` is
-    above 0. Replicas never see `wait`. Those of formats 1 and 2 lack `available`: there the client watches the method
-    *otherwise*, or the fields."""
+    """Decorate a method `(seconds, *, wait)` so that clients retry it for *wait* seconds while it returns None.
+
+    A client retries whenever `available()` is positive, and replicas never see `wait`. Formats 1 and 2 lack
+    `available`, so there the client watches the method *otherwise*, or the fields.
+    """
 
     def mark(function: _Function) -> _Function:
         def steps(opened: Any, seconds: float, *, wait: float | None = 0) -> Steps[Any]:
@@ -144,7 +146,8 @@ def waits(otherwise: str | None = None) -> Callable[[_Function], _Function]:
 def _tries(
     opened: Any, name: str, seconds: float, wait: float | None, otherwise: str | None = None
 ) -> Steps[tuple[Any, float]]:
-    """The result of the last try, and when that was sent."""
+    """Call the method *name* until it succeeds or *wait* expires. Return the last result, and when its call was
+    sent."""
     if checked(wait) < 0:
         raise ValueError(f"`wait` is a number of seconds from 0 on, or None for no limit, not {wait!r}")
     attempt, cluster = call(getattr(opened, name), seconds), cluster_of(opened)
@@ -176,7 +179,7 @@ def _retries(opened: Any, attempt: Pending[Any], end: float, otherwise: str | No
 
 
 def _in_queue(opened: Any, attempt: Pending[Any], end: float) -> Steps[tuple[Any, float]]:
-    """Keep a place until *attempt* succeeds in its turn, or until *end*."""
+    """Hold a place in the replicated queue of waiters until *attempt* succeeds, or until the deadline *end*."""
     cluster, ticket = cluster_of(opened), secrets.randbits(TICKET_BITS)
     renewal, available = wait_call(opened, ticket, is_waiting=True), WithTicket(call(opened.available), ticket)
     leave = BestEffort(wait_call(opened, ticket, is_waiting=False), LEAVE_SECONDS)
@@ -201,7 +204,7 @@ def _in_queue(opened: Any, attempt: Pending[Any], end: float) -> Steps[tuple[Any
 
 
 def _until_available(opened: Any, end: float, otherwise: str | None) -> Steps[bool]:
-    """Whether another try is worth it before *end*."""
+    """Wait until the object may be available. Return False if the deadline *end* comes first."""
     cluster = cluster_of(opened)
     if (left := end - monotonic(cluster)) <= 0:
         return False
@@ -220,7 +223,7 @@ def _until_available(opened: Any, end: float, otherwise: str | None) -> Steps[bo
 
 
 class Held:
-    """A lease that a `with` block holds: what `as` gives."""
+    """The lease that a `with` block holds: `held` in `with lock as held:`."""
 
     def __init__(self, opened: Any, seconds: float, wait: float | None, renew: bool) -> None:
         if not span_of(seconds):
@@ -235,14 +238,14 @@ class Held:
         self._renews = renew
         self._cluster: Final = cluster_of(opened)
         self._sure_until = -math.inf
-        """By the client's clock. It counts from before a call was sent, so it is no later than `until`."""
+        """Expiry by the client's clock, counted from before the call was sent, and so never later than `until`."""
         self._is_over = False
         self._process: Final = os.getpid()
         self._stop: Callable[[], object] = lambda: None
 
     def check(self) -> None:
-        """Raise `LeaseLost` if a renewal was refused, or none was confirmed in time. It asks no replica, so call it as
-        often as you like. It cannot replace the fencing token: the process may stand still just after it."""
+        """Raise `LeaseLost` if a renewal was refused, or none was confirmed in time. The check is local, and so cheap.
+        It does not replace the fencing token: the process may be paused right after it."""
         if self._is_over or monotonic(self._cluster) >= self._sure_until:
             raise LeaseLost(f"the lease on {self._opened!r} with token {self.token} has ended, or may have")
 
@@ -254,7 +257,7 @@ class Held:
                 self._stop = stopped.set
                 keep = partial(Context().run, Held._keep, proxy(self), stopped)
                 threading.Thread(target=keep, name="lease", daemon=True).start()
-        except BaseException as error:  # as gevent's `Timeout`: no block begins, so none would end the renewals
+        except BaseException as error:  # such as gevent's `Timeout`; nothing else would stop the renewals
             self.__exit__(type(error), error, None)
             raise
         return self
@@ -265,7 +268,7 @@ class Held:
             self._stop = asyncio.create_task(self._keep_later(), context=Context()).cancel
         return self
 
-    # The empty contexts keep a `quorate.timeout` around the block, whose time may be up, from ending these calls.
+    # An empty context shields the release from an enclosing `quorate.timeout`, which may have expired.
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> None:
         self._renews = False  # first, as a signal's exception may end this anywhere
@@ -303,7 +306,7 @@ class Held:
         return max(0, min(last + self._seconds / _RENEWALS - time.monotonic(), threading.TIMEOUT_MAX))
 
     def _keep(self, stopped: threading.Event) -> None:
-        """Here `self` is a weak reference: the renewals also end with a block whose `__exit__` never got to run."""
+        """Renew the lease periodically. `self` is a weak proxy, so this also stops if `__exit__` never runs."""
         with suppress(ReferenceError):
             last = self._sure_until - self._seconds
             while not stopped.wait(self._pause(last)) and self._renews:
@@ -334,7 +337,8 @@ class Held:
             self.until, self._sure_until = grant.until, sent + self._seconds
 
     def _release(self, error: BaseException | None) -> Steps[None]:
-        """Only the replicas know whether the lease has lasted. The block's own exception goes before that news."""
+        """Release the lease, and raise LeaseLost if the replicas say it had expired. The block's *error* takes
+        priority."""
         if os.getpid() != self._process:  # a child that was forked inside the block: the lease is its parent's
             return
         self._stop()
@@ -350,7 +354,7 @@ class Held:
 
 
 class _OfClient:
-    """A method that replicas do not serve, as it is no function."""
+    """A descriptor for a client-only method. Replicas do not serve it, because it is not a plain function."""
 
     def __init__(self, function: Callable[..., Any]) -> None:
         self._function: Final = function
@@ -360,12 +364,12 @@ class _OfClient:
 
 
 def of_client(function: _Function) -> _Function:
-    """Let a method run in the client, where it makes its own calls."""
+    """Decorate a method so that it runs in the client, where it may make calls of its own."""
     return cast(_Function, _OfClient(function))
 
 
 class _Place(NamedTuple):
-    """Where a `with` statement runs. Generators of one thread may end their blocks in any order."""
+    """The frame and the thread or task of a `with` statement. Generators in one thread may exit in any order."""
 
     frame: tuple[int, object]
     owner: object
@@ -377,17 +381,21 @@ def _place(owner: object) -> _Place:
 
 
 class Leased(Queued):
-    """What `Lock` and `Semaphore` have in common."""
+    """The base class of `Lock` and `Semaphore`, which makes them context managers."""
 
     @of_client
     def hold(self, seconds: float = LEASE_SECONDS, *, wait: float | None = INVOKE_SECONDS, renew: bool = True) -> Held:
-        """Hold a lease during a `with` or `async with` block. It lasts *seconds*, and a thread or task renews it after
-        each third of that, unless *renew* is False. So *seconds* is how long others wait for a holder that has died.
+        """Return a context manager that holds a lease during a `with` or `async with` block. It is not reentrant.
 
-        Entering raises `WatchTimeout` after *wait* seconds; None waits for ever. Without *wait*, the timeout of calls
-        holds. Leaving releases the lease, and raises `LeaseLost` if it has not lasted. It is not reentrant.
+        *seconds* is the length of the lease, and so how long others wait for a holder that has died. A thread or task
+        renews it after each third of that, unless *renew* is False. *wait* is how many seconds to wait for the lease:
+        None waits for ever, and the default is the timeout of calls.
 
-        Example: `with lock.hold(10, wait=60) as held: storage.write(held.token, text)`"""
+        Raises `ValueError` unless *seconds* is positive, and `TypeError` inside a replicated method. Entering raises
+        `WatchTimeout` if *wait* expires. Leaving releases the lease, and raises `LeaseLost` if it had expired.
+
+        Example: `with lock.hold(10, wait=60) as held: storage.write(held.token, text)`
+        """
         cluster = cluster_of(self)
         if cluster is None:
             raise TypeError("only a client can hold a lease in a block: in a method, call `acquire` and `release`")
@@ -410,7 +418,7 @@ class Leased(Queued):
         await self._leave(_place(asyncio.current_task())).__aexit__(kind, error, traceback)
 
     def _leave(self, place: _Place) -> Held:
-        """Forget the `with` block that ends, and return what it holds. Several blocks may share this object, so it is
+        """Pop and return the lease of the `with` block that is exiting. Several blocks may share this object, so take
         the innermost one of this frame, or else of this thread or task, or else the only one."""
         blocks: dict[Held, _Place] = self.__dict__.get(_BLOCKS, {}).copy()
         own = [held for held, other in blocks.items() if other.frame == place.frame]

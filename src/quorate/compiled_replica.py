@@ -1,5 +1,8 @@
-"""A replica whose normal case is compiled. The same objects hold its state, so whatever the compiled rules leave to
-Python goes on where they stopped, and `core` stays the truth about the protocol."""
+"""A replica whose normal case runs in the native core.
+
+The native core writes its state back to the same Python objects, so Python can continue wherever it stops. The package
+`core` remains the reference implementation.
+"""
 
 from __future__ import annotations
 
@@ -28,27 +31,27 @@ if TYPE_CHECKING or native.is_used:
     from quorate_native import NormalCase
 
 SETTING_MAX: Final = 1 << 40
-"""A cluster with a larger setting runs Python's rules. Up to here, which is 35 years in milliseconds or a terabyte, no
-sum or product overflows in the native core."""
+"""Largest setting that cannot overflow the native core's arithmetic: 35 years in milliseconds, or a terabyte. A cluster
+with a larger one runs in Python."""
 
 
 class Keyring(Authenticator, Protocol):
-    """An authenticator whose keys compiled code may use. The lists are always the present ones."""
+    """An authenticator that exposes its keys to the native core. The key lists are updated in place."""
 
     @property
     def keys_from_replicas(self) -> list[bytes]:
-        """The keys of the MACs of the other replicas, by their ids."""
+        """The MAC keys for incoming messages, by replica id."""
 
     @property
     def keys_to_replicas(self) -> list[bytes]:
-        """The keys of the MACs to the other replicas, by their ids."""
+        """The MAC keys for outgoing messages, by replica id."""
 
     def keys_of_client(self, client: bytes) -> tuple[bytes, bytes]:
-        """The keys of the MACs of what a client sends here, and of what it is sent."""
+        """Return the incoming and outgoing MAC keys for a client."""
 
     @property
     def domain(self) -> bytes:
-        """What stands before a request that is signed."""
+        """The domain-separation prefix of request signatures."""
 
     @property
     def requests_have_macs(self) -> bool:
@@ -56,7 +59,7 @@ class Keyring(Authenticator, Protocol):
 
 
 class LentLog(MessageLog):
-    """The log of a `CompiledReplica`. The compiled rules have its contents until somebody misses them here."""
+    """A message log whose contents stay in the native core until Python first accesses them."""
 
     rules: NormalCase
 
@@ -67,23 +70,23 @@ class LentLog(MessageLog):
         raise AttributeError(name)
 
     def move_low_watermark(self, sequence_number: int) -> None:
-        """h := n (GC-1)."""
+        """Advance the low watermark, in the native core if that holds the log (GC-1)."""
         if not self.rules.move_low_watermark(sequence_number):
             super().move_low_watermark(sequence_number)
 
     def end_loan(self) -> None:
-        """Become a plain log. The rules refer to it, and the garbage collector cannot see that cycle."""
+        """Revert to a plain `MessageLog`, breaking a reference cycle that the garbage collector cannot see."""
         self.rules.give_back_log()
         del self.rules
         self.__class__ = MessageLog  # type: ignore[assignment]
 
 
 class CompiledReplica(Replica):
-    """A `Replica` that does the same in a fraction of the time. It needs the compiled parts, and a cluster whose
-    replicas do not sign everything.
+    """A faster `Replica` with the same behaviour. It needs the native extension, and MACs between replicas.
 
-    While the view is calm, the compiled rules have what the replica remembers. They give it back as soon as anybody
-    asks for `core`, and whatever is unusual is done by the methods of `Replica`."""
+    In the normal case the native core owns the protocol state. It returns the state whenever `core` is accessed, and
+    leaves everything unusual to the methods of `Replica`.
+    """
 
     def __init__(self, *arguments: Any, keyring: Keyring, **named: Any) -> None:
         super().__init__(*arguments, **named)
@@ -95,33 +98,33 @@ class CompiledReplica(Replica):
 
     @property
     def core(self) -> Core:
-        """Everything that this replica remembers."""
+        """The complete protocol state, taken back from the native core."""
         self.rules.give_back_log()
         return self._core
 
     @property
     def last_executed(self) -> int:
-        """The highest sequence number that is committed and executed. The compiled rules keep their state."""
+        """The highest committed and executed sequence number. Reading it leaves the state in the native core."""
         number = self.rules.last_executed()
         return super().last_executed if number is None else number
 
     def parked_requests(self) -> list[bytes]:
-        """The digests of the requests in parked proposals. The compiled rules keep their state."""
+        """Return the digests of the requests in parked proposals, leaving the state in the native core."""
         digests = self.rules.parked_requests()
         return super().parked_requests() if digests is None else digests
 
     def take(self, frame: bytes, peer: int | None, key: bytes, now: int, wall: int) -> bool:
-        """Check a frame that came by the link of the replica *peer*, or of the client with this key, and take it in.
-        False: nothing has happened, and it has to be opened."""
+        """Authenticate and handle a raw frame from the replica *peer*, or from the client *key*, in the native core.
+        Return False, with no effect, if the caller must open the frame itself."""
         return self.rules.take(frame, peer, key, now, wall)
 
     def receive(self, opened: Opened, now: int, wall: int) -> None:
-        """Take in one authentic message."""
+        """Handle one authenticated message."""
         if not self.rules.receive(opened.frame, now, wall):
             super().receive(opened, now, wall)
 
     def settle(self, now: int, wall: int) -> list[Effect]:
-        """Draw all conclusions, and return what is to be done, in order."""
+        """Advance the protocol after a turn's input, and return the effects in order."""
         effects = self.rules.settle(now, wall)
         return super().settle(now, wall) if effects is None else effects
 
@@ -131,50 +134,50 @@ class CompiledReplica(Replica):
         return super().next_deadline() if deadline is None else deadline
 
     def greet(self, replica: int) -> None:
-        """A link to another replica opened."""
+        """Handle a newly opened link to another replica."""
         self.rules.give_back()
         super().greet(replica)
 
     def move(self, configuration: ClusterConfiguration) -> None:
-        """A later configuration was proved to the caller."""
+        """Switch to a later configuration that the caller has verified."""
         self.rules.give_back()
         super().move(configuration)
 
     def step_down(self, now: int, wall: int) -> None:
-        """This replica is about to stop."""
+        """Prepare for shutdown, handing over if this replica is the primary."""
         self.rules.give_back()
         super().step_down(now, wall)
 
     def look_up(self, question: Attest) -> Executed | int:
-        """What may be signed for a receipt."""
+        """Return the executed request to sign for a receipt, or a `Declined` code."""
         self.rules.give_back()
         return super().look_up(question)
 
     def worked(self, took: int) -> None:
-        """The last turn took so many microseconds, which `now` leaves out."""
+        """Record that the last turn took *took* microseconds, which `now` excludes."""
         self.rules.give_back()
         super().worked(took)
 
     def check_invariants(self) -> None:
-        """Raise InvariantViolation if something does not hold that must always hold."""
+        """Raise InvariantViolation if an invariant does not hold."""
         self.rules.give_back()
         super().check_invariants()
 
     def report(self) -> ReplicaReport:
-        """A snapshot for people and programs."""
+        """Return a snapshot of the protocol state."""
         self.rules.give_back()
         return super().report()
 
 
 def can_be_compiled(configuration: ClusterConfiguration) -> bool:
-    """Whether replicas of this cluster can run the compiled rules here."""
+    """Whether the native core is available, and supports this cluster's settings."""
     settings = configuration.settings
     fit = all(value <= SETTING_MAX for value in astuple(settings) if isinstance(value, int))
     return native.is_used and settings.replica_authentication == "mac" and fit
 
 
 def replica_for(configuration: ClusterConfiguration, authenticator: Keyring, **named: Any) -> Replica:
-    """A replica with the quickest rules that there are for this cluster. The other arguments are those of `Replica`."""
+    """Create a `CompiledReplica` if possible, or else a `Replica`. Other arguments are passed to the constructor."""
     if can_be_compiled(configuration):
         named["keyring"] = authenticator
         return CompiledReplica(configuration=configuration, authenticator=authenticator, **named)
@@ -187,7 +190,7 @@ _KEY: Final = bytes(32)
 
 
 class _Probe:
-    """A service that nests its calls as deep as it may."""
+    """A service that measures the available recursion depth."""
 
     depth = 0
 
@@ -209,8 +212,10 @@ class _Probe:
 
 @cache
 def nesting() -> int:
-    """How many more calls compiled code has to allow a service, so that it may nest its calls exactly as deep as under
-    Python's rules. Both count the calls in progress, and have a different number of their own. So both are tried."""
+    """Return the recursion limit offset that gives a service the same depth under the native core as under Python.
+
+    The two use different numbers of stack frames themselves, so both are measured.
+    """
     return _depth_under(lambda core: execution.try_batch) - _depth_under(lambda core: NormalCase(core).run_batch)
 
 

@@ -1,4 +1,5 @@
-"""Every error that Quorate raises on purpose. Each message names the thing and the remedy.
+"""The errors that `quorate` exports, and internal ones that several packages share. More specific errors are defined
+where they are raised.
 
 The docstring of each public error ends with two paragraphs, "Executed:" and "Safe to retry:". They hold for every
 place that raises the error to a client's caller. `tools/api_reference.py` makes the manual's table from them.
@@ -8,7 +9,7 @@ from typing import Any
 
 
 class QuorateError(Exception):
-    """The base of all errors of this package.
+    """The base class of Quorate's errors.
 
     Executed: Possibly. The subclass says more.
 
@@ -32,7 +33,7 @@ class ClusterUnreachable(QuorateError):
 
 
 class NotReady(QuorateError):
-    """This replica cannot execute an operation now, although others may: it lacks something. It tries again later."""
+    """This replica lacks something that it needs to execute an operation, although others may not. It retries later."""
 
 
 class StorageDamaged(QuorateError):
@@ -41,11 +42,11 @@ class StorageDamaged(QuorateError):
 
 
 class BackupRefused(QuorateError):
-    """A backup's file has changed, or nobody vouches for its contents. The message names the file and what is wrong."""
+    """A backup file was modified, or its contents are not certified. The message names the file and the problem."""
 
 
 class MalformedMessage(QuorateError):
-    """Bytes that are no message. Decoding raises no other error."""
+    """The bytes do not decode to a valid message. Decoding raises no other error."""
 
 
 class AuthenticationFailed(QuorateError):
@@ -53,7 +54,7 @@ class AuthenticationFailed(QuorateError):
 
 
 class InvariantViolation(QuorateError):
-    """Something does not hold that must always hold. That is a defect of Quorate, and the replica stops."""
+    """An internal invariant does not hold. That is a bug in Quorate, and the replica stops."""
 
 
 class UnknownStateFormat(QuorateError):
@@ -67,8 +68,8 @@ class UnknownStateFormat(QuorateError):
 
 
 class RequestFailed(QuorateError):
-    """A request has no result that enough replicas vouch for. It is the base of all errors of a call, and is raised
-    itself when the client is closed before the result comes.
+    """A request ended without a result that enough replicas agree on. This is the base class of all errors of a call,
+    and is raised directly if the client is closed before the result arrives.
 
     Executed: Possibly, at most once.
 
@@ -102,8 +103,8 @@ class RequestRefused(RequestFailed):
 
 
 class RequestNotSent(RequestRefused):
-    """The client has not sent the operation: it is too large, too many wait already, its chunks were not stored, or the
-    cluster cannot give the receipt that was asked for.
+    """The client did not send the operation: it is too large, the client's queue is full, its chunks were not stored,
+    or the cluster cannot issue the requested receipt.
 
     Executed: No.
 
@@ -124,8 +125,8 @@ class OperationTooLarge(RequestNotSent):
 
 
 class PermissionDenied(RequestRefused):
-    """The client may not do this: its key is unknown or revoked, it may only read, it is no administrator, or the
-    access table has no room.
+    """The client is not permitted to do this: its key is unknown or revoked, it is read-only, it is not an
+    administrator, or the access table is full.
 
     Executed: No.
 
@@ -168,8 +169,8 @@ class OperationFailed(RequestFailed):
 
 
 class MethodFailed(OperationFailed):
-    """A method of a replicated object raised an exception of a class that this program does not have. The message has
-    its name and its text. Exceptions of a class that it has imported are raised as they are.
+    """A replicated method raised an exception whose class this program has not imported. The message contains the class
+    name and the original message. Exceptions of imported classes are re-raised as they are.
 
     Executed: It ran, but was rolled back: a method that raises changes nothing.
 
@@ -177,8 +178,8 @@ class MethodFailed(OperationFailed):
 
 
 class NoReceipt(RequestFailed):
-    """The operation was executed, but no quorum has signed for it: the time was up, or its session was closed. A
-    receipt cannot be had later.
+    """The operation was executed, but no quorum signed a receipt before the timeout, or before its session was closed.
+    The receipt cannot be obtained later.
 
     Executed: Yes. `result` is what the call would have returned.
 
@@ -207,6 +208,6 @@ class LeaseLost(QuorateError):
 
 
 def require(condition: bool, rule: str) -> None:
-    """Stop the replica if *rule* does not hold. Unlike `assert`, it also works with `python -O`."""
+    """Raise InvariantViolation(*rule*) unless *condition* holds. Unlike `assert`, this also works with `python -O`."""
     if not condition:
         raise InvariantViolation(rule)

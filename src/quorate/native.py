@@ -1,4 +1,4 @@
-"""The native extension of Quorate: whether it is here and is used.
+"""Detects the native extension, and decides whether to use it.
 
 It is the optional package `quorate-native`, in the folder `native`. Each of its parts does the work of a Python module,
 with the same results to the byte, so replicas with and without it can form one cluster. A module that has such a part
@@ -21,7 +21,7 @@ INTERFACE: Final = 60
 
 
 CRASH: Final = "QUORATE_NATIVE_CRASH"
-"""The environment variable that says how an earlier process crashed with the extension. This one does without it."""
+"""The environment variable that describes an earlier process's crash in the extension. If set, it is not used."""
 
 
 def _why_not() -> str | None:

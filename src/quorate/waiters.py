@@ -17,10 +17,10 @@ T = TypeVar("T")
 PLACE_MICROSECONDS: Final = 4_000_000
 RENEWAL_SECONDS: Final = 1.0
 LEAVE_SECONDS: Final = 1.0
-"""How long a waiter that gives up tries to tell the replicas."""
+"""Timeout for telling the replicas that a waiter has given up."""
 PLACES_MAX: Final = 1024
 PLACES_PER_CLIENT: Final = 16
-"""A client queues further waiters for the same lock locally, so that thousands of tasks do not all send renewals."""
+"""Maximum places per client and lock. Further waiters queue locally, so that thousands of tasks do not all renew."""
 
 
 class Waiter(Struct, Generic[T], frozen=True, array_like=True):
@@ -54,7 +54,7 @@ def expire(queue: Sequence[Waiter[T]], now: int) -> list[Waiter[T]]:
 
 
 def next_expiry(queue: Sequence[Waiter[T]]) -> int | None:
-    """When `expire` has to run next."""
+    """Return the earliest expiry in the queue, or None if it is empty."""
     return min((waiter.expires for waiter in queue), default=None)
 
 
