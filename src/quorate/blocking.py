@@ -27,6 +27,7 @@ from quorate.client.steps import Admission, BestEffort, Steps, Wait, clock_of, m
 from quorate.client.timeouts import INVOKE_SECONDS, Default, checked, seconds_left, timeout
 from quorate.errors import LeaseLost, RequestFailed, WatchTimeout
 from quorate.objects.lock_queues import TICKET_BITS, Queued
+from quorate.objects.methods import CLIENT_PARAMETER
 from quorate.objects.opened import (
     IN_CLIENT,
     InClient,
@@ -80,8 +81,7 @@ def without_last_parameter(steps: Callable[..., Steps[Any]]) -> Callable[[_Funct
     """Like `in_steps`, for a method whose last parameter only the client handles. Replicas do not accept it."""
 
     def mark(function: _Function) -> _Function:
-        signature = inspect.signature(function)
-        function.__signature__ = signature.replace(parameters=list(signature.parameters.values())[:-1])  # type: ignore[attr-defined]
+        setattr(function, CLIENT_PARAMETER, list(inspect.signature(function).parameters)[-1])
         return in_steps(steps)(function)
 
     return mark

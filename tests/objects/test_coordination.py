@@ -7,10 +7,14 @@ from datetime import timedelta
 from itertools import product
 from random import Random
 from types import SimpleNamespace
+from unittest.mock import create_autospec
 
+import msgspec
 import pytest
 
 import quorate
+from quorate.objects.classes import kind_of
+from quorate.objects.format_2.classes import Method as Format2Method
 from quorate.testing import LocalCluster
 from support.objects.coordination_model import Worker, judge
 from support.samples import short_and_long
@@ -365,3 +369,21 @@ def test_renewals_end_with_a_block_whose_exit_has_not_run(cluster, monkeypatch):
     del held
     renewing.join(60)
     assert not renewing.is_alive()
+
+
+@pytest.mark.parametrize(
+    ("cls", "name", "parameter"),
+    [
+        (quorate.Lock, "acquire", "wait"),
+        (quorate.Semaphore, "acquire", "wait"),
+        (quorate.Queue, "take", "wait"),
+        (quorate.Dict, "get", "default"),
+    ],
+)
+def test_a_client_side_parameter_is_in_the_signature_but_unknown_to_replicas(cls, name, parameter):
+    mock = getattr(create_autospec(cls, instance=True), name)
+    mock(5, **{parameter: 1})
+    mock.assert_called_once_with(5, **{parameter: 1})
+    assert parameter not in kind_of(cls).methods[name].types
+    with pytest.raises(TypeError, match="length"):
+        Format2Method(cls, name, getattr(cls, name)).read_arguments(msgspec.msgpack.encode([5, 1]))

@@ -21,11 +21,20 @@ from quorate.objects.values.scopes import Scope
 
 READS: Final = "__quorate_reads__"
 """The attribute with which `@quorate.reads` marks a function."""
+CLIENT_PARAMETER: Final = "__quorate_client_parameter__"
+"""The function attribute that names a parameter that only clients handle, such as `wait`."""
 
 BY_POSITION: Final = "*"
 """Among the arguments of a decorated method: how many of them were given by position. A decorator can see that."""
 _TEXT: Final = frozenset({str})
 _read_list: Final = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
+
+
+def served_parameters(function: Callable[..., Any]) -> list[inspect.Parameter]:
+    """Return the parameters of a method that replicas accept: all but `self` and its `CLIENT_PARAMETER`."""
+    marked = inspect.unwrap(function, stop=lambda one: hasattr(one, CLIENT_PARAMETER))
+    hidden = getattr(marked, CLIENT_PARAMETER, None)
+    return [one for one in inspect.signature(function).parameters.values() if one.name != hidden][1:]
 
 
 class Method:
@@ -38,7 +47,7 @@ class Method:
         self.function: Final = function
         self.only_reads: Final[bool] = getattr(function, READS, False)
         self.is_async: Final = inspect.iscoroutinefunction(function)
-        parameters = list(inspect.signature(function).parameters.values())[1:]
+        parameters = served_parameters(function)
         if any(one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD) for one in parameters):
             raise TypeError(f"{self.title} takes any number of arguments; give it one list or dict instead")
         hints = get_type_hints(function, include_extras=True)

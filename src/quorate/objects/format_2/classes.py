@@ -26,7 +26,7 @@ from quorate.objects.calls import PLAIN, encode, encode_all, encode_plain
 from quorate.objects.containers import Log, Map
 from quorate.objects.format_2 import batteries, containers
 from quorate.objects.format_2.containers import Container
-from quorate.objects.methods import READS
+from quorate.objects.methods import READS, served_parameters
 from quorate.objects.rows import Rows
 
 _CONTAINERS: Final[dict[type, type[Container]]] = {Map: containers.Map, Log: containers.Log}
@@ -43,7 +43,7 @@ class Method:
         self.function: Final = function
         self.only_reads: Final = getattr(function, READS, False)
         self.is_async: Final = inspect.iscoroutinefunction(function)
-        parameters = list(inspect.signature(function).parameters.values())[1:]
+        parameters = served_parameters(function)
         for parameter in parameters:
             if parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
                 raise TypeError(f"{self.title} takes any number of arguments; give it one list or dict instead")
