@@ -368,16 +368,16 @@ def of_client(function: _Function) -> _Function:
     return cast(_Function, _OfClient(function))
 
 
-class _Place(NamedTuple):
+class _CallSite(NamedTuple):
     """The frame and the thread or task of a `with` statement. Generators in one thread may exit in any order."""
 
     frame: tuple[int, object]
     owner: object
 
 
-def _place(owner: object) -> _Place:
+def _call_site(owner: object) -> _CallSite:
     frame = sys._getframe(2)  # it is not kept, as that would keep an abandoned generator and its lease alive
-    return _Place((id(frame), frame.f_code), owner)
+    return _CallSite((id(frame), frame.f_code), owner)
 
 
 class Leased(Queued):
@@ -402,27 +402,27 @@ class Leased(Queued):
         return Held(self, seconds, getattr(cluster, "seconds", wait) if wait is INVOKE_SECONDS else wait, renew)
 
     def __enter__(self) -> Held:
-        place, held = _place(threading.get_ident()), self.hold().__enter__()
-        self.__dict__.setdefault(_BLOCKS, {})[held] = place
+        site, held = _call_site(threading.get_ident()), self.hold().__enter__()
+        self.__dict__.setdefault(_BLOCKS, {})[held] = site
         return held
 
     async def __aenter__(self) -> Held:
-        place, held = _place(asyncio.current_task()), await self.hold().__aenter__()
-        self.__dict__.setdefault(_BLOCKS, {})[held] = place
+        site, held = _call_site(asyncio.current_task()), await self.hold().__aenter__()
+        self.__dict__.setdefault(_BLOCKS, {})[held] = site
         return held
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> None:
-        self._leave(_place(threading.get_ident())).__exit__(kind, error, traceback)
+        self._leave(_call_site(threading.get_ident())).__exit__(kind, error, traceback)
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> None:
-        await self._leave(_place(asyncio.current_task())).__aexit__(kind, error, traceback)
+        await self._leave(_call_site(asyncio.current_task())).__aexit__(kind, error, traceback)
 
-    def _leave(self, place: _Place) -> Held:
+    def _leave(self, site: _CallSite) -> Held:
         """Pop and return the lease of the `with` block that is exiting. Several blocks may share this object, so take
         the innermost one of this frame, or else of this thread or task, or else the only one."""
-        blocks: dict[Held, _Place] = self.__dict__.get(_BLOCKS, {}).copy()
-        own = [held for held, other in blocks.items() if other.frame == place.frame]
-        own = own or [held for held, other in blocks.items() if other.owner == place.owner]
+        blocks: dict[Held, _CallSite] = self.__dict__.get(_BLOCKS, {}).copy()
+        own = [held for held, other in blocks.items() if other.frame == site.frame]
+        own = own or [held for held, other in blocks.items() if other.owner == site.owner]
         if not own and len(blocks) != 1:
             raise RuntimeError("this block ends in another thread or task than it began in: use `with lock.hold():`")
         held = (own or list(blocks))[-1]

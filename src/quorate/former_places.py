@@ -80,7 +80,9 @@ PLACES: Final = {
     **_moved("quorate", "quorate.contract", "budget call_log error_origin headroom nesting tracking"),
     **_moved("quorate", "quorate.host", "folder_sync own_command system"),
     **_moved("quorate", "quorate.admin", "founding"),
-    **_moved("quorate.cli", "quorate.admin", "standing refusals kept_wishes newcomers added_clients monitors versions"),
+    **_moved("quorate.cli", "quorate.admin", "standing refusals newcomers added_clients monitors versions"),
+    "quorate.cli.kept_wishes": "quorate.admin.pending_changes",
+    "quorate.admin.kept_wishes": "quorate.admin.pending_changes",
     **_moved("quorate.cli", "quorate.admin", "changing watching renewal refounding supervisor listening"),
     **_moved(
         "quorate.cli",

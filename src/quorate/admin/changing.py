@@ -6,9 +6,17 @@ import asyncio
 import time
 from collections.abc import Callable
 
-from quorate.admin.kept_wishes import Kept, WishFile
+from quorate.admin.pending_changes import PendingChange, PendingChangeFile
 from quorate.admin.refusals import another_change, refuse_harm, refuse_old_format, refuse_outdated_clients
-from quorate.admin.standing import GLANCE_SECONDS, Standing, UnderWay, describe, describe_group, in_time, standing_of
+from quorate.admin.standing import (
+    GLANCE_SECONDS,
+    AcceptedChange,
+    Standing,
+    describe,
+    describe_group,
+    in_time,
+    standing_of,
+)
 from quorate.admin.versions import pin_version
 from quorate.admin.watching import LOOK_SECONDS, Options, Watcher
 from quorate.auth.keyfile import is_encrypted
@@ -27,7 +35,7 @@ class Change:
 
     def __init__(self, options: Options, command: list[str]) -> None:
         self._options = options
-        self._file = WishFile(options.directory, command)
+        self._file = PendingChangeFile(options.directory, command)
         self._watcher = Watcher(options)
         self.leavers: tuple[str, ...] = ()
         """The ids or names that the command gives for replicas that are to leave."""
@@ -43,67 +51,67 @@ class Change:
             standing = await standing_of(client, self._options.timeout)
             refuse_old_format(standing)
             refuse_outdated_clients(standing, self._options.ignore_old_clients)  # before any folder is made
-            kept = await self._resumed(client, standing) or self._begun(standing.configuration, make_wish(standing))
-            self._file.save(kept)  # if the user declines, the next run reuses the newcomers' folders
-            await self._take_steps(client, await self._announce(client, standing, kept.wish), kept)
-            for member in kept.leaving.values():  # nobody else would tell a lagging replica that it has left
+            pending = await self._resumed(client, standing) or self._begun(standing.configuration, make_wish(standing))
+            self._file.save(pending)  # if the user declines, the next run reuses the newcomers' folders
+            await self._take_steps(client, await self._announce(client, standing, pending.wish), pending)
+            for member in pending.leaving.values():  # nobody else would tell a lagging replica that it has left
                 await self._watcher.greet(client.configuration, member)
                 self.when_left(member)
         self._file.remove()
         return client.configuration
 
-    def _begun(self, configuration: ClusterConfiguration, wish: Wish) -> Kept:
+    def _begun(self, configuration: ClusterConfiguration, wish: Wish) -> PendingChange:
         named = ((word, replica_named(configuration, word)) for word in self.leavers)
         leaving = {word: one for word, one in named if one is not None and one.public_key in wish.leaving}
-        return Kept(wish, configuration.identity(), leaving)
+        return PendingChange(wish, configuration.identity(), leaving)
 
-    async def _resumed(self, client: AsyncClient, standing: Standing) -> Kept | None:
+    async def _resumed(self, client: AsyncClient, standing: Standing) -> PendingChange | None:
         """Return the change saved by an earlier run of this command, or None if this run starts a new one."""
-        if (kept := self._file.load()) is None:
+        if (pending := self._file.load()) is None:
             return None
         configuration = standing.configuration
-        if kept.wished_in == configuration.identity():
-            return kept if await self._is_still_open(client, standing, kept) else None
-        if not (made := kept.last_made(configuration)):  # another change has come first, or a restore
+        if pending.wished_in == configuration.identity():
+            return pending if await self._is_still_open(client, standing, pending) else None
+        if not (made := pending.last_made(configuration)):  # another change has come first, or a restore
             self._file.remove()
-            if kept.means_the_same(configuration):
+            if pending.means_the_same(configuration):
                 return None
-            raise _other_meaning(kept)
-        if any(one.public_key in kept.wish.leaving for one in configuration.replicas):
+            raise _other_meaning(pending)
+        if any(one.public_key in pending.wish.leaving for one in configuration.replicas):
             self._watcher.tell("going on with the change that an earlier run of this command began")
-        elif kept.proposal:  # that run was not interrupted
+        elif pending.proposal:  # that run was not interrupted
             return None
         elif made == configuration.number:
             self._watcher.tell(
                 "an interrupted run of this command has made its change: to make a new change, repeat the command"
             )
         else:  # other changes have followed, so the operator may mean a new one
-            for member in kept.leaving.values():
+            for member in pending.leaving.values():
                 self.when_left(member)
             self._file.remove()
             raise RequestFailed(
                 "nothing was changed: an earlier run made this change; to make a new change, repeat the command"
             )
-        return kept
+        return pending
 
-    async def _is_still_open(self, client: AsyncClient, standing: Standing, kept: Kept) -> bool:
+    async def _is_still_open(self, client: AsyncClient, standing: Standing, pending: PendingChange) -> bool:
         """Whether a change with no completed step can resume: it is not cancelled, and has its proposal and folders."""
         if standing.change is not None:  # its own, or one that it has to wait for
             return True
-        if kept.accepted_at:
-            return not standing.has_given_up(kept.accepted_at)
-        if kept.proposal:
+        if pending.accepted_at:
+            return not standing.has_given_up(pending.accepted_at)
+        if pending.proposal:
             listed = await in_time(client.access.proposals(), self._options.timeout)
-            if all(one.number != kept.proposal for one in listed.rows):
+            if all(one.number != pending.proposal for one in listed.rows):
                 return False
-        folders = {one: self._options.directory / one.name for one in kept.wish.joining if self.starts_newcomers}
+        folders = {one: self._options.directory / one.name for one in pending.wish.joining if self.starts_newcomers}
         return all(identify(folder).can_run(one) for one, folder in folders.items())
 
-    async def _take_steps(self, client: AsyncClient, standing: Standing, kept: Kept) -> None:
+    async def _take_steps(self, client: AsyncClient, standing: Standing, pending: PendingChange) -> None:
         """Take the steps that are left, if any, and wait until the cluster works."""
-        wish, newcomers = kept.wish, [one.public_key for one in kept.wish.joining]
+        wish, newcomers = pending.wish, [one.public_key for one in pending.wish.joining]
         while steps := _steps_of(standing, wish):
-            await self._take(client, steps[0], standing.change, kept)
+            await self._take(client, steps[0], standing.change, pending)
             standing = await self._watcher.until_all_vote(client, newcomers, standing.working)
             if len(steps) == 1:  # planning again could undo what another administrator has changed meanwhile
                 return
@@ -150,38 +158,41 @@ class Change:
                 await self._watcher.await_newcomer(standing.configuration, member)
         return steps
 
-    async def _take(self, client: AsyncClient, step: Membership, under_way: UnderWay | None, kept: Kept) -> None:
+    async def _take(
+        self, client: AsyncClient, step: Membership, under_way: AcceptedChange | None, pending: PendingChange
+    ) -> None:
         """Submit one step unless it is under way, and wait until the client is in its configuration."""
         if under_way is None:
             await in_time(pin_version(client), self._options.timeout)
             step = await in_time(_as_proposed(client, step), self._options.timeout)
-        kept.steps[step.number], kept.accepted_at, kept.proposal = step, 0, 0
-        self._file.save(kept)
-        kept.accepted_at = await self._submit(client, step, kept) if under_way is None else under_way.since
-        self._file.save(kept)
-        if under_way is None and kept.accepted_at:
-            self._watcher.tell(f"configuration {step.number} is accepted at sequence number {kept.accepted_at:,}")
-        await self._watcher.until_begun(client, step, kept.accepted_at)
+        pending.steps[step.number], pending.accepted_at, pending.proposal = step, 0, 0
+        self._file.save(pending)
+        pending.accepted_at = await self._submit(client, step, pending) if under_way is None else under_way.since
+        self._file.save(pending)
+        if under_way is None and pending.accepted_at:
+            self._watcher.tell(f"configuration {step.number} is accepted at sequence number {pending.accepted_at:,}")
+        await self._watcher.until_begun(client, step, pending.accepted_at)
 
-    async def _submit(self, client: AsyncClient, step: Membership, kept: Kept) -> int:
+    async def _submit(self, client: AsyncClient, step: Membership, pending: PendingChange) -> int:
         """Submit a step, and return the sequence number of its acceptance. Return 0 if it has taken effect, but the
         reply was lost in the reconfiguration."""
         try:
             return await in_time(client.access.change_members(step), self._options.timeout)
         except AwaitsApproval as waiting:
-            kept.proposal = waiting.proposal
-            self._file.save(kept)
+            pending.proposal = waiting.proposal
+            self._file.save(pending)
             raise
         except PermissionDenied:
-            if (made := kept.last_made(client.configuration)) == step.number:
+            if (made := pending.last_made(client.configuration)) == step.number:
                 return 0
             if not made:  # the same newcomers might be refused for ever
                 self._file.remove()
             raise
 
 
-def _other_meaning(kept: Kept) -> RequestFailed:
-    meant = [f"{one.name} leaves" for one in kept.leaving.values()] + [f"{one.name} joins" for one in kept.wish.joining]
+def _other_meaning(pending: PendingChange) -> RequestFailed:
+    meant = [f"{one.name} leaves" for one in pending.leaving.values()]
+    meant += [f"{one.name} joins" for one in pending.wish.joining]
     return RequestFailed(
         f"nothing was changed: the members are not those of an earlier run of this command ({', '.join(meant)}). "
         f"Look at `{own_name()} member list`: the next run begins a new change, with the present ids"

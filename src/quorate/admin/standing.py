@@ -31,7 +31,7 @@ SURVEY_SECONDS: Final = 2.0
 _Answer = TypeVar("_Answer")
 
 
-class UnderWay(NamedTuple):
+class AcceptedChange(NamedTuple):
     """A change that f + 1 replicas have accepted."""
 
     since: int
@@ -92,7 +92,7 @@ class Standing:
         return msgspec.convert(values, Settings)
 
     @property
-    def change(self) -> UnderWay | None:
+    def change(self) -> AcceptedChange | None:
         """The change that is under way."""
         told = [answer.change for answer in self._answers if answer.change]
         for one in told:
@@ -100,7 +100,7 @@ class Standing:
             with suppress(ValueError, MalformedMessage):
                 if len(alike) > self.report.f:
                     membership = decode_members(bytes.fromhex(one.membership), Membership)
-                    return UnderWay(one.since, membership, one.unready, one.border)
+                    return AcceptedChange(one.since, membership, one.unready, one.border)
         return None
 
     @property

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from quorate.admin.monitors import load_requester
-from quorate.admin.standing import GLANCE_SECONDS, Standing, UnderWay, standing_of
+from quorate.admin.standing import GLANCE_SECONDS, AcceptedChange, Standing, standing_of
 from quorate.admin.ui import UI
 from quorate.client.aio import AsyncClient
 from quorate.client.changes import is_same_step, named_replicas
@@ -140,7 +140,7 @@ def _divergence(standing: Standing) -> str | None:
     return None
 
 
-def _progress(change: UnderWay | None) -> str | None:
+def _progress(change: AcceptedChange | None) -> str | None:
     if change is None:
         return None
     if change.border:

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import click
 
-from quorate.admin.kept_wishes import forget_proposal
 from quorate.admin.monitors import load_requester
 from quorate.admin.newcomers import is_made_beside
+from quorate.admin.pending_changes import forget_proposal
 from quorate.admin.refusals import refuse_harm
 from quorate.admin.standing import Standing, describe, describe_group, in_time, standing_of
 from quorate.admin.versions import carry_out, pending_version, refuse_unless_staged

@@ -30,7 +30,7 @@ from quorate.net.tls import CHANNEL
 CLOSED: Final = Reason("the connection was closed during the handshake", Code.HANDSHAKE_CLOSED)
 
 
-class Greeting(asyncio.Protocol):
+class HandshakeProtocol(asyncio.Protocol):
     """The handshake of a connection whose peer is not known yet.
 
     It ends in one call: `on_peer`, which makes the link that takes over the transport; or `on_refused`, with the
@@ -42,8 +42,8 @@ class Greeting(asyncio.Protocol):
         role: Role,
         expected_public_key: bytes | None,
         timeout_seconds: float,
-        on_peer: Callable[[Greeting, Peer, asyncio.Transport], Link],
-        on_refused: Callable[[Greeting, Reason], None],
+        on_peer: Callable[[HandshakeProtocol, Peer, asyncio.Transport], Link],
+        on_refused: Callable[[HandshakeProtocol, Reason], None],
         *,
         only_asks: bool = False,
         over_limit: OverLimit | None = None,

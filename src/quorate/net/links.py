@@ -30,7 +30,7 @@ from quorate.net.connection import (
     StreamLink,
 )
 from quorate.net.framing import client_frame_bytes_max_of, frame_bytes_max_of
-from quorate.net.greeting import Greeting
+from quorate.net.greeting import HandshakeProtocol
 from quorate.net.handshake import Hello, Identity, Peer, Refusal, Role
 from quorate.net.limits import LinkLimits, Meter, Rate
 from quorate.net.switchboard import Switchboard, switchboard_if_compiled
@@ -128,7 +128,7 @@ class _Opener:
         """One rate limiter per client. The access table bounds their number."""
         self._outgoing = self._from_client if own.replica_id is None else self._from_replica
 
-    def carry(self, greeting: Greeting, role: Role) -> asyncio.Protocol:
+    def carry(self, greeting: HandshakeProtocol, role: Role) -> asyncio.Protocol:
         """Wrap the handshake protocol in TLS, if the cluster uses it."""
         return greeting if self._credentials is None else self._credentials.secure(greeting, role)
 
@@ -166,7 +166,7 @@ class Listener:
         """Called with each HELLO that does not lead to a link. If unset, these count as refusals."""
         self._opener = opener
         self._server: asyncio.Server | None = None
-        self._greetings: dict[Greeting, None] = {}
+        self._greetings: dict[HandshakeProtocol, None] = {}
         """The connections that have not proved who they are, the oldest first."""
         self._links: dict[bytes, list[Link]] = {}
         """Each peer's open links, oldest first."""
@@ -234,7 +234,7 @@ class Listener:
             # Not the newest: a flood of silent connections would keep everyone else out.
             next(iter(self._greetings)).refuse(Refusal.TOO_MANY)
         identity = self._opener.identity
-        greeting = Greeting(
+        greeting = HandshakeProtocol(
             identity,
             Role.LISTENER,
             None,
@@ -257,7 +257,7 @@ class Listener:
             return Refusal.KEY_LIMIT
         return Refusal.FILE_LIMIT if sum(map(len, self._links.values())) >= limits.files_max else None
 
-    def _on_refused(self, greeting: Greeting, reason: Reason) -> None:
+    def _on_refused(self, greeting: HandshakeProtocol, reason: Reason) -> None:
         del self._greetings[greeting]
         if self.when_probed is not None and greeting.hello is not None:
             self.when_probed(greeting.hello)
@@ -266,7 +266,7 @@ class Listener:
             self._opener.tell(greeting.address, reason)
         self._note_whether_empty()
 
-    def _on_peer(self, greeting: Greeting, peer: Peer, transport: asyncio.Transport) -> Link:
+    def _on_peer(self, greeting: HandshakeProtocol, peer: Peer, transport: asyncio.Transport) -> Link:
         del self._greetings[greeting]
         link = self._opener.open(peer, transport, self._on_gone)
         links = self._links.setdefault(peer.public_key, [])
@@ -345,7 +345,7 @@ class Dialer:
         """The last address at which the handshake failed."""
         self._expected_public_key = expected_public_key
         self._opener = _Opener(identity, handler, limits, credentials, tell, switchboard)
-        self._greeting: Greeting | None = None
+        self._greeting: HandshakeProtocol | None = None
         self._over = asyncio.Event()
         """Set while there is neither a greeting nor a link."""
         self._over.set()
@@ -441,7 +441,7 @@ class Dialer:
 
     def _greet(self) -> asyncio.Protocol:
         limits = self._opener.limits
-        self._greeting = Greeting(
+        self._greeting = HandshakeProtocol(
             self._opener.identity,
             Role.DIALER,
             self._expected_public_key,
@@ -459,13 +459,13 @@ class Dialer:
             self._greeting = None
             self._over.set()
 
-    def _on_refused(self, greeting: Greeting, reason: Reason) -> None:
+    def _on_refused(self, greeting: HandshakeProtocol, reason: Reason) -> None:
         self._greeting = None
         self._refused = self._dialed
         self._fail(reason)
         self._opener.tell(self.address, reason)
 
-    def _on_peer(self, greeting: Greeting, peer: Peer, transport: asyncio.Transport) -> Link:
+    def _on_peer(self, greeting: HandshakeProtocol, peer: Peer, transport: asyncio.Transport) -> Link:
         self._greeting = None
         self._name.reached[self._port] = self._dialed
         link = self.link = self._opener.open(peer, transport, self._on_gone)

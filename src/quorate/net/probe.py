@@ -10,7 +10,7 @@ from contextlib import closing, suppress
 from typing import Final, NoReturn
 
 from quorate.net.addresses import addresses_of
-from quorate.net.greeting import Greeting
+from quorate.net.greeting import HandshakeProtocol
 from quorate.net.handshake import Hello, Identity, Role
 from quorate.net.tls import Credentials
 
@@ -27,7 +27,9 @@ async def probe(
 
     async def ask(address: tuple[str, int], seconds: float) -> Hello | None:
         over = asyncio.Event()
-        greeting = Greeting(identity, Role.DIALER, greets, seconds, _no_link, lambda *_: over.set(), only_asks=True)
+        greeting = HandshakeProtocol(
+            identity, Role.DIALER, greets, seconds, _no_link, lambda *_: over.set(), only_asks=True
+        )
         protocol = greeting if credentials is None else credentials.secure(greeting, Role.DIALER)
         with closing(greeting), suppress(OSError):  # TimeoutError is an OSError
             async with asyncio.timeout(seconds):

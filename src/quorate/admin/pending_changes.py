@@ -19,11 +19,11 @@ from quorate.config import ClusterConfiguration, Member
 from quorate.folders.folder import client_folder_of
 from quorate.messages.members import Membership
 
-WISHES_MAX: Final = 64
+PENDING_MAX: Final = 64
 _FILES: Final = "change-*.json"
 
 
-class Kept(msgspec.Struct):
+class PendingChange(msgspec.Struct):
     """A requested membership change and its progress."""
 
     wish: Wish
@@ -51,24 +51,24 @@ class Kept(msgspec.Struct):
         return are_the_same and keys.isdisjoint(one.public_key for one in self.wish.joining)
 
 
-class WishFile:
+class PendingChangeFile:
     """The progress file of one command line. Write errors are ignored, so read-only folders can make changes too."""
 
     def __init__(self, directory: Path, command: list[str]) -> None:
         name = _FILES.replace("*", sha256(ascii(command).encode()).hexdigest()[:16])
         self._path = client_folder_of(directory) / name
 
-    def load(self) -> Kept | None:
+    def load(self) -> PendingChange | None:
         """Return the saved progress, or None if it is missing or unreadable."""
         return _load(self._path)
 
-    def save(self, kept: Kept) -> None:
+    def save(self, pending: PendingChange) -> None:
         """Save the progress, evicting the oldest files. Moves and settings are idempotent, and are not saved."""
-        if not (kept.wish.leaving or kept.wish.joining):
+        if not (pending.wish.leaving or pending.wish.joining):
             return
         with suppress(OSError):
-            replace_file(self._path, msgspec.json.encode(kept).decode(), 0o644)
-            for path in sorted(self._path.parent.glob(_FILES), key=lambda one: one.stat().st_mtime_ns)[:-WISHES_MAX]:
+            replace_file(self._path, msgspec.json.encode(pending).decode(), 0o644)
+            for path in sorted(self._path.parent.glob(_FILES), key=lambda one: one.stat().st_mtime_ns)[:-PENDING_MAX]:
                 path.unlink()
 
     def remove(self) -> None:
@@ -80,13 +80,13 @@ class WishFile:
 def forget_proposal(directory: Path, number: int) -> None:
     """Delete the saved change that awaits this proposal, even if some of its steps have taken effect."""
     for path in list(client_folder_of(directory).glob(_FILES)):
-        if (kept := _load(path)) is not None and kept.proposal == number:
+        if (pending := _load(path)) is not None and pending.proposal == number:
             with suppress(OSError):
                 path.unlink()
 
 
-def _load(path: Path) -> Kept | None:
+def _load(path: Path) -> PendingChange | None:
     try:
-        return msgspec.json.decode(path.read_bytes(), type=Kept)
+        return msgspec.json.decode(path.read_bytes(), type=PendingChange)
     except (OSError, msgspec.DecodeError):
         return None
