@@ -190,6 +190,7 @@ def check(storm: Storm, folders: Sequence[Path]) -> Iterator[str]:
 
 
 def test_any_sufficient_folders_bring_back_what_was_told(tmp_path: Path) -> None:
+    """The stable checkpoint is not enough: acknowledged writes and added clients may lie beyond it."""
     seen: Counter[str] = Counter()
     for seed in SEEDS:
         storm = Storm(seed)

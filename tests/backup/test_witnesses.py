@@ -37,6 +37,7 @@ def prepared(number, view):
     ids=["both old", "old claim", "old view", "both new"],
 )
 def test_only_a_view_of_the_same_configuration_overrules_a_claim(others, batches):
+    """Views restart in each configuration, so an old one could remove the last acknowledged batch from a backup."""
     log = Log(SECOND, [prepared(BORDER + 1, 0), *others])
     assert len(list(batches_above(BORDER, log.records))) == batches
 

@@ -33,6 +33,7 @@ def test_after_each_failure_it_takes_twice_as_long_up_to_a_limit() -> None:
 
 
 def test_those_that_were_under_way_together_and_fail_count_once() -> None:
+    """Otherwise one outage would multiply the time for which all reads are ordered."""
     pause = ReadPause()
     for number in range(4):
         pause.note(8, 8, 1000 * number, 100_000 + number)

@@ -909,6 +909,7 @@ class TestAccess:
 
 
 def test_dig_3_results_of_an_earlier_configuration_are_kept_and_its_votes_are_not():
+    """The replicas that have a large result may leave at the border, so the client cannot fetch it again."""
     bench, large = Bench(), bytes(5000)
     bench.open(b"get")
     bench.reply(3, Outcome.EXECUTED, large)

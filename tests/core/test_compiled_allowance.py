@@ -39,6 +39,7 @@ class Victim:
 
 @pytest.mark.parametrize(("waiting", "most"), [(0, 501), (40, 6)])
 def test_python_keeps_the_state_while_a_liar_alternates_and_hands_it_over_later(waiting: int, most: int) -> None:
+    """Each takeover by the native core reads all pending requests, and a liar can force one with two messages."""
     victim = Victim(waiting)
     assert 0 < sum(victim.is_made_to_take_over() for _ in range(1000)) <= most
     victim.group.now += 500_000

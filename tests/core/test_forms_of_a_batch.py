@@ -33,6 +33,7 @@ def with_a_lying_primary(rules):
 @BOTH_RULES
 @pytest.mark.parametrize("grows", [True, False], ids=["longer", "shorter"])
 def test_a_batch_of_the_history_may_be_proposed_again_in_another_form(rules, grows):
+    """A digest does not determine a batch's size, so the history must subtract exactly the bytes that it added."""
     group, short, long = with_a_lying_primary(rules)
     forms, time = {2: short, 12: long} if grows else {2: long, 12: short}, group.wall
     for number in range(2, 50):

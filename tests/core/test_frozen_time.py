@@ -43,6 +43,7 @@ def right_times_far_ahead(group, turn, began, request):
 @BOTH_RULES
 @pytest.mark.parametrize("lie", [one_old_time, time_0, time_1, null_requests_in_between, right_times_far_ahead])
 def test_timer_4_a_primary_cannot_stop_the_agreed_time(rules, lie):
+    """Neither by proposing time 0, nor by showing the right time only at sequence numbers far ahead."""
     group = Group(4, rules=rules)
     session, began = group.open_session(), group.wall
     group.stopped.add(0)

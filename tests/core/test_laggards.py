@@ -1,4 +1,4 @@
-"""Laggards that once stayed behind, and what once was sent back to its author (tests/BUGS.md)."""
+"""Lagging replicas catch up, and no message is sent back to its author."""
 
 from __future__ import annotations
 

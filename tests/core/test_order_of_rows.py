@@ -10,6 +10,7 @@ from quorate.messages.protocol import Request
 
 
 def test_rows_that_changed_since_the_last_snapshot_are_in_order() -> None:
+    """In set order, equal checkpoints would have different bytes in each process."""
     clients = tuple(bytes([number]) * 32 for number in range(40, 0, -1))
     tables = ReplicatedTables(AccessTable(Grant(client, "one") for client in clients), 4)
     for index, client in enumerate(clients):

@@ -84,6 +84,7 @@ def troubles(helpers):
 
 
 def test_a_class_that_is_edited_does_not_change_the_past(up, helpers) -> None:
+    """Replaying the log with the edited file would change acknowledged writes."""
     Path("bank.py").write_text(BANK)
     cluster = up("bank")
     assert call("deposit(200)") == 200

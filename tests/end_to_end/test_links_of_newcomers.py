@@ -45,6 +45,7 @@ def firewall(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("case", long_except(list(CASES), ["from a member"]))
 def test_a_change_waits_for_the_links_that_it_needs(firewall, start_cluster, helpers, tmp_path, case):
+    """A newcomer that members cannot reach would stop a cluster that already has one replica down."""
     verb, newcomers, blocked = CASES[case]
     cluster = start_cluster().wait_until_up()
     before, files = names(cluster.directory), [outsider(cluster.directory, tmp_path / name) for name in newcomers]

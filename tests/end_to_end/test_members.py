@@ -506,6 +506,7 @@ def test_a_client_that_has_only_asked_for_the_status_needs_no_retransmission(sta
 def test_a_newcomer_that_lacks_the_version_of_a_migration_is_not_let_in(
     start_cluster, helpers, tmp_path, monkeypatch, lack
 ):
+    """All such newcomers would stop at the same call."""
     module, elsewhere = tmp_path / "tally.py", tmp_path / "elsewhere"
     module.write_text(TALLY)
     monkeypatch.chdir(tmp_path)

@@ -48,6 +48,7 @@ def cut_power(cluster, *commands):
 
 @pytest.mark.parametrize("case", long_except(CASES, SHORT))
 def test_up_completes_the_change(start_cluster, helpers, case):
+    """After a crash at the border, the old quorum may need a replica that has already recorded its departure."""
     change, written = case.split(": ")
     count, verb, expected = CHANGES[change]
     cluster = start_cluster("--replicas", str(count)).wait_until_up()

@@ -66,6 +66,7 @@ def open_files(pid):
     ],
 )
 def test_memory_and_open_files_do_not_grow_with_changes(start_cluster, service, durability):
+    """Each reconfiguration replaces the core, and some settings the whole state. The old ones must be freed."""
     options = "--service", service, "--durability", durability
     cluster = start_cluster(*options, with_redis=service == "redis").wait_until_up()
     read, pid = FILLERS[service](cluster), cluster.pids()[1]

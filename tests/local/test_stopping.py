@@ -55,6 +55,7 @@ def working(*arguments: str) -> Iterator[subprocess.Popen[str]]:
 @pytest.mark.parametrize("second", NUMBERS)
 @pytest.mark.parametrize("first", NUMBERS)
 def test_what_ends_in_order_is_not_interrupted(first: signal.Signals, second: signal.Signals) -> None:
+    """A second signal must not abort the cleanup."""
     with working() as process:
         process.send_signal(first)
         assert process.stdout is not None

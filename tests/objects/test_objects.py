@@ -18,6 +18,7 @@ from quorate.services.conformance import assert_conforms
 
 
 def test_methods_run_at_the_replica_and_its_state_stays(replica_of: Callable[..., Any]) -> None:
+    """On Python 3.13 this also checks that native calls see the object's fields, not the class's defaults."""
     replica = replica_of(Account)
     alice = replica.open(Account, "alice")
     assert isinstance(alice, Account)

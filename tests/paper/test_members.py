@@ -317,6 +317,8 @@ def test_member_11_a_copy_of_a_newcomers_folder_recovers_before_it_votes():
 
 
 def test_member_11_newcomers_that_have_waited_through_another_change_have_lost_no_votes():
+    """If several joined as recovering replicas, no quorum would be left to recover them."""
+
     class Early(Scene):
         def _newcomer(self):
             latest, self.latest = self.latest, self._cluster.configuration

@@ -62,6 +62,7 @@ def test_a_quorum_has_to_answer(removal, members, is_enough):
 
 @pytest.mark.parametrize("signers", [1, 3])
 def test_a_later_configuration_counts_only_with_its_transition(removal, signers):
+    """Otherwise one unverified HELLO could make a former member exit with the only copy of a transition."""
     later = successor_of(removal.configuration, removal.keys[:signers])
     removal.check([Identity(removal.keys[0], later)], destroys_key=signers == 3)
 

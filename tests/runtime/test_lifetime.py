@@ -58,6 +58,7 @@ def test_nobody_else_can_write_the_marker(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("content", [b"", b"aa", b"\xff" * 32, b"\x00" * 33])
 def test_a_damaged_marker_may_have_named_this_incarnation(tmp_path: Path, content: bytes) -> None:
+    """If it counted as no marker, a replica that has lost its votes could vote again."""
     (tmp_path / "started").write_bytes(content)
 
     mark_started(tmp_path, THIS)

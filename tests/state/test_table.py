@@ -285,6 +285,7 @@ def test_a_scan_does_not_tell_how_far_the_checkpoint_is_hashed(
 
 @given(st.sets(_keys, max_size=60), st.sets(_keys, max_size=60), st.integers(1, 5))
 def test_a_scan_does_not_tell_what_was_undone(staying: set[bytes], undone: set[bytes], count: int) -> None:
+    """Replies are replicated state, so a cursor must depend on the contents alone."""
     table = _table(dict.fromkeys(staying, b""))
     table.checkpoint(1)
     for key in undone:

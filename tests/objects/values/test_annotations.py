@@ -36,6 +36,7 @@ class Note:
 
 
 def test_each_object_has_fields_of_its_own():
+    """Python 3.14 stores annotations differently. If no fields are found, objects share the class's defaults."""
     assert kind_of(Cart).fields == ("owner", "items", "later")
     replica = Replica(Cart)
     assert open_object(Cart, "alice", replica).add("gin") == ["gin"]

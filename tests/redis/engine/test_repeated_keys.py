@@ -32,6 +32,7 @@ CASES = [
 
 @pytest.mark.parametrize(("before", "command", "expected"), CASES, ids=[case[1].split()[0] for case in CASES])
 def test_a_value_that_is_named_often_is_not_copied_as_often(before: list[str], command: str, expected: bytes) -> None:
+    """The size limit must apply while the reply is built, or one small command could exhaust every replica's memory."""
     service, replies = RedisService(), []
 
     def run(line: str) -> None:

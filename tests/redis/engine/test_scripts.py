@@ -325,6 +325,7 @@ def test_what_is_opened_and_never_closed_is_read_once(opening: bytes) -> None:
 
 @pytest.mark.parametrize("before", ["-- a comment\r", "local s = 'two\\\r\nlines' ", 'local s = "two\\\r\nlines" '])
 def test_no_kind_of_line_end_hides_a_key_that_differs_from_replica_to_replica(before: str) -> None:
+    """A carriage return also ends a Lua comment, so the guard must see the code after it."""
     assert b"cannot be a key here" in evaluate(before + "local t = {} t[t] = 1 return 'a' .. \"b\"")
 
 
@@ -337,6 +338,7 @@ def test_an_error_shows_no_address(value: str) -> None:
 
 @pytest.mark.parametrize("key", ["nil) or (t", "(nil)) or ((t)", "(t])[(1"])
 def test_a_script_cannot_close_the_parenthesis_of_the_guard(key: str) -> None:
+    """That would get a table, whose address differs between replicas, past the check of keys."""
     assert evaluate(f"local t = {{}} t[{key}] = 1").startswith(b"-ERR Error compiling")
 
 
@@ -354,11 +356,13 @@ def test_a_wrong_argument_is_an_error_of_the_script(call: str, problem: bytes) -
 
 @pytest.mark.parametrize("places", ["0, 2^31 - 1", "-2^31, 2^31 - 1", "-2^31", "2^31, 2^32", "'0', '2147483647'"])
 def test_unpack_of_a_huge_range_does_not_end_the_process(places: str) -> None:
+    """Lua 5.1's own `unpack` crashes on such a range."""
     assert b"too many results to unpack" in evaluate(f"return unpack({{1, 2, 3}}, {places})")
 
 
 @pytest.mark.parametrize("head", ["t.f(a, b, c, d, ...)", "t:f(a, b, c, ...)", "--[[(]] t.f(a, b, -- )\r c, d, ...)"])
 def test_functions_that_would_write_behind_the_stack_are_refused(head: str) -> None:
+    """Lua 5.1 overflows its stack for a function with many parameters and `...`."""
     script = f"local t = {{}} function {head} return ... end return t.f()"
     assert b"at most 3 named parameters" in evaluate(script)
     assert b"at most 3 named parameters" in evaluate("return assert(loadstring(ARGV[1]))", script.encode())

@@ -72,6 +72,7 @@ WAITS = {  # how each blocking command waits, and what gives it a value
 @pytest.mark.parametrize("waits", [False, True])
 @pytest.mark.parametrize("name", sorted(command.decode() for command in BLOCKING))
 def test_a_blocking_command_gets_a_large_reply(gateway: Any, name: str, waits: bool) -> None:
+    """If it were refused, one large job would stop all workers of its queue."""
     (arguments, give), client = WAITS[name], redis.Redis(port=gateway.port, socket_timeout=20)
     client.xgroup_create("s", "g", mkstream=True)
     if not waits:

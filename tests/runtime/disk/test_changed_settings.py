@@ -113,6 +113,7 @@ def test_every_setting_has_a_class_and_every_fixed_one_a_check() -> None:
 @pytest.mark.parametrize("is_back", [False, True], ids=["there", "back"])
 @pytest.mark.parametrize("name", OTHER)
 def test_disk_6_a_change_is_refused_or_loses_nothing(folder, name, is_back, batches) -> None:
+    """A lower `checkpoint_interval` could drop acknowledged writes, and a higher one could block view changes."""
     other = replace(USUAL, **{name: OTHER[name]})
     old, new = (other, USUAL) if is_back else (USUAL, other)
     group, session = history(edited(folder, settings=old), batches)

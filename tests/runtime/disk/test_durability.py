@@ -279,6 +279,7 @@ def test_where_none_can_be_spared_none_recovers(tmp_path: Path) -> None:
 
 
 def test_what_a_killed_process_wrote_is_synced_before_it_is_used(folder: ReplicaFolder, monkeypatch) -> None:
+    """Otherwise a restarted replica would resend votes that a power cut can still erase."""
     synced = set()
     for name in ("sync_data", "sync_file"):
         monkeypatch.setattr(system, name, lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
