@@ -35,8 +35,8 @@ cd tests
 ```
 
 The first has to be run again when something changes what seeds draw or how worlds go: a strategy, a fault, a profile, a
-rule of the core. `make test-long` runs each killing seed with its mutant and without it (`make test` every twelfth),
-and fails with that advice where this page is not true any more.
+rule of the core. `make test-long` runs each killing seed with its mutant and without it (`make test-full` every
+twelfth), and fails with that advice where this page is not true any more.
 The mutants are in `tests/mutants/catalogue.py`; each replaces a part of a function's syntax tree.
 
 ## Killed by seeds

@@ -1,4 +1,4 @@
-"""The one codec of fields, arguments, results and exceptions. Nothing is ever unpickled.
+"""The general codec of fields, arguments, results and exceptions. Nothing is ever unpickled.
 
 A value has one encoding, and comes back equal and of the same type, whatever its annotation says. It is written as
 msgpack. What msgpack has no type for is an array that begins with a tag (`objects.values.forms`):
