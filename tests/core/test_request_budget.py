@@ -8,7 +8,7 @@ import pytest
 
 import quorate
 from quorate.config import Settings
-from quorate.contract.budget import budget_of
+from quorate.contract.hooks import hooks_of
 from quorate.core.ports import Context
 from quorate.core.replica import Replica
 from quorate.files import tools as files
@@ -197,5 +197,5 @@ def test_changes_are_always_counted_and_reads_if_declared():
 
 
 def test_a_subclass_of_redis_may_have_a_cache_unless_it_declares_otherwise():
-    assert budget_of(type("Subclass", (RedisService,), {})()) is None
-    assert budget_of(type("Subclass", (RedisService,), {"deterministic_access": True})()) is not None
+    assert hooks_of(type("Subclass", (RedisService,), {})()).request_budget is None
+    assert hooks_of(type("Subclass", (RedisService,), {"deterministic_access": True})()).request_budget is not None

@@ -18,7 +18,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     # The pure centre. Arrows point inward only.
     "errors": set(),
     "address": {"errors"},
-    "contract": set(),
+    "contract": {"messages"},
     "features": set(),
     "host": set(),
     "messages": {"errors"},

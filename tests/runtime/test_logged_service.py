@@ -7,7 +7,6 @@ import logging
 import signal
 from collections.abc import Callable
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -201,7 +200,8 @@ def test_what_is_no_exception_reaches_the_rules_as_one(kind, caplog) -> None:
 
 
 def test_ctrl_c_ends_a_service_outside_a_replica() -> None:
-    interrupted = SimpleNamespace(revert=lambda: signal.default_int_handler(signal.SIGINT, None))
+    interrupted = CounterService()
+    interrupted.revert = lambda: signal.default_int_handler(signal.SIGINT, None)
     with pytest.raises(KeyboardInterrupt):
         WithoutExits(interrupted).revert()
 

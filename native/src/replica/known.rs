@@ -212,13 +212,12 @@ impl Objects {
     pub fn of(core: &Object<'_>) -> PyResult<Self> {
         let py = core.py();
         let (log, tables, service) = (get!(core, log), get!(core, tables), get!(core, service));
-        let (commands, execution) =
-            (service.getattr_opt(pyo3::intern!(py, "compiled"))?, service.getattr_opt(pyo3::intern!(py, "execution"))?);
-        let budget = py.import("quorate.contract.budget")?.call_method1("budget_of", (&service,))?;
+        let hooks = get!(core, hooks);
+        let budget = get!(hooks, request_budget);
         Ok(Objects {
             budget: (!budget.is_none()).then(|| Budget::of(&budget)).transpose()?,
-            commands: commands.and_then(|commands| commands.cast_into().ok()).map(Bound::unbind),
-            execution: execution.and_then(|execution| execution.cast_into().ok()).map(Bound::unbind),
+            commands: get!(hooks, compiled).cast_into().ok().map(Bound::unbind),
+            execution: get!(hooks, execution).cast_into().ok().map(Bound::unbind),
             service: service.unbind(),
             meter: Meter::of(get!(core, meter)),
             headroom: Headroom::of(&get!(get!(tables, disks), headroom))?,

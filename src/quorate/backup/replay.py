@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Collection
-from typing import NamedTuple, cast
+from typing import NamedTuple
 
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.keys import SEED_BYTES, KeyPair
@@ -22,7 +22,7 @@ from quorate.core.execution import run_batch
 from quorate.core.guard import NoAttempts, OwnTrouble
 from quorate.core.log import open_batch
 from quorate.core.ports import Context, Service
-from quorate.core.replay import Replay, ring_bytes, stored_by
+from quorate.core.replay import Replay, ring_bytes
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.tree import NodeKind, Path
@@ -83,8 +83,8 @@ class Executor:
 
     def __init__(self, configuration: ClusterConfiguration, service: Service, state: State) -> None:
         silent = ReplicaAuthenticator(0, KeyPair(bytes(SEED_BYTES)), configuration)  # nothing is sent
-        self._core = Core(0, configuration, cast(Service, WithoutExits(service)), silent, tracing=False)
-        self._core.replay = Replay(stored=stored_by(service))
+        self._core = Core(0, configuration, WithoutExits(service), silent, tracing=False)
+        self._core.replay = Replay(stored=self._core.hooks.stored_checksums)
         self._service_name = configuration.service
         self._number = state.sequence_number
         self._tree = state.tree

@@ -25,12 +25,3 @@ def has_deterministic_access(service: object) -> bool:
     """Whether the class declares that all replicas access the state alike. A subclass may add a cache, so it does not
     inherit the declaration."""
     return bool(vars(type(service)).get("deterministic_access"))
-
-
-def budget_of(service: object) -> Budget | None:
-    """None: the service does not count its work. A proxy may have a cache, so `__getattr__` is not asked."""
-    try:
-        budget: Budget | None = object.__getattribute__(service, "request_budget")
-    except AttributeError:
-        return None
-    return budget

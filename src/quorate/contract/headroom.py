@@ -18,8 +18,3 @@ NO_LIMIT: Final = 1 << 62
 def new_headroom() -> Headroom:
     """A headroom without a limit."""
     return array("q", [NO_LIMIT])
-
-
-def headroom_of(service: object) -> Headroom | None:
-    """None: the service does not count its growth."""
-    return getattr(service, "disk_headroom", None)

@@ -62,15 +62,6 @@ class Tracker:
             self.changed.add(dependency)
 
 
-def tracker_of(service: object) -> Tracker | None:
-    """None: the service's reads cannot be tracked. A proxy may have state of its own, so `__getattr__` is not asked."""
-    try:
-        tracker: Tracker | None = object.__getattribute__(service, "read_tracker")
-    except AttributeError:
-        return None
-    return tracker
-
-
 def has_own_state(service: object, base: type) -> bool:
     """Whether a service keeps an index or a cache beside the state of *base*. It then has to override `revert` or
     `install` to keep that right."""

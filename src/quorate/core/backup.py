@@ -10,7 +10,7 @@ from typing import Final
 
 from quorate.core import admission, allowance, pieces, state_transfer
 from quorate.core.context import Core
-from quorate.core.ports import Opened, stored_tree_of
+from quorate.core.ports import Opened
 from quorate.core.state import HeldCheckpoint
 from quorate.core.vouchers import Target
 from quorate.messages.codec import decode, decode_envelope
@@ -35,7 +35,7 @@ def on_fetch_backup(core: Core, opened: Opened) -> None:
     elif not take_turn(core, message):
         refuse(core, message, BackupAnswer.BUSY)
     else:
-        if stored_tree_of(core.service) is not None:  # its backup may take hours, and the pin costs no memory
+        if core.hooks.stored_tree is not None:  # its backup may take hours, and the pin costs no memory
             core.pins.pop(READER, None)
         state_transfer.pin(core, READER, sequence_number)
         give(core, message, sequence_number, held)

@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from quorate import features
 from quorate.config import ClusterConfiguration, Settings
-from quorate.contract.headroom import headroom_of
-from quorate.contract.tracking import tracker_of
+from quorate.contract.hooks import hooks_of
 from quorate.core.access import AccessTable
 from quorate.core.awaited import Awaits
 from quorate.core.effects import Broadcast, Effect, Persist, Send, SendReply, Trace
@@ -93,6 +92,7 @@ class Core:
         """Whether a request without operations is accepted (EXEC-3). A client sends one only after a reconfiguration
         has lowered `request_bytes_max`. Until the first one, some replicas may run a release that rejects it."""
         self.service: Final = service
+        self.hooks: Final = hooks_of(service)
         self.auth: Final = authenticator
         self.tracing: Final = tracing
         self.entropy: Final = entropy
@@ -101,7 +101,7 @@ class Core:
         recoveries = Recoveries(members.keys, self.settings.recovery_pause_ms * MILLISECOND, members.number)
         sessions, needed = self.settings.sessions_per_client, configuration.approvals
         self.tables = ReplicatedTables(
-            access, sessions, recoveries, configuration.state_format, members, needed, headroom_of(service)
+            access, sessions, recoveries, configuration.state_format, members, needed, self.hooks.disk_headroom
         )
         self.succession = Succession(Target(*configuration.first_checkpoint))
         self.log = MessageLog(self.settings.window, self.quorums, self.settings.early_proposals)
@@ -114,7 +114,7 @@ class Core:
         self.meter: Final = Meter()
         self.large_results = LargeResults()
         self.reads = WaitingReads(*room)
-        self.awaits = Awaits(tracker_of(service), self.meter)
+        self.awaits = Awaits(self.hooks.read_tracker, self.meter)
         self.guard = Guard()
         self.replay = Replay()
         self.checkpoints = Checkpoints()

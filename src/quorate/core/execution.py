@@ -15,7 +15,7 @@ from __future__ import annotations
 from typing import Final
 
 from quorate import features
-from quorate.contract.budget import UNITS_PER_WORK_MS, Budget, budget_of
+from quorate.contract.budget import UNITS_PER_WORK_MS, Budget
 from quorate.contract.nesting import equal_nesting
 from quorate.core import checkpoints, epochs, guard, reconfiguration
 from quorate.core.context import Core
@@ -269,7 +269,7 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
         time = core.tables.time
         verdict, revoked = core.tables.change_access(request, sequence_number, core.settings.reply_bytes_max)
         if core.tables.time < time:
-            guard.call_optional(core, "time_set_back", time - core.tables.time)  # TIME-4
+            guard.call_hook(core, "time_set_back", core.hooks.time_set_back, time - core.tables.time)  # TIME-4
         if verdict.is_new and verdict.outcome == Outcome.EXECUTED:
             core.awaits.invalidate()  # answers depend on permissions, the state format and the time offset
         return Execution(request, verdict, tuple(revoked))
@@ -293,7 +293,7 @@ def record_disk_report(core: Core, request: Request, report: DiskReport, sequenc
     before = disks.capacity
     disks.execute(request, report, sequence_number)
     if disks.capacity is not None and disks.capacity != before:
-        guard.call_optional(core, "fit_to_disks", disks.capacity)
+        guard.call_hook(core, "fit_to_disks", core.hooks.fit_to_disks, disks.capacity)
     return Execution(request, Verdict(False, Outcome.DENIED, ()))
 
 
@@ -358,7 +358,7 @@ def limit_result(result: bytes | None, room: int) -> bytes | None:
 
 def fill_budget(core: Core) -> Budget | None:
     """The budget of a request that begins now; None: it has no limit."""
-    budget = budget_of(core.service) if core.tables.state_format >= features.REQUEST_BUDGET else None
+    budget = core.hooks.request_budget if core.tables.state_format >= features.REQUEST_BUDGET else None
     if budget is not None:
         budget[0] = core.settings.operation_work_ms * UNITS_PER_WORK_MS
     return budget
@@ -381,7 +381,8 @@ def context_of(tables: ReplicatedTables, grant: Grant, sequence_number: int) -> 
 
 def runs_on_full_disk(core: Core, operation: bytes) -> bool:
     """SPACE-3: whether an operation is executed during the disk alarm."""
-    return bool(guard.call_optional(core, "runs_on_full_disk", operation)) or only_reads(core, operation)
+    is_allowed = guard.call_hook(core, "runs_on_full_disk", core.hooks.runs_on_full_disk, operation)
+    return bool(is_allowed) or only_reads(core, operation)
 
 
 def execute_operation(core: Core, operation: bytes, context: Context) -> bytes | None:
@@ -409,11 +410,8 @@ def result_of(core: Core, result: object, context: Context) -> bytes | None:
 
 
 def only_reads(core: Core, operation: bytes) -> bool:
-    """Whether the service says that an operation changes nothing. If the service raises, the answer is no.
-
-    Quorate's own services know more operations with each format of the state. While older replicas take part, the
-    answer has to be theirs. So a service may have `only_reads_in(operation, state_format)` besides."""
-    in_format = getattr(core.service, "only_reads_in", None)
+    """Whether the service says that an operation changes nothing. If the service raises, the answer is no."""
+    in_format = core.hooks.only_reads_in
     try:
         if in_format is not None:
             return bool(in_format(operation, core.tables.state_format))

@@ -25,7 +25,8 @@ GUARD-7  If the service's `fetch` fails, this replica has nothing to give to oth
 from __future__ import annotations
 
 import errno
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar
 
 from quorate.contract.error_origin import raising_module
 from quorate.core.ports import Context
@@ -34,6 +35,8 @@ from quorate.messages.tree import Path
 
 if TYPE_CHECKING:
     from quorate.core.context import Core
+
+_Argument = TypeVar("_Argument")
 
 FIRST_PAUSE: Final = 1_000_000
 """Microseconds until the service is asked again after it failed. The pause doubles each time."""
@@ -179,9 +182,8 @@ def _is_of_system(error: OSError) -> bool:
 
 
 def tick(core: Core, context: Context) -> None:
-    """GUARD-1: run the service's tick. GUARD-4: a batch that is skipped has none. But the tick may be what was deadly,
-    and is due in the next batch again. So a service may have `skip_tick(context)`, to put aside what is due."""
-    run = getattr(core.service, "skip_tick", None) if core.guard.is_skipping else core.service.tick
+    """GUARD-1: run the service's tick. GUARD-4: a skipped batch runs `skip_tick` instead."""
+    run = core.hooks.skip_tick if core.guard.is_skipping else core.service.tick
     try:
         if run is not None:
             run(context)
@@ -201,14 +203,13 @@ def next_deadline(core: Core) -> int | None:
         return None
 
 
-def call_optional(core: Core, method: str, argument: object) -> object:
+def call_hook(core: Core, name: str, hook: Callable[[_Argument], object] | None, argument: _Argument) -> object:
     """GUARD-1: call an optional method of the service. None: it is missing or has raised, or the batch is skipped."""
-    run = None if core.guard.is_skipping else getattr(core.service, method, None)
     try:
-        return None if run is None else run(argument)
+        return None if hook is None or core.guard.is_skipping else hook(argument)
     except Exception as error:  # noqa: BLE001 - GUARD-1
         raise_own_trouble(error)
-        core.refuse("SERVICE", f"raised {type(error).__name__}", method)
+        core.refuse("SERVICE", f"raised {type(error).__name__}", name)
         return None
 
 

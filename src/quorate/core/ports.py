@@ -2,140 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
 from typing import NamedTuple, Protocol
 
-from quorate.messages.access import STATE_FORMAT
+from quorate.contract.service import Context as Context
+from quorate.contract.service import Service as Service
+from quorate.contract.service import StoredTree as StoredTree
 from quorate.messages.codec import Envelope
 from quorate.messages.protocol import Message
 from quorate.messages.tree import Path as Path
-
-
-class Context(NamedTuple):
-    """Everything that a service may know about the outside world while it executes an operation.
-
-    It is the same at every correct replica, so a service that uses nothing else is deterministic."""
-
-    client: bytes
-    """The client's public key, 32 bytes."""
-    time: int
-    """The agreed time in microseconds since 1970. Each batch has a later one, except after `quorate reset-time`."""
-    seed: bytes
-    """32 bytes that follow from the order of execution. They are the same everywhere, but clients can predict and
-    influence them. Never use them for secrets or lotteries."""
-    sequence_number: int
-    """The number of the batch that the operation is part of."""
-    prefixes: tuple[bytes, ...] = ()
-    """The client may use only keys that begin with one of these. Empty: it may use all keys. A service without keys
-    can ignore it."""
-    state_format: int = STATE_FORMAT
-    """The format of the replicated state. Only Quorate's own services look at it: while a cluster is upgraded,
-    replica after replica, they behave as its older replicas do."""
-    is_administrator: bool = False
-    """Whether the client may change who may use the cluster."""
-    permitted_version: str | None = None
-    """Where several administrators have to agree: the version of the replicated classes that they have permitted, or an
-    empty text. None: one administrator decides."""
-    is_disk_full: bool = False
-    """Whether the replicas have agreed that their disks are nearly full. The state should not grow then. It is always
-    False in a query."""
-
-
-class Service(Protocol):
-    """A deterministic state machine. Calls come one at a time, from one thread.
-
-    Equal operations with equal contexts, applied in equal order to equal states, give equal results, equal
-    states and equal checkpoint digests at every replica. Iterate no sets, use no clock, no randomness and no
-    floats whose results differ between machines. `quorate.services.conformance` checks a service.
-    """
-
-    def execute(self, operation: bytes, context: Context) -> bytes:
-        """Apply *operation* and return its result. Answer bad input with a result that says what is wrong. An
-        exception means that the service has a defect, and the client is told no more than that."""
-
-    def query(self, operation: bytes, context: Context) -> bytes | None:
-        """The result of *operation* on the present state, which must not change.
-
-        Return None if the operation writes, or if its answer depends on the time or the seed. Then it is ordered."""
-
-    def only_reads(self, operation: bytes) -> bool:
-        """Whether *operation* changes nothing, whatever the state is. Decide by its bytes alone. A client that may
-        only read can execute such operations (ACCESS-4). Their answers may depend on the time or the seed."""
-
-    def tick(self, context: Context) -> None:
-        """The agreed time has reached `next_deadline`: do what is due. It is called before the requests of a batch,
-        and is part of the execution, so it has to be as deterministic as `execute`."""
-
-    def checkpoint(self, sequence_number: int) -> bytes | None:
-        """Freeze the present state under *sequence_number* until it is released. Return its 32-byte digest.
-
-        The digest covers the contents in a canonical form: equal contents have equal digests, whatever their
-        history. A service with much to hash may return None, and spread the work over the calls of `digest`."""
-
-    def digest(self, sequence_number: int) -> bytes | None:
-        """The digest of a held checkpoint; None while it is not known. Each call does a little of the work, about a
-        millisecond, and operations are executed in between."""
-
-    def revert(self) -> None:
-        """Go back to the newest checkpoint, whether its digest is known or not. What was executed since is undone,
-        as if it had never happened. This is needed when something was executed tentatively and is not ordered after
-        all."""
-
-    def release(self, keep: Collection[int]) -> None:
-        """Forget all checkpoints except the newest, and those under the sequence numbers *keep*."""
-
-    def fetch(self, sequence_number: int, path: Path) -> bytes | None:
-        """The bytes of one node of a held checkpoint's tree (see `quorate.messages.tree`). For an inner node these
-        are the 32-byte digests of its children, for a leaf its canonical contents. None if the checkpoint or the
-        path is not held."""
-
-    def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """Replace the contents of the given leaves, where b"" empties a leaf or a whole subtree. Keep the others,
-        forget all held checkpoints, and hold the result as the checkpoint *sequence_number*. The caller has checked
-        every leaf against the root."""
-
-    def next_deadline(self) -> int | None:
-        """The agreed time at which the service wants a `tick`, for example because a key expires then; None: it
-        wants none."""
-
-
-class StoredTree(Protocol):
-    """What a service has as `stored_tree` if it keeps its checkpoints on disk itself. A fetched checkpoint goes there
-    node by node, and not through `install`. See `core.staging`."""
-
-    @property
-    def damage(self) -> str | None:
-        """What the service has found damaged; None: nothing. Then it executes nothing until `adopt`."""
-
-    def scrub(self, sequence_number: int) -> None:
-        """Check a little more of a held checkpoint."""
-
-    def distrust(self) -> None:
-        """The next transfer has to check every node on the disk."""
-
-    def gather(self, root: bytes) -> None:
-        """The tree with this digest is fetched from now on, instead of any earlier one."""
-
-    def make_room(self) -> None:
-        """The disk is short of space, and nothing is needed but the tree that is being fetched."""
-
-    def find_lacking(self) -> Mapping[Path, bytes] | None:
-        """Do a little work, and return further nodes that have to be fetched, with their digests. None: there is
-        nothing to do until nodes come, or the disk catches up."""
-
-    def stage(self, path: Path, digest: bytes, data: bytes) -> None:
-        """Keep a node that was lacking. The caller has checked it."""
-
-    def is_gathered(self) -> bool:
-        """Whether the whole tree is on disk."""
-
-    def adopt(self, sequence_number: int) -> None:
-        """Make the gathered tree the state, forget all held checkpoints, and hold it under *sequence_number*."""
-
-
-def stored_tree_of(service: Service) -> StoredTree | None:
-    """None: the service has its state in memory."""
-    return getattr(service, "stored_tree", None)
 
 
 class Opened(NamedTuple):

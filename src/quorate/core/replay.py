@@ -48,11 +48,6 @@ def ring_bytes(window: int) -> int:
     return 2 * window * _SEALED.size
 
 
-def stored_by(service: object) -> array[int] | None:
-    """A service's sum of its writes; None: it keeps none."""
-    return getattr(service, "stored_checksums", None)
-
-
 def _checksum(results: Iterable[bytes], checksum: int) -> int:
     for result in results:
         checksum = crc32(result, checksum)

@@ -12,7 +12,6 @@ from typing import Final
 
 from quorate.core import staging
 from quorate.core.context import MILLISECOND, Core
-from quorate.core.ports import stored_tree_of
 from quorate.errors import InvariantViolation
 from quorate.messages.tree import NodeKind, Path, child_digests, kind_of_node
 
@@ -32,7 +31,7 @@ def settle(core: Core) -> None:
     held = core.checkpoints.held.get(number)
     if held is None or not held.has_state:
         return
-    if (tree := stored_tree_of(core.service)) is not None:
+    if (tree := core.hooks.stored_tree) is not None:
         tree.scrub(number)
         staging.notice_damage(core)
         return

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from quorate.core.context import Core
-from quorate.core.ports import StoredTree, stored_tree_of
+from quorate.core.ports import StoredTree
 from quorate.core.transfer import Transfer
 
 DAMAGED: Final = "the store on disk is damaged; what is damaged is fetched"
@@ -19,7 +19,7 @@ DISK_PAUSE: Final = 5_000
 
 def notice_damage(core: Core) -> None:
     """DISK-8: if the store reports damage, stop executing until the damaged nodes have been fetched."""
-    tree = stored_tree_of(core.service)
+    tree = core.hooks.stored_tree
     if tree is None or tree.damage is None or core.transfer is not None:
         return
     if core.checkpoints.hashing is not None:  # it would never get a digest, and no transfer begins before it has one
@@ -34,7 +34,7 @@ def notice_damage(core: Core) -> None:
 
 def check_whole(core: Core) -> None:
     """Have every node of the stable checkpoint verified during recovery. A normal start reads only the root."""
-    tree = stored_tree_of(core.service)
+    tree = core.hooks.stored_tree
     if tree is not None and core.log.low_watermark:
         tree.distrust()
         if core.diverged_at is None:
@@ -69,7 +69,7 @@ def make_room(core: Core) -> None:
 
     This is done only for a later checkpoint that a quorum has signed, so f + 1 correct replicas have it on disk.
     """
-    tree, transfer = stored_tree_of(core.service), core.transfer
+    tree, transfer = core.hooks.stored_tree, core.transfer
     if tree is None or transfer is None or transfer.tables is None or transfer.sequence_number <= core.last_executed:
         return
     is_in_transition = (transfer.sequence_number, transfer.digest) == core.succession.first

@@ -25,7 +25,7 @@ from quorate.core.admission import Reason
 from quorate.core.context import Core
 from quorate.core.execution import shut_out, undo_tentative
 from quorate.core.normal_case import is_executed
-from quorate.core.ports import Opened, stored_tree_of
+from quorate.core.ports import Opened
 from quorate.core.state import HeldCheckpoint, Mode
 from quorate.core.tables import decode_snapshot, encode_snapshot
 from quorate.core.transfer import Node, Transfer
@@ -74,7 +74,7 @@ def settle(core: Core) -> None:
         transfer = begin(core)
     if transfer is None or transfer.sequence_number < stable:
         return
-    tree = stored_tree_of(core.service)
+    tree = core.hooks.stored_tree
     if transfer.is_complete if tree is None else staging.is_staged(core, transfer, tree):
         finish(core, transfer)
     else:
@@ -118,7 +118,7 @@ def begin(core: Core) -> Transfer | None:
     else:
         undo_tentative(core)
         try:
-            if stored_tree_of(core.service) is None:  # a store compares with what it has on disk
+            if core.hooks.stored_tree is None:  # a store compares with what it has on disk
                 core.service.checkpoint(base)
         except Exception as error:  # noqa: BLE001 - whatever a service raises
             guard.postpone_checkpoint(core, base, error)
@@ -300,7 +300,7 @@ def take_node(core: Core, transfer: Transfer, path: Path, data: bytes) -> Reason
 
 def add_node(core: Core, transfer: Transfer, path: Path, node: Node) -> None:
     """Store a verified node, and queue its children that differ."""
-    if (tree := stored_tree_of(core.service)) is not None:
+    if (tree := core.hooks.stored_tree) is not None:
         tree.stage(path, node.digest, node.data)
         transfer.want_no_more(path)
         return
@@ -364,7 +364,7 @@ def add_root(core: Core, transfer: Transfer, entry: tuple[bytes, bytes]) -> Reas
     transfer.tables, transfer.service_digest = tables, entry[1]
     transfer.note_answer(core.now, core.status_interval)
     transfer.end_parts(ROOT_ENTRY)
-    if (tree := stored_tree_of(core.service)) is not None:
+    if (tree := core.hooks.stored_tree) is not None:
         tree.gather(entry[1])
     else:
         want_if_different(core, transfer, [((), entry[1], local_digest(core, transfer))])
@@ -446,7 +446,7 @@ def finish(core: Core, transfer: Transfer) -> None:
 def install(core: Core, transfer: Transfer) -> None:
     """Install the fetched state in the service, from memory or from the nodes staged on its disk."""
     core.awaits.invalidate()
-    if (tree := stored_tree_of(core.service)) is not None:
+    if (tree := core.hooks.stored_tree) is not None:
         tree.adopt(transfer.sequence_number)
     else:
         core.service.install(transfer.sequence_number, transfer.leaves)

@@ -15,7 +15,7 @@ from quorate.auth.newcomer import authenticator_of
 from quorate.compiled_replica import CompiledReplica, replica_for
 from quorate.contract.call_log import CallLog
 from quorate.core.quorum import quorums_of
-from quorate.core.replay import Replay, ring_bytes, stored_by
+from quorate.core.replay import Replay, ring_bytes
 from quorate.core.replica import Replica
 from quorate.folders.folder import ReplicaFolder
 from quorate.messages.members import Member, Membership, decode_members
@@ -188,7 +188,7 @@ class Assembly:
     def _note_results(self, calls: CallLog | None) -> ResultsFile | None:
         """Keep a checksum of each batch, to compare with a replay (DISK-7) and with other replicas."""
         window = self.folder.configuration.settings.window
-        stored = stored_by(self.found.service)
+        stored = self.service.hooks.stored_checksums
         results, replay = None, Replay(memoryview(bytearray(ring_bytes(window))), stored=stored)
         if self.found.conditions is not None:
             results = ResultsFile(storage_of(self.folder), window, self.found.conditions.periods, stored)

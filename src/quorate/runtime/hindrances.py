@@ -9,10 +9,11 @@ import logging
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from quorate.contract.hooks import unwrapped
 from quorate.core.ports import Service
 from quorate.errors import NotReady
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder
-from quorate.runtime.moving import may_save_configuration, unwrapped
+from quorate.runtime.moving import may_save_configuration
 from quorate.runtime.reachability import Reachability
 from quorate.runtime.telemetry import Telemetry
 from quorate.services.objects import ObjectsService

@@ -10,23 +10,21 @@ import logging
 import time
 import traceback
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
 from threading import Event, Thread
 from typing import Final, NamedTuple, ParamSpec, TypeVar
 
 from quorate import native
-from quorate.contract.budget import budget_of
 from quorate.contract.call_log import OPERATION, RESULT, CallLog
-from quorate.contract.headroom import headroom_of
-from quorate.contract.tracking import tracker_of
-from quorate.core.ports import Context, Service, stored_tree_of
-from quorate.messages.tree import Path
+from quorate.core.ports import Context, Service
 from quorate.objects.naming import Target
 from quorate.objects.surroundings import current_surroundings
 from quorate.runtime.disk.attempts import note_operation, show_operation
 from quorate.runtime.divergence.reports import title_of
 from quorate.runtime.divergence.slow_call import SlowCall
-from quorate.runtime.service_exits import raise_as_exception
+from quorate.runtime.service_exits import WithoutExits, raise_as_exception
 from quorate.runtime.telemetry import Telemetry
 
 P = ParamSpec("P")
@@ -48,8 +46,17 @@ class Call(NamedTuple):
     """A call of the service."""
 
     method: str
-    operation: bytes | None = None
-    context: Context | None = None
+    arguments: tuple[object, ...]
+
+    @property
+    def operation(self) -> bytes | None:
+        """The operation, if the method takes one."""
+        return next((one for one in self.arguments if isinstance(one, bytes)), None)
+
+    @property
+    def context(self) -> Context | None:
+        """The context, if the method takes one."""
+        return next((one for one in self.arguments if isinstance(one, Context)), None)
 
     def fields(self) -> dict[str, object]:
         """The call as fields of a log line."""
@@ -112,107 +119,45 @@ if native.is_used:
     from quorate_native import Execution as Execution  # type: ignore[assignment]
 
 
-class WatchedService:
+class WatchedService(WithoutExits):
     """A service that logs what it raises, and raises it all the same. Only `fetch` and `release` do not raise:
     `fetch` then says that it has nothing, and `release` leaves something for the next time."""
 
     def __init__(
         self, service: Service, telemetry: Telemetry, words: memoryview | None = None, calls: CallLog | None = None
     ) -> None:
-        self._service = service
+        super().__init__(service)
         self.execution: Final = Execution(service.execute, words, self._judge, calls)
         self._telemetry = telemetry
         self._counts: Counter[tuple[str, str, str]] = Counter()
         self._present: Call | None = None
         self.execute = self.execution.execute
-        self.only_reads_in = getattr(service, "only_reads_in", None)
-        self.fit_to_disks = getattr(service, "fit_to_disks", None)
-        self.request_budget = budget_of(service)
-        self.read_tracker = tracker_of(service)
-        self.disk_headroom = headroom_of(service)
-        self.compiled = getattr(service, "compiled", None)
-        self.stored_tree = stored_tree_of(service)
+        self.fetch = _ignoring_errors(self.fetch)  # a peer that asks must not end this replica
+        self.release = _ignoring_errors(self.release)  # a failure costs only memory
+        self.hooks = replace(self.hooks, execution=self.execution)
 
     @property
     def present(self) -> Call | Present | None:
         """The call that is in progress. Another thread reads it."""
         return self._present or self.execution.present
 
-    def query(self, operation: bytes, context: Context) -> bytes | None:
-        """What the service answers at once."""
-        return self._watch(Call("query", operation, context), self._service.query, operation, context)
+    def _guard(self, name: str, method: Callable[P, R]) -> Callable[P, R]:
+        def watched(*arguments: P.args, **named: P.kwargs) -> R:
+            self._present = call = Call(name, arguments)
+            try:
+                return method(*arguments, **named)
+            except BaseException as error:
+                self._tell(error, call)
+                raise_as_exception(error)
+                raise
+            finally:
+                self._present = None
 
-    def only_reads(self, operation: bytes) -> bool:
-        """Whether the operation changes nothing."""
-        return self._watch(Call("only_reads", operation), self._service.only_reads, operation)
-
-    def runs_on_full_disk(self, operation: bytes) -> bool:
-        """Whether the operation is executed while the disks are nearly full."""
-        ask = getattr(self._service, "runs_on_full_disk", None)
-        return ask is not None and bool(self._watch(Call("runs_on_full_disk", operation), ask, operation))
-
-    def tick(self, context: Context) -> None:
-        """What falls due."""
-        self._watch(Call("tick", None, context), self._service.tick, context)
-
-    def time_set_back(self, microseconds: int) -> None:
-        """The agreed time was set back."""
-        if (move := getattr(self._service, "time_set_back", None)) is not None:
-            self._watch(Call("time_set_back"), move, microseconds)
-
-    def skip_tick(self, context: Context) -> None:
-        """What falls due in a batch that is skipped."""
-        if (skip := getattr(self._service, "skip_tick", None)) is not None:
-            self._watch(Call("tick", None, context), skip, context)
-
-    def next_deadline(self) -> int | None:
-        """When the service wants a tick."""
-        return self._watch(Call("next_deadline"), self._service.next_deadline)
-
-    def checkpoint(self, sequence_number: int) -> bytes | None:
-        """Freeze the state."""
-        return self._watch(Call("checkpoint"), self._service.checkpoint, sequence_number)
-
-    def digest(self, sequence_number: int) -> bytes | None:
-        """The digest of a frozen state."""
-        return self._watch(Call("digest"), self._service.digest, sequence_number)
-
-    def revert(self) -> None:
-        """Go back to the newest checkpoint."""
-        self._watch(Call("revert"), self._service.revert)
-
-    def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """Take over a fetched state."""
-        self._watch(Call("install"), self._service.install, sequence_number, leaves)
-
-    def release(self, keep: Collection[int]) -> None:
-        """Forget checkpoints. What cannot be forgotten now may be forgotten the next time."""
-        try:
-            self._watch(Call("release"), self._service.release, keep)
-        except Exception:  # noqa: BLE001 - it is told, and costs nothing but memory
-            return
-
-    def fetch(self, sequence_number: int, path: Path) -> bytes | None:
-        """A node of a checkpoint; None if the service raises."""
-        try:
-            return self._watch(Call("fetch"), self._service.fetch, sequence_number, path)
-        except Exception:  # noqa: BLE001 - it is told; a peer that asks must not end this replica
-            return None
-
-    def _watch(self, call: Call, ask: Callable[P, R], *arguments: P.args, **named: P.kwargs) -> R:
-        self._present = call
-        try:
-            return ask(*arguments, **named)
-        except BaseException as error:
-            self._tell(error, call)
-            raise_as_exception(error)
-            raise
-        finally:
-            self._present = None
+        return watched
 
     def _judge(self, result: object, operation: bytes, context: Context) -> None:
         """Log what `execute` has raised, or has returned in place of bytes."""
-        call = Call("execute", operation, context)
+        call = Call("execute", (operation, context))
         if isinstance(result, BaseException):
             self._tell(result, call)
             raise_as_exception(result)
@@ -236,6 +181,15 @@ class WatchedService:
         if call.operation is not None:
             fields["operation"] = show_operation(call.operation)
         self._telemetry.service_failed(kind, fields, error if self._counts[kind] == 1 else None)
+
+
+def _ignoring_errors(method: Callable[P, R]) -> Callable[P, R | None]:
+    def call(*arguments: P.args, **named: P.kwargs) -> R | None:
+        with suppress(Exception):
+            return method(*arguments, **named)
+        return None
+
+    return call
 
 
 class SlowCalls:
@@ -275,7 +229,7 @@ class SlowCalls:
         if present is None or present is not self._seen:
             self._seen, self._since, self._due = present, now, SLOW_SECONDS
         else:
-            call = present if isinstance(present, Call) else Call("execute", *present)
+            call = present if isinstance(present, Call) else Call("execute", present)
             slow = _describe_running(call)
             if (lasted := now - self._since) >= self._due:
                 self._due = lasted + min(lasted, _REPEAT_SECONDS)

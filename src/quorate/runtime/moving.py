@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from quorate.config import ClusterConfiguration, Settings
+from quorate.contract.hooks import hooks_of, unwrapped
 from quorate.core.ports import Service
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE
@@ -18,7 +19,6 @@ from quorate.net.handshake import Identity
 from quorate.net.probe import probe
 from quorate.net.tls import Credentials
 from quorate.runtime.disk.disk_writer import RETRY_SECONDS
-from quorate.runtime.disk.durable_service import KeptService
 from quorate.runtime.open_links import Roster
 from quorate.runtime.telemetry import Telemetry
 from quorate.services.loading import with_settings
@@ -32,7 +32,7 @@ _Result = TypeVar("_Result")
 
 def keeps_service(service: Service, before: ClusterConfiguration, after: ClusterConfiguration) -> bool:
     """Whether the next configuration can go on with the same service."""
-    if not hasattr(unwrapped(service), "for_settings"):
+    if hooks_of(service).for_settings is None:
         return True
     return all(getattr(before.settings, name) == getattr(after.settings, name) for name in SETTINGS_OF_SERVICES)
 
@@ -40,11 +40,6 @@ def keeps_service(service: Service, before: ClusterConfiguration, after: Cluster
 def tell_settings(service: Service, settings: Settings) -> None:
     """Give a service that is kept the settings of the next configuration."""
     with_settings(settings, unwrapped(service))
-
-
-def unwrapped(service: Service) -> Service:
-    """The service without the wrapper that writes its checkpoints."""
-    return service.inner if isinstance(service, KeptService) else service
 
 
 def may_save_configuration(folder: Path) -> bool:

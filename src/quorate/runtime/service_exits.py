@@ -6,13 +6,18 @@ them. A panic of the native extension is not: it has to reach the top (`runtime.
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable
+from dataclasses import replace
+from typing import ParamSpec, TypeVar
 
-from quorate.contract.budget import budget_of
 from quorate.contract.error_origin import raising_module
+from quorate.contract.hooks import ServiceWrapper
 from quorate.core.ports import Service
 from quorate.errors import QuorateError
 from quorate.runtime.crashes import is_panic
+
+P = ParamSpec("P")
+R = TypeVar("R")
 
 
 class ServiceExit(QuorateError):
@@ -30,22 +35,40 @@ def _is_ctrl_c(error: BaseException) -> bool:
     return isinstance(error, KeyboardInterrupt) and raising_module(error) in (None, "asyncio.runners")
 
 
-class WithoutExits:
-    """Wraps a service that is executed outside a replica. Ctrl-C passes."""
+class WithoutExits(ServiceWrapper):
+    """Guards every method and hook that the core calls. A restore uses it directly, so Ctrl-C passes. A replica uses
+    the subclass `WatchedService`."""
 
-    def __init__(self, service: Service) -> None:
-        self._service = service
-        self.request_budget = budget_of(service)
+    def __init__(self, inner: Service) -> None:
+        super().__init__(inner)
+        guard, hooks = self._guard, self.hooks
+        self.execute = guard("execute", inner.execute)
+        self.query = guard("query", inner.query)
+        self.only_reads = guard("only_reads", inner.only_reads)
+        self.tick = guard("tick", inner.tick)
+        self.next_deadline = guard("next_deadline", inner.next_deadline)
+        self.checkpoint = guard("checkpoint", inner.checkpoint)
+        self.digest = guard("digest", inner.digest)
+        self.revert = guard("revert", inner.revert)
+        self.release = guard("release", inner.release)
+        self.fetch = guard("fetch", inner.fetch)
+        self.install = guard("install", inner.install)
+        self.hooks = replace(
+            hooks,
+            only_reads_in=hooks.only_reads_in and guard("only_reads_in", hooks.only_reads_in),
+            runs_on_full_disk=hooks.runs_on_full_disk and guard("runs_on_full_disk", hooks.runs_on_full_disk),
+            fit_to_disks=hooks.fit_to_disks and guard("fit_to_disks", hooks.fit_to_disks),
+            skip_tick=hooks.skip_tick and guard("tick", hooks.skip_tick),
+            time_set_back=hooks.time_set_back and guard("time_set_back", hooks.time_set_back),
+        )
 
-    def __getattr__(self, name: str) -> Any:
-        method = getattr(self._service, name)
-
-        def call(*arguments: object) -> object:
+    def _guard(self, name: str, method: Callable[P, R]) -> Callable[P, R]:
+        def call(*arguments: P.args, **named: P.kwargs) -> R:
             try:
-                return method(*arguments)
+                return method(*arguments, **named)
             except BaseException as error:
                 if not _is_ctrl_c(error):
                     raise_as_exception(error)
                 raise
 
-        return call if callable(method) else method
+        return call

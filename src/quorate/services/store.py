@@ -9,8 +9,9 @@ from typing import ClassVar, ParamSpec, Self, TypeVar
 
 from quorate.contract.budget import Budget, has_deterministic_access
 from quorate.contract.headroom import Headroom
+from quorate.contract.hooks import hooks_of
 from quorate.contract.tracking import Tracker, has_own_state
-from quorate.core.ports import Context, Service, stored_tree_of
+from quorate.core.ports import Context, Service
 from quorate.messages.tree import Path
 from quorate.services.table import _NeedsOrder, _QueryContext
 from quorate.store import Store
@@ -133,7 +134,7 @@ class StoreService:
 
 def tree_of(service: Service) -> Tree | None:
     """The tree of a service on a store; None for any other service."""
-    tree = stored_tree_of(service)
+    tree = hooks_of(service).stored_tree
     return tree if isinstance(tree, Tree) else None
 
 

@@ -46,7 +46,7 @@ def incidents(world: World, replica: int) -> list[str]:
 
 
 def values(world: World, replica: int) -> list[bytes]:
-    service = world.replicas[replica].service.service
+    service = world.replicas[replica].service.inner
     assert isinstance(service, RegisterService)
     return [service.value(b"k%d" % key) for key in range(2)]
 
@@ -109,7 +109,7 @@ def test_a_repair_that_nobody_says_the_reason_of_is_a_verdict(monkeypatch: pytes
 
 def test_what_lies_hidden_at_the_end_is_a_verdict() -> None:
     world = played(checkpoint_interval=1)
-    service = world.replicas[1].service.service
+    service = world.replicas[1].service.inner
     assert isinstance(service, RegisterService)
     assert damage(service, "value", 0.0)
     check_states(world.replicas, world.judge)
@@ -118,7 +118,7 @@ def test_what_lies_hidden_at_the_end_is_a_verdict() -> None:
 
 def test_states_that_differ_at_the_end_are_a_verdict() -> None:
     world = played()
-    service = world.replicas[1].service.service
+    service = world.replicas[1].service.inner
     assert isinstance(service, RegisterService)
     service.table.put(b"k0", b"another")
     check_states(world.replicas, world.judge)

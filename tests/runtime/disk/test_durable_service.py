@@ -172,7 +172,7 @@ def test_compiled_rules_find_what_notes_an_operation(tmp_path: FilePath) -> None
     """Otherwise nobody knows which operation a process on disk died of (GUARD-4)."""
     watched = WatchedService(RedisService(), Telemetry(0, lambda: 0, dict))
 
-    assert KeptService(watched, Disk(tmp_path).keep).execution is watched.execution
+    assert KeptService(watched, Disk(tmp_path).keep).hooks.execution is watched.execution
 
 
 def test_a_state_that_is_not_what_its_digest_says_is_not_kept(tmp_path: FilePath) -> None:

@@ -164,7 +164,7 @@ def _show_sessions(stage: Stage, words: Sequence[str]) -> None:
 
 def _registers(stage: Stage, words: Sequence[str]) -> None:
     for node in stage.world.replicas:
-        service = node.service.service
+        service = node.service.inner
         if node.is_correct and isinstance(service, RegisterService):
             value = service.value(words[0].encode()).decode(errors="replace")
             past = " (when it died)" if node.behaviour is None else ""

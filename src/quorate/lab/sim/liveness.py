@@ -66,7 +66,7 @@ def check_states(replicas: Sequence[ReplicaNode], judge: Judge) -> None:
         assert isinstance(node.behaviour, Replica)
         if node.behaviour.core.tentative is not None:
             continue  # its state is ahead of what it has committed
-        service, number = node.service.service, report.last_executed + 1
+        service, number = node.service.inner, report.last_executed + 1
         with suppress(Exception):
             service.checkpoint(number)  # one with defects may fail at its first try
         service.checkpoint(number)

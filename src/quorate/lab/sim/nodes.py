@@ -208,7 +208,7 @@ class ReplicaNode:
         if contents.damage is not None:
             self._befalls("state rot", contents.damage)
         if contents.state is not None and self.service.tree is None:
-            emptied(self.service.service)
+            emptied(self.service.inner)
             self.service.install(*contents.state)
         return contents.records
 

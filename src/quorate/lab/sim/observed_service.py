@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from dataclasses import replace
 from typing import NamedTuple
 
-from quorate.contract.budget import budget_of
-from quorate.contract.headroom import NO_LIMIT, headroom_of, new_headroom
-from quorate.contract.tracking import tracker_of
+from quorate.contract.headroom import NO_LIMIT, new_headroom
+from quorate.contract.hooks import ServiceWrapper
 from quorate.core.ports import Context, Service
 from quorate.errors import NotReady
 from quorate.lab.sim.checkers import Judge
@@ -32,7 +32,7 @@ class Seen(NamedTuple):
     headroom: int
 
 
-class Witness:
+class Witness(ServiceWrapper):
     """Writes a service's checkpoints to the disk, and tells the judge what the service has executed.
 
     It does not tell at once. What a replica executes counts when a message about it leaves the process. Until then a
@@ -41,7 +41,7 @@ class Witness:
     """
 
     def __init__(self, service: Service, disk: Disk, replica: int, judge: Judge) -> None:
-        self.service = service
+        super().__init__(service)
         self._disk = disk
         self._replica = replica
         self._judge = judge
@@ -56,11 +56,15 @@ class Witness:
         """The newest checkpoint."""
         self._is_damaged = False
         self._newest_when_it_rotted = 0
-        self.request_budget = budget_of(service)
-        self.read_tracker = tracker_of(service)
-        self.disk_headroom = headroom_of(service) or new_headroom()
+        self._headroom = self.hooks.disk_headroom or new_headroom()
         self.tree = tree_of(service)
-        self.stored_tree = None if self.tree is None else WatchedTree(self.tree, self._go_on_from)
+        self.hooks = replace(
+            self.hooks,
+            compiled=None,
+            disk_headroom=self._headroom,
+            stored_tree=None if self.tree is None else WatchedTree(self.tree, self._go_on_from),
+            runs_on_full_disk=lambda operation: True,  # the judge expects that every answered operation was executed
+        )
 
     def tell(self, sequence_number: int) -> None:
         """Tell the judge what was executed up to this batch."""
@@ -90,9 +94,9 @@ class Witness:
             # It may report its own damage. Its results and checkpoints are judged as before: it checks what it reads.
             self._judge.distrust(self._replica)
             return rot_node(self._disk.store, self.tree.root, place)
-        if not self.is_sound or not isinstance(self.service, RegisterService):
+        if not self.is_sound or not isinstance(self.inner, RegisterService):
             return False
-        if not damage(self.service, kind, place):
+        if not damage(self.inner, kind, place):
             return False
         self._is_damaged, self._newest_when_it_rotted = True, self._newest
         self._judge.see_rot(self._replica)
@@ -107,15 +111,15 @@ class Witness:
         if not self._is_damaged:
             return True
         is_later = self._newest > self._newest_when_it_rotted
-        return is_later and self._judge.is_agreed(self._replica, self._newest) and is_whole(self.service, self._newest)
+        return is_later and self._judge.is_agreed(self._replica, self._newest) and is_whole(self.inner, self._newest)
 
     # The service
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Execute one operation, and note it."""
-        headroom = self.disk_headroom[0]
+        headroom = self._headroom[0]
         try:
-            result = self.service.execute(operation, context)
+            result = self.inner.execute(operation, context)
         except (MemoryError, NotReady):
             raise  # the replica undoes the batch and tries it again (GUARD-2)
         except Exception as error:
@@ -127,9 +131,9 @@ class Witness:
 
     def tick(self, context: Context) -> None:
         """The deadline of the service has come."""
-        headroom = self.disk_headroom[0]
+        headroom = self._headroom[0]
         try:
-            self.service.tick(context)
+            self.inner.tick(context)
         finally:
             if self.tree is None or self.tree.damage is None:
                 self._see(b"", context, b"", headroom)
@@ -144,7 +148,7 @@ class Witness:
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the contents, also for the disk."""
-        digest = self.service.checkpoint(sequence_number)
+        digest = self.inner.checkpoint(sequence_number)
         self._newest = sequence_number
         self._hashing = sequence_number if digest is None else None
         if digest is not None:
@@ -153,7 +157,7 @@ class Witness:
 
     def digest(self, sequence_number: int) -> bytes | None:
         """The digest of a checkpoint. Once it is known, the checkpoint is written to the disk."""
-        digest = self.service.digest(sequence_number)
+        digest = self.inner.digest(sequence_number)
         if digest is not None and sequence_number == self._hashing:
             self._hashing = None
             self._stage(sequence_number, digest)
@@ -161,7 +165,7 @@ class Witness:
 
     def _stage(self, sequence_number: int, digest: bytes) -> None:
         if self.tree is None:
-            self._disk.stage(sequence_number, leaves_of(self.service, sequence_number, digest))
+            self._disk.stage(sequence_number, leaves_of(self.inner, sequence_number, digest))
 
     def _go_on_from(self, sequence_number: int) -> None:
         self._newest, self._position = sequence_number, (0, 0)
@@ -169,17 +173,17 @@ class Witness:
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Take over the state of another replica, also for the disk. What was executed above it is undone."""
-        self.service.install(sequence_number, leaves)
+        self.inner.install(sequence_number, leaves)
         self._go_on_from(sequence_number)
-        self._stage(sequence_number, hashed(self.service, sequence_number))
-        if self._is_damaged and is_whole(self.service, sequence_number):
+        self._stage(sequence_number, hashed(self.inner, sequence_number))
+        if self._is_damaged and is_whole(self.inner, sequence_number):
             self._is_damaged = False
             self._judge.see_repaired(self._replica)
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
         """The result of an operation that changes nothing."""
         try:
-            return self.service.query(operation, context)
+            return self.inner.query(operation, context)
         except NotReady:
             raise  # the operation is ordered instead
         except Exception as error:
@@ -188,27 +192,23 @@ class Witness:
 
     def only_reads(self, operation: bytes) -> bool:
         """Whether it changes nothing."""
-        return self.service.only_reads(operation)
-
-    def runs_on_full_disk(self, operation: bytes) -> bool:
-        """Always, as in the built-in services: the judge expects that every answered operation was executed."""
-        return True
+        return self.inner.only_reads(operation)
 
     def next_deadline(self) -> int | None:
         """When the service wants a tick."""
-        return self.service.next_deadline()
+        return self.inner.next_deadline()
 
     def revert(self) -> None:
         """Go back to the newest checkpoint. What was executed since then will be executed again at the same place, or
         was never agreed."""
-        self.service.revert()
+        self.inner.revert()
         self._unseen = [seen for seen in self._unseen if seen.context.sequence_number <= self._newest]
         self._position = (0, 0)
 
     def release(self, keep: Collection[int]) -> None:
         """Forget checkpoints."""
-        self.service.release(keep)
+        self.inner.release(keep)
 
     def fetch(self, sequence_number: int, path: Path) -> bytes | None:
         """A node of a held checkpoint's tree."""
-        return self.service.fetch(sequence_number, path)
+        return self.inner.fetch(sequence_number, path)

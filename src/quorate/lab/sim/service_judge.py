@@ -12,7 +12,8 @@ from collections import Counter
 from collections.abc import Callable
 from typing import NamedTuple
 
-from quorate.contract.headroom import headroom_of, new_headroom
+from quorate.contract.headroom import new_headroom
+from quorate.contract.hooks import hooks_of
 from quorate.core.ports import Context, Service
 from quorate.lab.sim.checkers import Attempt, Details, Execution, Judge
 
@@ -114,7 +115,7 @@ class ServiceJudge(Judge):
     def _check_alone(self) -> None:
         """Check that a fresh instance gives the same answers when it runs the agreed order by itself."""
         service = self._make()
-        headroom = headroom_of(service) or new_headroom()
+        headroom = hooks_of(service).disk_headroom or new_headroom()
         for number, executions in sorted(self._executions.items()):
             for index, execution in enumerate(executions):
                 context = Context(execution.client, execution.time, execution.seed, number)

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Protocol
 
+from quorate.contract.hooks import hooks_of
 from quorate.core.ports import Service
 from quorate.errors import require
 from quorate.messages.tree import EMPTY, NodeKind, Path, child_digests, kind_of_node
@@ -28,14 +29,14 @@ class ChangedLeaves(Protocol):
 def changed_leaves_of(service: Service) -> ChangedLeaves:
     """The way to find out for this service. If it has `record_changes`, as `quorate.state.Table` and `Forest` do, it
     notes the contents of leaves when it hashes them. Otherwise its tree is searched."""
-    record = getattr(service, "record_changes", None)
+    record = hooks_of(service).record_changes
     return SearchedLeaves(service) if record is None else RecordedLeaves(record)
 
 
 class RecordedLeaves:
     """For a service that notes what changed."""
 
-    def __init__(self, record: RecordChanges) -> None:
+    def __init__(self, record: Callable[[Leaves], None]) -> None:
         self._changed: Leaves = {}
         record(self._changed)
 
@@ -52,13 +53,6 @@ class RecordedLeaves:
         taken = dict(self._changed)
         self._changed.clear()
         return taken
-
-
-class RecordChanges(Protocol):
-    """The method `record_changes` of a service."""
-
-    def __call__(self, into: Leaves) -> None:
-        """From now on put the contents of changed leaves into *into*."""
 
 
 class SearchedLeaves:

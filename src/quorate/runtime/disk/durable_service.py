@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
 from itertools import islice
 from typing import Final
 
-from quorate.contract.budget import budget_of
-from quorate.contract.headroom import headroom_of
-from quorate.contract.tracking import tracker_of
+from quorate.contract.hooks import ServiceWrapper
 from quorate.core.ports import Service
 from quorate.errors import require
 from quorate.messages.tree import DIGEST_SIZE, EMPTY, NodeKind, Path, kind_of_node
@@ -22,31 +20,22 @@ NODES_A_CALL: Final = 32
 KeepState = Callable[[int, Mapping[Path, bytes]], Future[list[Path]]]
 
 
-class KeptService:
+class KeptService(ServiceWrapper):
     """For the rules it is the service *inner*, with one difference: `digest` returns a checkpoint's digest only once
     the checkpoint is on disk.
 
     It satisfies `core.ports.Service`."""
 
     def __init__(self, inner: Service, keep: KeepState) -> None:
+        super().__init__(inner)
         self.execute = inner.execute
         self.query = inner.query
         self.only_reads = inner.only_reads
-        self.only_reads_in = getattr(inner, "only_reads_in", None)
-        self.runs_on_full_disk = getattr(inner, "runs_on_full_disk", None)
-        self.request_budget = budget_of(inner)
-        self.read_tracker = tracker_of(inner)
-        self.disk_headroom = headroom_of(inner)
-        self.compiled = getattr(inner, "compiled", None)
-        self.execution = getattr(inner, "execution", None)
-        self.stored_checksums = getattr(inner, "stored_checksums", None)
         self.tick = inner.tick
-        self.skip_tick = getattr(inner, "skip_tick", None)
-        self.time_set_back = getattr(inner, "time_set_back", None)
         self.fetch = inner.fetch
         self.next_deadline = inner.next_deadline
         self.revert = inner.revert
-        self._inner = inner
+        self.release = inner.release
         self._keep = keep
         self._version = 0
         """The newest checkpoint that is on disk; at first that of the empty state."""
@@ -58,27 +47,22 @@ class KeptService:
         self._writing: Future[list[Path]] | None = None
         self._frozen = 0
 
-    @property
-    def inner(self) -> Service:
-        """The service that is wrapped."""
-        return self._inner
-
     def begin(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Fill the inner service, which is new, with *leaves*. They are on disk as this version."""
-        emptied(self._inner).install(sequence_number, leaves)
+        emptied(self.inner).install(sequence_number, leaves)
         self._version = self._frozen = sequence_number
         self._changed.begin(sequence_number, leaves)
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the state. Its digest is known at once only if it is on disk already."""
         require(self._search is None and self._writing is None, "a checkpoint is taken when the one before is kept")
-        digest = self._inner.checkpoint(sequence_number)
+        digest = self.inner.checkpoint(sequence_number)
         self._frozen = sequence_number
         return digest if sequence_number <= self._version else None
 
     def digest(self, sequence_number: int) -> bytes | None:
         """Hash a little, or look for changes, or see whether the disk has finished."""
-        digest = self._inner.digest(sequence_number)
+        digest = self.inner.digest(sequence_number)
         if digest is None or sequence_number != self._frozen or sequence_number <= self._version:
             return digest
         if self._writing is None:
@@ -93,16 +77,12 @@ class KeptService:
         self._version = sequence_number
         return digest
 
-    def release(self, keep: Collection[int]) -> None:
-        """Forget all checkpoints but those under the sequence numbers *keep* and the newest."""
-        self._inner.release(keep)
-
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Take over a fetched state. It is given to the disk at once, and records that name it are written after it."""
-        self._inner.install(sequence_number, leaves)
-        digest = self._inner.digest(sequence_number)
+        self.inner.install(sequence_number, leaves)
+        digest = self.inner.digest(sequence_number)
         while digest is None:
-            digest = self._inner.digest(sequence_number)
+            digest = self.inner.digest(sequence_number)
         self._wanted = []
         for _ in self._find_changes(sequence_number, digest):
             pass
@@ -125,7 +105,7 @@ class KeptService:
         digest = root
         if path:
             start = path[-1] * DIGEST_SIZE
-            digest = (self._inner.fetch(sequence_number, path[:-1]) or b"")[start : start + DIGEST_SIZE] or EMPTY
-        data = self._inner.fetch(sequence_number, path) or b""
+            digest = (self.inner.fetch(sequence_number, path[:-1]) or b"")[start : start + DIGEST_SIZE] or EMPTY
+        data = self.inner.fetch(sequence_number, path) or b""
         require(kind_of_node(path, data, digest) is NodeKind.LEAF, f"the leaf {path} of the state has its digest")
         self._copies[path] = data

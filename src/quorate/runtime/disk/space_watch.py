@@ -12,6 +12,7 @@ from queue import SimpleQueue
 from threading import Thread
 from typing import Final
 
+from quorate.contract.hooks import hooks_of
 from quorate.core.replica import Replica
 from quorate.core.reserve import RESERVE_MAX, Space, reserve_of
 from quorate.errors import NotReady
@@ -51,6 +52,7 @@ class SpaceWatch:
     def __init__(self, folder: ReplicaFolder, found: Found, replica: Replica) -> None:
         self._folder = folder
         self._found = found
+        self._promised_bytes = hooks_of(found.service).promised_disk_bytes
         self._replica = replica
         self._unconnected_at = 0.0
         self._jobs: SimpleQueue[tuple[int, Future[Space | None]] | None] = SimpleQueue()
@@ -105,8 +107,7 @@ class SpaceWatch:
         return not self._replica.last_executed and time.monotonic() < self._unconnected_at + _CONNECT_SECONDS
 
     def _promised(self) -> int:
-        promised_bytes = getattr(self._found.service, "promised_disk_bytes", None)
         try:
-            return 0 if promised_bytes is None else int(promised_bytes())
+            return 0 if self._promised_bytes is None else int(self._promised_bytes())
         except NotReady:
             return 0

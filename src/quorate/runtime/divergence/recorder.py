@@ -10,8 +10,8 @@ import msgspec
 
 from quorate import native
 from quorate.auth.files import replace_file
+from quorate.contract.hooks import hooks_of, unwrapped
 from quorate.core.ports import Service
-from quorate.core.replay import stored_by
 from quorate.core.replica import Replica
 from quorate.core.tables import encode_snapshot
 from quorate.folders.folder import ReplicaFolder
@@ -20,7 +20,6 @@ from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord
 from quorate.runtime.disk.durability import storage_of
 from quorate.runtime.divergence.reports import Reporter, checksums_of, report_operations
-from quorate.runtime.moving import unwrapped
 from quorate.runtime.telemetry import Telemetry
 from quorate.services.registry import BUILT_IN, has_classes
 from quorate.services.store import StoreService
@@ -58,7 +57,7 @@ def attach_call_log(service: Service, name: str, window: int) -> CallLog | None:
     if name in BUILT_IN:
         return None
     service = unwrapped(service)
-    log = CallLog(window, _LOG_BYTES // window, stored_by(service) is None)
+    log = CallLog(window, _LOG_BYTES // window, hooks_of(service).stored_checksums is None)
     if isinstance(service, TableService):
         service.table.call_log = log
     elif isinstance(service, StoreService):

@@ -16,6 +16,7 @@ from quorate import native
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.compiled_replica import CompiledReplica
 from quorate.config import ClusterConfiguration
+from quorate.contract.hooks import unwrapped
 from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
@@ -34,7 +35,7 @@ from quorate.runtime.health.hearing import is_silent
 from quorate.runtime.health.lookout import Lookout
 from quorate.runtime.health.monitors import Monitors, without_data
 from quorate.runtime.health.readiness import batches_behind, why_not_ready
-from quorate.runtime.moving import may_save_configuration, unwrapped
+from quorate.runtime.moving import may_save_configuration
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
 from quorate.runtime.proof_handler import ProofHandler

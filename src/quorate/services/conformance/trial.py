@@ -6,7 +6,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from quorate.contract.budget import budget_of, new_budget
+from quorate.contract.budget import new_budget
+from quorate.contract.hooks import hooks_of
 from quorate.core.ports import Service
 from quorate.messages.tree import Path
 from quorate.services.conformance.plan import Finding, Plan, Transcript, new_service
@@ -74,7 +75,7 @@ class Trial:
         deadline = self._ask(index, service.next_deadline)
         if deadline is not None and deadline <= self._contexts[index].time:
             self._ask(index, service.tick, self._contexts[index])
-        budget = budget_of(service) or new_budget()
+        budget = hooks_of(service).request_budget or new_budget()
         budget[0] = 0
         result = self._ask(index, service.execute, self._plan.steps[index].operation, self._contexts[index])
         if not isinstance(result, bytes):

@@ -1,0 +1,93 @@
+"""The optional parts of a service, and the base class of wrappers.
+
+A service offers each part as an attribute. `hooks_of` collects them into one record, which wrappers pass on whole. So a
+replica, a restore and the simulator cannot disagree on which parts a service has.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable
+from dataclasses import dataclass, fields
+from typing import Any, Final
+
+from quorate.contract.budget import Budget
+from quorate.contract.headroom import Headroom
+from quorate.contract.service import Context, Service, StoredTree
+from quorate.contract.tracking import Tracker
+from quorate.messages.tree import Path
+
+
+@dataclass(frozen=True, slots=True)
+class Hooks:
+    """Each field is the service's attribute of the same name, or None if it has none."""
+
+    # Methods that the core calls during execution. They must be deterministic.
+
+    only_reads_in: Callable[[bytes, int], bool] | None
+    """Replaces `only_reads`, and also gets the state format. A newer release may know more operations, but must answer
+    like the older replicas until the format is switched."""
+    runs_on_full_disk: Callable[[bytes], bool] | None
+    """Whether a write is executed during the disk alarm (SPACE-3)."""
+    fit_to_disks: Callable[[int], None] | None
+    """Fit the limits of a new cluster to the agreed disk capacity, in bytes (SPACE-5)."""
+    skip_tick: Callable[[Context], None] | None
+    """Replaces `tick` in a skipped batch. It puts aside what is due, which may have caused the crash (GUARD-4)."""
+    time_set_back: Callable[[int], None] | None
+    """Move stored deadlines after the agreed time was set back by this many microseconds (TIME-4)."""
+
+    # Methods that the runtime calls
+
+    for_settings: Callable[..., Service] | None
+    """Create the service from the cluster's settings. It is created again when a reconfiguration changes its limits."""
+    promised_disk_bytes: Callable[[], int] | None
+    """The disk space that the service's quotas allow."""
+    record_changes: Callable[[dict[Path, bytes]], None] | None
+    """From now on, put each changed leaf into this dictionary. That saves searching the tree at a checkpoint."""
+
+    # State that the service shares with the core
+
+    request_budget: Budget | None
+    disk_headroom: Headroom | None
+    read_tracker: Tracker | None
+    stored_checksums: array[int] | None
+    """One 32-bit sum of the checksums of the service's writes, for the replay check (DISK-7)."""
+    stored_tree: StoredTree | None
+
+    # Shortcuts for the native core, which ignores objects of other types
+
+    compiled: object
+    """Native Redis commands. They bypass `execute`, so a wrapper that must see every operation clears this field."""
+    execution: object
+    """The native `runtime.logged_service.Execution`, which records those commands in case the process dies."""
+
+
+class ServiceWrapper:
+    """Base class of a service that delegates to another one, and has the same hooks."""
+
+    def __init__(self, inner: Service) -> None:
+        self.inner: Final = inner
+        self.hooks: Hooks = hooks_of(inner)
+
+
+_NOT_PROXIED: Final = ("request_budget", "read_tracker")
+"""A user's proxy may have a cache, which would make these wrong. So its `__getattr__` is not asked for them."""
+
+
+def hooks_of(service: Service) -> Hooks:
+    """Return the optional parts of a service."""
+    if isinstance(service, ServiceWrapper):
+        return service.hooks
+    return Hooks(*(_attribute(service, field.name) for field in fields(Hooks)))
+
+
+def _attribute(service: Service, name: str) -> Any:
+    try:
+        return object.__getattribute__(service, name) if name in _NOT_PROXIED else getattr(service, name)
+    except AttributeError:
+        return None
+
+
+def unwrapped(service: Service) -> Service:
+    """Return the service inside all wrappers."""
+    return unwrapped(service.inner) if isinstance(service, ServiceWrapper) else service
