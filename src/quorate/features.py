@@ -77,3 +77,4 @@ RANK_RANGES_IGNORE_OFFSET: Final = 4  # as Redis does in ZRANGE key 0 9 LIMIT 1 
 NET_CHANGES: Final = 5  # a write that changes nothing is in no checksum, call log or charge
 UNIFORM_LIMITS: Final = 5  # classes with simple fields are charged and rolled back like all others
 READS_NEVER_WRITE: Final = 5  # an entry of a Map or Log that a method only reads or logs stays as it is stored
+DATED_RESTORES: Final = 5  # the audit entry of a joint restore has its time, and the end of the restored history

@@ -304,9 +304,9 @@ def test_a_repair_refuses_a_replica_that_is_too_far_behind(tmp_path: Path) -> No
         add(group, session, timestamp, 1)
     folders = write_folders(group, tmp_path)
     with (tmp_path / "backup").open("w+b") as out:
-        assert back_up_folders(folders, out, lambda step: None, str, chosen=folders[2]).folder == folders[2]
+        assert back_up_folders(folders, out, lambda step: None, str, chosen=2).folder == folders[2]
         with pytest.raises(BackupRefused, match="too few folders have all batches after its state at 0"):
-            back_up_folders(folders, out, lambda step: None, str, chosen=folders[3])
+            back_up_folders(folders, out, lambda step: None, str, chosen=3)
 
 
 @pytest.mark.parametrize(("contradicting", "base"), [(1, 2), (2, 0)])
@@ -326,7 +326,7 @@ def test_a_repair_ignores_a_saved_state_whose_last_batch_was_replaced(tmp_path, 
     record = CheckpointRecord(2, checkpoint_digest(digest, tables.digest()), digest, encode_snapshot(tables))
     (storage_of(replica) / DIVERGENCE_FILE).write_bytes(msgspec.json.encode(Saved({}, {}, record)))
     with (tmp_path / "backup").open("w+b") as out:
-        assert back_up_folders(folders, out, lambda step: None, str, chosen=folders[0]).target.sequence_number == base
+        assert back_up_folders(folders, out, lambda step: None, str, chosen=0).target.sequence_number == base
 
 
 def test_other_results_than_were_told_are_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -22,6 +22,7 @@ from quorate.errors import AuthenticationFailed, BackupRefused, ConfigurationErr
 from quorate.folders import folder as folders
 from quorate.folders.folder import ClusterFolder, load_client, load_cluster, load_replica, renew_incarnation
 from quorate.messages.access import AccessRow, Grant, decode_rows, encode_access
+from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import Outcome, Reply, Request
 from quorate.runtime.disk.durability import NOT_RESTORED, find, storage_of
 from quorate.runtime.lifetime import AlreadyRunning, hold_folder, mark_started
@@ -160,7 +161,13 @@ def test_a_cluster_that_has_run_is_replaced_on_demand_only(own: ClusterFolder, o
 
     cluster = load_cluster(own.path)
     assert_begins(cluster, restored.digest)
-    assert restored.digest == make_backup(own).target.digest, "nothing is changed in it"
+    core = start(cluster.replica(0)).core
+    (entry,), (held,) = core.tables.approvals.entries(0).rows, core.checkpoints.held.values()
+    assert (entry.action, entry.approvers) == ("restore", (client_of(own.configuration),))
+    assert entry.time > restored.summary.time
+    assert f"after sequence number {restored.summary.last} was dropped" in entry.subject
+    without_entry = checkpoint_digest(held.service_digest, replace(held.tables, approvals=b"").digest())
+    assert without_entry == make_backup(own).target.digest, "nothing else is changed in it"
     assert restored.administrator is None
     assert replace(cluster.configuration, incarnation=own.configuration.incarnation, restored=False) == (
         own.configuration

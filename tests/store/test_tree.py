@@ -247,7 +247,7 @@ def test_a_changed_leaf_counts_as_growth_once_in_an_interval(monkeypatch, change
     monkeypatch.setattr(tree, "CHANGED_BYTES_MAX", changed_bytes_max)
     store = opened(MemoryEngine())
     store.deterministic_access = is_declared
-    for begin in (store.tree.revert, store.tree.skip_checkpoint, lambda: store.tree.write_checkpoint(1)) * 2:
+    for begin in (store.tree.revert, lambda: store.tree.write_checkpoint(1)) * 2:
         begin()
         is_counted = is_declared or store.read_block(0) != bytes(200)
         before = store.tree.headroom[0]

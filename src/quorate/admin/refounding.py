@@ -13,8 +13,9 @@ from quorate.admin.ui import UI
 from quorate.auth.chain import follow
 from quorate.auth.files import replace_file
 from quorate.backup.certificate import fingerprint
-from quorate.backup.refounding import first_checkpoint, refuse_loss, refuse_other_state, restore_own
-from quorate.backup.verification import Summary, anchor_of, open_backup, vouches_for
+from quorate.backup.differences import other_results
+from quorate.backup.refounding import First, first_checkpoint, refuse_loss, refuse_other_state, restore_own
+from quorate.backup.verification import anchor_of, open_backup, vouches_for
 from quorate.client.changes import named_replicas
 from quorate.config import Beginning, ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
@@ -83,6 +84,8 @@ def begin_with_backup(new: ClusterConfiguration, origin: Origin, near: Path, ui:
             beginning = replace(beginning, sequence_number=first.state.sequence_number, digest=first.digest.hex())
     if first.summary.may_be_missing is not None:
         ui.tell(f"WARNING: {first.summary.may_be_missing}")
+    if first.different:
+        ui.tell(f"WARNING: {other_results(first.different)}")
     return founding.with_its_ids(replace(new, beginning=beginning))
 
 
@@ -122,13 +125,13 @@ def endorse(
         ):
             refuse_other_state(first, beginning, reader.name)
             if not own.accept_loss:
-                refuse_loss(first.summary, beginning, stopped, reader.name)
+                refuse_loss(first, beginning, stopped, reader.name)
             successor = founding.endorse(replica, successor)
     replace_file(file, render_configuration(successor), 0o644)
     return successor, founding.endorsers(old, successor), founding.endorsements_needed(old)
 
 
-def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) -> tuple[ReplicaFolder, Summary]:
+def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) -> tuple[ReplicaFolder, First]:
     """Restore one replica. Its `cluster.toml` is replaced last, so until then it is as it was."""
     present = read_cluster_file(file, wanted)
     new = founding.first_of(present, file)
@@ -155,4 +158,4 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
             founding.install(folder, founding.with_present_addresses(new, present))
         except OSError as error:
             raise ConfigurationError(f"{folder} cannot be written: {error.strerror or error}; do it again") from error
-    return replica, first.summary
+    return replica, first

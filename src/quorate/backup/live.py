@@ -11,12 +11,13 @@ from __future__ import annotations
 import asyncio
 import secrets
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path as FilePath
 from typing import BinaryIO, Final, NamedTuple
 
 from quorate.auth.keys import KeyPair
 from quorate.backup.certificate import Epochs, Voucher, public_part
+from quorate.backup.differences import Difference
 from quorate.backup.file import BackupWriter, describe
 from quorate.backup.gathering import Gathering
 from quorate.backup.large_nodes import complete
@@ -76,6 +77,10 @@ class Result(NamedTuple):
     """What an operator should know of the folders that were read."""
     folder: FilePath | None = None
     """The folder whose checkpoint was taken."""
+    makers: Sequence[KeyPair] = ()
+    """The keys of the folders that have signed."""
+    different: Sequence[Difference] = ()
+    """The batches for which its state has other results than clients were told."""
 
 
 class LiveBackup:

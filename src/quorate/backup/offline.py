@@ -16,6 +16,7 @@ from quorate.auth.keyfile import PassphraseSource
 from quorate.backup import classes
 from quorate.backup.certificate import Epochs, Voucher, public_part
 from quorate.backup.copies import has_key, load_copy
+from quorate.backup.differences import Checksum, Difference, calls_in, checksums_in, disputed_batches, is_settled
 from quorate.backup.file import BackupWriter, describe
 from quorate.backup.gathering import digest_of, nodes_of
 from quorate.backup.latest_members import Absent, latest_members, read_log, whole_log
@@ -28,7 +29,7 @@ from quorate.backup.witnesses import Log, witnesses_needed
 from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
-from quorate.core.replay import Replay, ring_bytes
+from quorate.core.replay import Replay, decode_ring, ring_bytes
 from quorate.core.tables import TablesSnapshot, decode_snapshot
 from quorate.core.vouchers import Target
 from quorate.errors import BackupRefused, ConfigurationError, StorageDamaged
@@ -105,11 +106,11 @@ def back_up_folders(
     file: BinaryIO,
     tell: Tell,
     passphrase_of: PassphraseSource,
-    chosen: FilePath | None = None,
+    chosen: int | None = None,
 ) -> Result:
     """Write what stopped replicas kept to *file*; their folders stay as they are. A folder that is empty or damaged is
-    passed over with a remark. The backup begins with the newest state of the *chosen* folder, if there is one, whether
-    the others agree with it or not.
+    passed over with a remark. The backup begins with the newest state of the *chosen* replica, if there is one,
+    whether the others agree with it or not. If the replicas have diverged, one is chosen anyway.
 
     Raises ConfigurationError when a replica runs, none has run or the folders do not belong together, and BackupRefused
     when none of them has a whole state."""
@@ -123,42 +124,80 @@ def back_up_folders(
         kept = _read_all(replicas, remarks)
         kept.sort(key=lambda one: -highest_known(one.log.records))  # in a tie the first decides
         kept = kept and _with_usual_settings(kept, remarks)
-        for one, number in _stable_states(kept) if chosen is None else _own_states(kept, chosen, absent, remarks):
+        diverged_at = _first_divergence(kept) if kept and chosen is None else None
+        for one, number in _candidates(kept, absent, chosen, diverged_at is not None, remarks):
             try:
                 with ExitStack() as store:
                     result = _write(one, _base_of(one, number, store), kept, absent, file, tell)
             except _UnusableState as error:
                 remarks.append(f"{one.replica.path}: {error}")
             else:
-                return result._replace(remarks=(*remarks, *result.remarks, *_deadly_batches(kept)))
+                if diverged_at is not None and diverged_at <= number:
+                    taken = f"the backup has the state of replica {one.replica.replica_id}; --from chooses another"
+                    remarks.append(f"the replicas have diverged by batch {diverged_at}: {taken}")
+                remarks += *result.remarks, *_deadly_batches(kept)
+                return result._replace(remarks=tuple(remarks), different=list(_outvoted(one, number, kept)))
     raise BackupRefused(f"{'; '.join(remarks)}; take another replica's folder")
 
 
-def _stable_states(kept: Sequence[_Kept]) -> Iterator[tuple[_Kept, int]]:
+def _candidates(
+    kept: Sequence[_Kept], absent: Sequence[Absent], chosen: int | None, has_diverged: bool, remarks: list[str]
+) -> Iterator[tuple[_Kept, int]]:
+    """The states with which the backup may begin, the best first."""
+    if chosen is not None:
+        if not (owners := [one for one in kept if one.replica.replica_id == chosen]):
+            remarks.append(f"no folder of replica {chosen} could be read")
+        yield from _own_states(owners, kept, absent, remarks)
+        return
+    if has_diverged:  # executing the batches again would give yet another state
+        yield from _own_states(kept, kept, absent, [])
     for one in sorted(kept, key=lambda one: -one.log.stable):
         if one.has_its_votes or one.log.stable:
             yield one, one.log.stable
 
 
+def _first_divergence(kept: Sequence[_Kept]) -> int | None:
+    """The first batch above all stable checkpoints on which the replicas confirm no result or state."""
+    checksums = list(checksums_in(one.notes for one in kept))
+    for one in kept:
+        # The notes of a `TableService` cover only its results.
+        saved = read_saved(one.replica)
+        checksums += (Checksum(int(at), "writes", value) for at, value in (saved.checksums if saved else {}).items())
+        for number, record in _checkpoints_of(one).items():
+            checksums.append(Checksum(number, ("state", decode_snapshot(record.tables).seed), record.service_digest))
+    disputed = disputed_batches(checksums, quorums_of(kept[0].replica.configuration.replica_count).faults)
+    return next((number for number in disputed if all(number > one.log.stable for one in kept)), None)
+
+
 def _own_states(
-    kept: Sequence[_Kept], chosen: FilePath, absent: Sequence[Absent], remarks: list[str]
+    owners: Sequence[_Kept], kept: Sequence[_Kept], absent: Sequence[Absent], remarks: list[str]
 ) -> Iterator[tuple[_Kept, int]]:
-    """The checkpoints of one replica with which nothing that was acknowledged is lost, the newest first."""
-    for one in (one for one in kept if one.replica.path == chosen):
-        needed = witnesses_needed(one.replica.configuration.replica_count)
-        for number in sorted({one.log.stable, *_checkpoints_of(one)}, reverse=True):
-            if len(_tail_of(number, kept, absent).witnesses) < needed:
-                remarks.append(f"{chosen}: too few folders have all batches after its state at {number}")
-                return
-            if number == one.log.stable or not _is_overtaken(_checkpoints_of(one)[number], kept):
-                yield one, number
+    """The states of *owners* with which nothing acknowledged is lost, the newest first. The order of the folders does
+    not matter, so that the members of a founded cluster all choose the same."""
+    states = [(one, number) for one in owners for number in {one.log.stable, *_checkpoints_of(one)}]
+    for one, number in sorted(states, key=lambda state: (-state[1], state[0].replica.replica_id)):
+        if len(_tail_of(number, kept, absent).witnesses) < witnesses_needed(one.replica.configuration.replica_count):
+            remarks.append(f"{one.replica.path}: too few folders have all batches after its state at {number}")
+            return
+        if number == one.log.stable or not _is_overtaken(_checkpoints_of(one)[number], kept):
+            yield one, number
+
+
+def _outvoted(owner: _Kept, last: int, kept: Sequence[_Kept]) -> Iterator[Difference]:
+    """The batches in a replica's own state for which the others confirm different results."""
+    configuration, own = owner.replica.configuration, decode_ring(owner.notes)
+    rings, faults = [decode_ring(one.notes) for one in kept], quorums_of(configuration.replica_count).faults
+    batches = batches_above(owner.log.stable, owner.log.records)
+    for number, batch in zip(range(owner.log.stable + 1, last + 1), batches, strict=False):
+        votes = Counter(ring[number] for ring in rings if number in ring)
+        if any(note != own.get(number, note) and is_settled(votes[note], votes.total(), faults) for note in votes):
+            yield Difference(number, False, calls_in(batch.requests, configuration.service))
 
 
 def _is_overtaken(record: CheckpointRecord, kept: Sequence[_Kept]) -> bool:
     """Whether a state ends in a tentative batch, in whose place f + 1 replicas have executed another one."""
     configuration, seed = kept[0].replica.configuration, decode_snapshot(record.tables).seed
-    rings = (one.notes for one in kept if len(one.notes) == ring_bytes(configuration.settings.window))
-    notes = filter(None, (Replay(memoryview(ring)).noted(record.sequence_number) for ring in rings))
+    notes = filter(None, (decode_ring(one.notes).get(record.sequence_number) for one in kept))
     return sum(not seed.startswith(noted) for noted, _ in notes) >= quorums_of(configuration.replica_count).weak
 
 
@@ -337,7 +376,7 @@ def _write(
     except BackupRefused as error:
         raise _UnusableState(str(error)) from None
     writer.end()
-    return Result(base.target, signers, [], writer.written, tuple(remarks), owner.replica.path)
+    return Result(base.target, signers, [], writer.written, tuple(remarks), owner.replica.path, makers)
 
 
 def _first_version(kept: _Kept) -> str | None:

@@ -7,25 +7,27 @@ Each member computes that state from the backup by itself, and compares.
 from __future__ import annotations
 
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from quorate.backup import classes, stored
+from quorate import features
+from quorate.backup import classes
+from quorate.backup.differences import Difference, other_results
 from quorate.backup.file import BackupReader, canonical_tables
 from quorate.backup.offline import last_batch_of
 from quorate.backup.replay import State
-from quorate.backup.restore import Choices, Restorer, read_back, write_storage
+from quorate.backup.restore import Choices, Restorer, read_back, restored_until, write_storage
 from quorate.backup.verification import Anchor, Summary
 from quorate.config import Beginning, ClusterConfiguration
 from quorate.core import approvals, members
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.folders.folder import ReplicaFolder
-from quorate.messages.access import ACCESS_BYTES_MAX, CLIENTS_MAX, STATE_FORMAT, AccessRow, decode_rows, encode_access
+from quorate.messages.access import ACCESS_BYTES_MAX, CLIENTS_MAX, AccessRow, decode_rows, encode_access
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord, StableRecord
 from quorate.runtime.disk.durability import storage_of
@@ -37,6 +39,7 @@ class First(NamedTuple):
     summary: Summary
     state: State
     digest: bytes
+    different: Sequence[Difference]
     sources: tuple[bytes, ...] = ()
 
 
@@ -50,18 +53,19 @@ def first_checkpoint(
     if (anchor.configuration.cluster_id, anchor.configuration.service) != (new.cluster_id, new.service):
         raise BackupRefused(f"{reader.name} is of another cluster or service than the file that is to begin with it")
     choices = Choices(beginning.is_certified_only, beginning.skipped, beginning.adopts, beginning.time)
-    with stored.filling(anchor.configuration, near) as filling:
-        summary, state = Restorer(reader, anchor, tell, lambda _: "", choices).state(filling)
+    restorer = Restorer(reader, anchor, tell, lambda _: "", choices)
+    with restorer.filling(near) as filling:
+        summary, state = restorer.state(filling)
         interval = new.settings.checkpoint_interval
         number = max(1, -(-state.sequence_number // interval)) * interval
-        state = state._replace(sequence_number=number, tables=_tables_for(new, state.tables, number))
-        yield First(
-            summary, state, checkpoint_digest(state.service_digest, state.tables.digest()), reader.supplement.sources
-        )
+        state = state._replace(sequence_number=number, tables=_tables_for(new, state, number, beginning.time))
+        digest = checkpoint_digest(state.service_digest, state.tables.digest())
+        yield First(summary, state, digest, restorer.different, reader.supplement.sources)
 
 
-def _tables_for(new: ClusterConfiguration, tables: TablesSnapshot, number: int) -> TablesSnapshot:
+def _tables_for(new: ClusterConfiguration, state: State, number: int, time: int) -> TablesSnapshot:
     """The administrators are those of the new configuration. The others are revoked: a lost key may have been found."""
+    tables = state.tables
     rows = {row.grant.public_key: row for row in decode_rows(tables.access)}
     wanted = {grant.public_key: grant for grant in new.grants()}
     for key, row in rows.items():
@@ -77,33 +81,44 @@ def _tables_for(new: ClusterConfiguration, tables: TablesSnapshot, number: int) 
     if len(rows) > CLIENTS_MAX or len(access) > ACCESS_BYTES_MAX:
         raise ConfigurationError("the backup's access table is full: name only administrators that it has")
     names = f"administrators {', '.join(grant.name for grant in wanted.values())}"
+    is_dated = new.state_format >= features.DATED_RESTORES
+    time, subject = (time, f"{names}; {restored_until(state)}") if is_dated else (tables.time, names)
+    table = approvals.for_new_incarnation(tables.approvals, new.approvals)
     return replace(
         tables,
         rows={key: row for key, row in tables.rows.items() if key not in rows or not rows[key].revoked_at},
         access=access,
         recoveries=b"",
         disks=b"",
-        state_format=STATE_FORMAT,
+        state_format=max(tables.state_format, new.state_format),
         members=members.for_new_incarnation(tables.members),
-        approvals=approvals.for_new_incarnation(tables.approvals, new.approvals, number, tables.time, names),
+        approvals=approvals.with_restore(table, number, time, (), subject),
     )
 
 
 def refuse_other_state(first: First, beginning: Beginning, name: str) -> None:
     """Raise BackupRefused unless the backup gives the checkpoint that the file names."""
     if (first.state.sequence_number, first.digest.hex()) != (beginning.sequence_number, beginning.digest):
+        why = (
+            f"{other_results(first.different)}. Code that is not deterministic gives each member another state: begin "
+            "again with `quorate backup --from`; if the replicas were killed, all use one backup made with --execute"
+            if first.different
+            else "were both made from the same folders, and is the service's code the same?"
+        )
         raise BackupRefused(
             f"{name} gives another state than the one that the file names. It ends at sequence number "
-            f"{first.summary.last:,}: were both made from the same folders, and is the service's code the same?"
+            f"{first.summary.last:,}: {why}"
         )
 
 
-def refuse_loss(summary: Summary, beginning: Beginning, replica: ReplicaFolder, name: str) -> None:
+def refuse_loss(first: First, beginning: Beginning, replica: ReplicaFolder, name: str) -> None:
     """Raise ConfigurationError unless a stopped replica knows that all its batches are restored as they were executed.
     Any quorum includes an endorser, so one of them notices each acknowledged operation that would be lost."""
-    anew = "Begin again with a backup of the stopped replicas' folders"
-    if beginning.skipped or beginning.adopts:
-        why = "the file has --skip or --adopt: results that clients were told would be lost. Ask its assembler why"
+    summary, anew = first.summary, "Begin again with a backup of the stopped replicas' folders"
+    if beginning.skipped:
+        why = "the file has --skip: results that clients were told would be lost. Ask its assembler why"
+    elif first.different:
+        why = f"the file has --adopt, and {other_results(first.different)}. Ask its assembler why"
     elif summary.configuration.domain() != replica.configuration.domain():
         why = f"{name} is from before a restore: what was written since would be lost. {anew}"
     elif (last := last_batch_of(replica)) is None:

@@ -9,21 +9,29 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from itertools import count
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import BinaryIO, Final, NamedTuple
+
+from msgspec.structs import replace
 
 from quorate.auth.keyfile import PassphraseSource
+from quorate.backup.file import BackupReader, BackupWriter, describe
+from quorate.backup.gathering import nodes_of
 from quorate.backup.latest_members import whole_log
+from quorate.backup.live import Result
 from quorate.backup.offline import back_up_folders
 from quorate.backup.place import put_in_place
+from quorate.backup.replay import load_state
 from quorate.backup.restore import UNFINISHED_FILE, Choices, Restored, Restorer, sync_all
 from quorate.backup.tail import batches_above
-from quorate.backup.verification import anchor_of, open_backup
+from quorate.backup.verification import Anchor, anchor_of, open_backup
 from quorate.backup.witnesses import Log
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, ring_bytes
+from quorate.core.vouchers import Target
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder, ReplicaFolder, load_configuration, load_replica
 from quorate.host import system
+from quorate.messages.digests import checkpoint_digest
 from quorate.runtime.disk.attempts import read_notes
 from quorate.runtime.disk.durability import storage_of
 from quorate.runtime.disk.results_file import RESULTS_FILE
@@ -31,9 +39,11 @@ from quorate.runtime.disk.skipped import read_skipped
 from quorate.runtime.divergence.recorder import Saved, read_saved
 from quorate.runtime.divergence.reports import checksums_of, report_operations
 from quorate.runtime.lifetime import has_started
+from quorate.services.loading import load_service
 from quorate.services.registry import has_classes
 
 BACKUP_FILE: Final = "repair.backup"
+_REPAIR: Final = Choices(adopts=True, checks_upgrade=True)
 
 
 class Repaired(NamedTuple):
@@ -76,11 +86,37 @@ def repair_cluster(cluster: ClusterFolder, replica_id: int, passphrase_of: Passp
     _refuse_endless_batch(cluster)
     with _keeping_folders(cluster) as old:
         with put_in_place(old / BACKUP_FILE, False) as file:
-            made = back_up_folders(cluster.replicas(), file, lambda _: None, passphrase_of, cluster.replica(replica_id))
+            made = back_up_folders(cluster.replicas(), file, lambda _: None, passphrase_of, replica_id)
         with open_backup(old / BACKUP_FILE) as reader:
-            anchor, choices = anchor_of(reader, cluster.path, None), Choices(adopts=True, checks_upgrade=True)
-            restorer = Restorer(reader, anchor, lambda _: None, passphrase_of, choices)
-            return Repaired(restorer.into_cluster(cluster.path, may_replace=True), old, made.remarks)
+            restorer = Restorer(reader, anchor_of(reader, cluster.path, None), lambda _: None, passphrase_of, _REPAIR)
+            restored = restorer.into_cluster(cluster.path, may_replace=True)
+        return Repaired(restored._replace(different=[*made.different, *restored.different]), old, made.remarks)
+
+
+def execute_batches(made: Result, file: BinaryIO, path: Path) -> Result:
+    """Replace the backup in *file* by one of the state after its batches.
+
+    Members who keep their own keys each compute the first state from the backup. If its batches are not deterministic,
+    they agree only if those were executed once for all."""
+    file.seek(0)
+    reader = BackupReader(file, str(path))
+    configuration, tail = reader.configuration, reader.supplement.tail
+    if tail is None or not tail.batches:
+        return made
+    restorer = Restorer(reader, Anchor(configuration, "its own keys"), lambda _: None, str, _REPAIR)
+    supplement = replace(reader.supplement, tail=replace(tail, batches=()))
+    with restorer.filling(path.parent) as filling:
+        _, state = restorer.state(filling)
+        target = Target(state.sequence_number, checkpoint_digest(state.service_digest, state.tables.digest()))
+        description = describe(configuration, target, state.service_digest, ())
+        service = load_state(load_service(configuration.service, configuration.settings), state)
+        file.seek(0)
+        file.truncate()
+        writer = BackupWriter(file, description, state.tables, supplement, made.makers)
+        for node in nodes_of(service, state.sequence_number, state.service_digest):
+            writer.add(node.kind, node.data)
+        writer.end()
+    return made._replace(target=target, different=[*made.different, *restorer.different])
 
 
 def _refuse_repetition(cluster: ClusterFolder) -> None:

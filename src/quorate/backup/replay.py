@@ -1,33 +1,39 @@
-"""The state that a restored cluster begins with: the backup's checkpoint, with its batches executed on it.
+"""Executes decided batches outside a replica: for a restore, a repair, and the simulator's judge.
 
-They are executed by the replicas' own rules, under the configuration of the cluster that answered them. The restored
-cluster gets the result as a checkpoint, so it may have any other settings.
+It drives a real core through the replicas' own steps, including checkpoints and reconfigurations. A restored cluster
+gets the result as a checkpoint, so it may have any other settings.
 """
 
 from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Collection
+from functools import partial
 from typing import NamedTuple
 
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.keys import SEED_BYTES, KeyPair
 from quorate.backup.classes import has_versions
+from quorate.backup.differences import Difference, calls_in, is_settled
 from quorate.backup.gathering import digest_of, nodes_of
 from quorate.backup.supplement import Tail
-from quorate.config import ClusterConfiguration
+from quorate.config import ClusterConfiguration, Settings
+from quorate.core import checkpoints, execution, reconfiguration
 from quorate.core.access import AccessTable
 from quorate.core.context import Core
-from quorate.core.execution import run_batch
 from quorate.core.guard import NoAttempts, OwnTrouble
-from quorate.core.log import open_batch
+from quorate.core.log import OpenBatch, open_batch
 from quorate.core.ports import Context, Service
 from quorate.core.replay import Replay, ring_bytes
+from quorate.core.state import Execution, Frozen
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
-from quorate.errors import ConfigurationError, NotReady
+from quorate.errors import BackupRefused, ConfigurationError, NotReady
+from quorate.messages.members import Transition, decode_members
 from quorate.messages.tree import NodeKind, Path
+from quorate.runtime.moving import keeps_service, tell_settings
 from quorate.runtime.service_exits import WithoutExits
 from quorate.services.emptying import emptied
+from quorate.services.loading import load_service
 from quorate.services.store import tree_of
 from quorate.store.tree import Tree
 
@@ -41,6 +47,16 @@ class State(NamedTuple):
     leaves: dict[Path, bytes]
     tree: Tree | None = None
     """The store that has the leaves instead, if the service has one."""
+
+
+def load_state(service: Service, state: State) -> Service:
+    """Move a state into a new service, and return that."""
+    if state.tree is None:
+        emptied(service).install(state.sequence_number, state.leaves)
+        state.leaves.clear()  # the service needs the memory now
+    elif (tree := tree_of(service)) is not None and tree is not state.tree:
+        tree.open(state.tree.nodes.engine, state.sequence_number, state.service_digest)
+    return service
 
 
 class _Skipping(NoAttempts):
@@ -59,12 +75,16 @@ def first_tables(configuration: ClusterConfiguration) -> TablesSnapshot:
     return ReplicatedTables(access, sessions, None, configuration.state_format, None, needed).snapshot()
 
 
-class Difference(NamedTuple):
-    """A batch whose results are not the ones that replicas noted."""
-
-    sequence_number: int
-    is_disputed: bool
-    """Whether others noted just these results."""
+def configuration_after(sequence_number: int, latest: ClusterConfiguration) -> ClusterConfiguration:
+    """The configuration that ordered the next batch. A lagging replica's `cluster.toml` may be ahead of its state."""
+    if sequence_number >= latest.border:
+        return latest
+    if (configuration := latest.first()) is None:
+        raise BackupRefused(f"the settings at sequence number {sequence_number} are unknown: back up a newer folder")
+    for transition in (decode_members(one, Transition) for one in latest.chain):
+        if transition.border <= sequence_number:
+            configuration = configuration.after(transition)
+    return configuration
 
 
 class _Notes(Replay):
@@ -79,19 +99,36 @@ class _Notes(Replay):
 
 
 class Executor:
-    """Takes a state into a service, so that it can be changed."""
+    """Loads a state into a new *service*, and executes later batches on it.
 
-    def __init__(self, configuration: ClusterConfiguration, service: Service, state: State) -> None:
+    *new_service* creates its replacement if a reconfiguration changes its limits. By default it is loaded by name."""
+
+    def __init__(
+        self,
+        configuration: ClusterConfiguration,
+        service: Service,
+        state: State,
+        new_service: Callable[[Settings], Service] | None = None,
+    ) -> None:
+        self._new_service = new_service or partial(load_service, configuration.service)
+        self.service = load_state(service, state)
+        self._has_store = state.tree is not None
+        self._start_core(configuration, state)
+
+    def _start_core(self, configuration: ClusterConfiguration, state: State) -> None:
         silent = ReplicaAuthenticator(0, KeyPair(bytes(SEED_BYTES)), configuration)  # nothing is sent
-        self._core = Core(0, configuration, WithoutExits(service), silent, tracing=False)
-        self._core.replay = Replay(stored=self._core.hooks.stored_checksums)
-        self._service_name = configuration.service
-        self._number = state.sequence_number
-        self._tree = state.tree
-        if state.tree is None:
-            emptied(service).install(self._number, state.leaves)
-        state.leaves.clear()  # the service needs the memory now
-        self._core.tables.restore(state.tables)  # last, so that installing does not count as growth
+        core = self._core = Core(0, configuration, WithoutExits(self.service), silent, tracing=False)
+        core.replay = Replay(stored=core.hooks.stored_checksums)
+        core.tables.restore(state.tables)  # after loading, which must not count as growth
+        core.last_executed = core.log.low_watermark = state.sequence_number
+        checkpoints.keep(core, state.sequence_number, Frozen(state.tables, core.tables.digest()), state.service_digest)
+        reconfiguration.notice(core)
+
+    @property
+    def checkpoint(self) -> tuple[int, bytes]:
+        """The sequence number and digest of the newest checkpoint."""
+        number = self._core.log.low_watermark
+        return number, self._core.checkpoints.held[number].digest
 
     @property
     def time(self) -> int:
@@ -101,49 +138,81 @@ class Executor:
     @property
     def administrator(self) -> Context:
         """The context of an operation by whoever restores."""
-        tables = self._core.tables
-        return Context(b"", tables.time, tables.seed, self._number, (), tables.state_format, is_administrator=True)
+        tables, number = self._core.tables, self._core.last_executed
+        return Context(b"", tables.time, tables.seed, number, (), tables.state_format, is_administrator=True)
 
     def execute(self, tail: Tail, skipped: Collection[int], tell: Callable[[int], None]) -> list[Difference]:
         """Execute the batches, but for the numbers *skipped*. *tell* is given each number before its turn.
 
-        Returns those whose results may not be the ones that clients were told. Up to f replicas may have noted others
-        if f + 1 noted these: one of them is correct."""
-        notes = [_Notes(ring, self._core.settings.window, self._core.replay.stored) for ring in tail.notes if ring]
+        Returns those whose results may not be the ones that clients were told."""
+        numbered = list(enumerate(tail.batches, self._core.last_executed + 1))
+        attempts = _Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
+        notes = self._notes_of(tail)
         different: list[Difference] = []
-        numbered = list(enumerate(tail.batches, self._number + 1))
-        self._core.guard.attempts = _Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
         for number, one in numbered:
             tell(number)
-            try:
-                executions = run_batch(self._core, number, open_batch(one.batch))
-            except OwnTrouble as error:
-                # The replicas had what is missing here, so they may have answered this batch.
-                is_missing = isinstance(error.__cause__, NotReady)
-                remedy = self._remedy_for_missing() if is_missing else f"mend that, or --skip {number}"
-                raise ConfigurationError(
-                    f"batch {number} of the backup cannot be executed here: {error}; {remedy}"
-                ) from error
-            seed = self._core.tables.seed
+            if (transition := reconfiguration.due_transition(self._core)) is not None:
+                self._reconfigure(transition)
+                notes = self._notes_of(tail)
+            core, batch = self._core, open_batch(one.batch)
+            core.guard.attempts = attempts
+            executions, seed = self._run(number, batch), core.tables.seed
             agrees = [noted.note(number, seed, executions) is None for noted in notes if noted.has_note(number, seed)]
-            if not all(agrees) and not agrees.count(False) <= self._core.quorums.faults < agrees.count(True):
-                different.append(Difference(number, any(agrees)))
-            if number % self._core.settings.checkpoint_interval == 0 and (tree := tree_of(self._core.service)):
-                tree.skip_checkpoint()
-            self._core.outbox.clear()
-            self._number = number
+            if not is_settled(sum(agrees), len(agrees), core.quorums.faults):
+                different.append(Difference(number, any(agrees), calls_in(batch.requests, core.configuration.service)))
+            execution.finish(core, number, batch, executions)
+            self._complete_checkpoint()
+            core.outbox.clear()
         return different
 
+    def _notes_of(self, tail: Tail) -> list[_Notes]:
+        return [_Notes(ring, self._core.settings.window, self._core.replay.stored) for ring in tail.notes if ring]
+
+    def _run(self, number: int, batch: OpenBatch) -> list[Execution]:
+        try:
+            return execution.run_batch(self._core, number, batch)
+        except OwnTrouble as error:
+            # The replicas had what is missing here, so they may have answered this batch.
+            is_missing = isinstance(error.__cause__, NotReady)
+            remedy = self._remedy_for_missing() if is_missing else f"mend that, or --skip {number}"
+            raise ConfigurationError(
+                f"batch {number} of the backup cannot be executed here: {error}; {remedy}"
+            ) from error
+
+    def _complete_checkpoint(self) -> None:
+        """If the last batch has ended in a checkpoint, hash it, and release the one before."""
+        core = self._core
+        while core.checkpoints.hashing is not None:
+            if core.guard.checkpoint is not None:
+                raise ConfigurationError(core.guard.checkpoint.reason)
+            checkpoints.hash_some(core)
+        if (newest := max(core.checkpoints.held)) > core.log.low_watermark:
+            checkpoints.stabilise(core, newest, ())
+
+    def _reconfigure(self, transition: Transition) -> None:
+        """MEMBER-8: each configuration has its own core, which begins with the checkpoint at the border."""
+        before, held = self._core.configuration, self._core.checkpoints.held[transition.border]
+        after, state = before.after(transition), State(transition.border, held.tables, held.service_digest, {})
+        if keeps_service(self.service, before, after):
+            tell_settings(self.service, after.settings)
+        else:
+            self.service = load_state(self._new_service(after.settings), self._with_contents(state, transition.border))
+        self._start_core(after, state)
+
     def _remedy_for_missing(self) -> str:
-        service = self._service_name
+        service = self._core.configuration.service
         what = f"the folder `versions`, as {service}.versions," if has_versions(service) else "what is missing"
         return f"bring {what} from a replica's machine"
 
     def state(self) -> State:
         """The state as it is now."""
-        service, frozen = self._core.service, self._number + 1  # the service may hold this very number already
-        digest = digest_of(service, frozen)
-        if self._tree is not None:
-            return State(self._number, self._core.tables.snapshot(), digest, {}, self._tree)
-        leaves = {node.path: node.data for node in nodes_of(service, frozen, digest) if node.kind is NodeKind.LEAF}
-        return State(self._number, self._core.tables.snapshot(), digest, leaves)
+        core, frozen = self._core, self._core.last_executed + 1  # the service may hold the last number already
+        state = State(core.last_executed, core.tables.snapshot(), digest_of(core.service, frozen), {})
+        return self._with_contents(state, frozen)
+
+    def _with_contents(self, state: State, frozen: int) -> State:
+        """Add the service's part, which it holds as the checkpoint *frozen*."""
+        if self._has_store:
+            return state._replace(tree=tree_of(self.service))
+        nodes = nodes_of(self._core.service, frozen, state.service_digest)
+        return state._replace(leaves={node.path: node.data for node in nodes if node.kind is NodeKind.LEAF})

@@ -13,7 +13,7 @@ import shlex
 import shutil
 import time
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import AbstractContextManager, ExitStack, suppress
 from pathlib import Path as FilePath
 from typing import Final, NamedTuple
 
@@ -25,11 +25,13 @@ from quorate.auth.chain import follow
 from quorate.auth.files import is_free, new_folder, replace_file
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup import classes, stored, trust
+from quorate.backup.differences import Difference, checksums_in, disputed_batches, other_results
 from quorate.backup.file import BackupReader, canonical_tables
-from quorate.backup.replay import Difference, Executor, State
+from quorate.backup.replay import Executor, State, configuration_after
 from quorate.backup.verification import Anchor, Summary, verify
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration, Settings
 from quorate.core import approvals, members
+from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError
@@ -63,7 +65,6 @@ from quorate.storage.votes import FileJournal
 
 UNFINISHED_FILE: Final = "restore.unfinished"
 """Stands in a cluster's folder while its members change over to a restored state."""
-_NAMED_MAX: Final = 10
 
 
 class Wanted(NamedTuple):
@@ -109,7 +110,7 @@ class Restored(NamedTuple):
     """The file of the replicated classes, if it was made from the backup."""
     skipped: tuple[int, ...] = ()
     """The batches that were left out at the operator's wish."""
-    different: tuple[int, ...] = ()
+    different: Sequence[Difference] = ()
     """The batches that have other results than replicas had."""
 
 
@@ -130,7 +131,10 @@ class Restorer:
         self._passphrase_of = passphrase_of
         self._choices = choices or Choices()
         self._module: FilePath | None = None
-        self._different: tuple[int, ...] = ()
+        self._time = self._choices.time or time.time_ns() // 1000
+        self._configuration = configuration_after(reader.description.sequence_number, reader.configuration)
+        self.different: Sequence[Difference] = ()
+        """The batches that had other results in `state` than at the replicas."""
         self.on_batch: Callable[[int], None] = lambda number: None
         """Is told the number of each batch before it is executed."""
 
@@ -141,7 +145,7 @@ class Restorer:
         _refuse_memory(wanted.settings, directory)
         old = None if wanted.authority is None else trust.open_old_authority(wanted.authority, self._passphrase_of)
         near = directory.absolute().parent  # the folder itself has to stay empty
-        with stored.filling(self._anchor.configuration, near) as filling:
+        with self.filling(near) as filling:
             return self._fill_new_folder(directory, wanted, old, *self.state(filling))
 
     def _fill_new_folder(
@@ -177,7 +181,7 @@ class Restorer:
                 stack.enter_context(hold_folder(folder))
             _refuse_unfit(cluster, self._reader.configuration.service, may_replace)
             _refuse_former_members(cluster, self._reader.configuration.chain)
-            summary, state = self.state(stack.enter_context(stored.filling(self._anchor.configuration, directory)))
+            summary, state = self.state(stack.enter_context(self.filling(directory)))
             configuration = cluster.configuration.anew(secrets.token_hex(16), restored=True)
             try:
                 restored = self._begin(cluster, configuration, summary, state)
@@ -197,6 +201,10 @@ class Restorer:
         own = "" if folder is None else trust.authorities_in(folder, self._anchor.configuration)
         return self._reader.supplement.authorities + own
 
+    def filling(self, near: FilePath) -> AbstractContextManager[stored.Filling | None]:
+        """The temporary store for `state`, on the disk of *near*; None if the service has its state in memory."""
+        return stored.filling(self._configuration, near)
+
     def state(self, filling: stored.Filling | None = None) -> tuple[Summary, State]:
         """Verify the backup, and make the state that the cluster is to begin with: in *filling*, or in memory."""
         leaves: dict[Path, bytes] = {}
@@ -208,7 +216,9 @@ class Restorer:
         if filling is not None:
             filling.end(state.service_digest)
             state = state._replace(tree=filling.tree)
-        configuration, supplement = summary.configuration, self._reader.supplement
+        configuration, supplement = self._configuration, self._reader.supplement
+        if not summary.is_certified and supplement.tail is not None and not self._choices.adopts:
+            _refuse_disputed_state(summary, supplement.tail.notes)
         self._module = classes.unpack(configuration.service, supplement.sources, summary.version)
         service = load_service(configuration.service, configuration.settings) if filling is None else filling.service
         if summary.last == summary.sequence_number and not isinstance(service, ObjectsService):
@@ -217,16 +227,30 @@ class Restorer:
         if isinstance(service, ObjectsService):
             classes.begin_with(service, supplement.sources, summary.version, self._choices.adopts)
         if summary.tail is not None and supplement.tail is not None:
-            differences = executor.execute(supplement.tail, self._choices.skipped, self.on_batch)
-            _refuse_other_results(differences, self._choices)
-            self._different = tuple(one.sequence_number for one in differences)
-        if isinstance(service, ObjectsService):
+            self.different = executor.execute(supplement.tail, self._choices.skipped, self.on_batch)
+            _refuse_other_results(self.different, self._choices)
+        if isinstance(service := executor.service, ObjectsService):
             if self._choices.checks_upgrade and self._module is None:
                 classes.upgrade(service, configuration.service, executor.administrator)
             classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
-            service.raise_token_floor(max(self._choices.time or time.time_ns() // 1000, executor.time))
+            service.raise_token_floor(max(self._time, executor.time))
         return summary, executor.state()
+
+    def _first_tables(
+        self, state: State, configuration: ClusterConfiguration, client: bytes, number: int
+    ) -> tuple[TablesSnapshot, str | None]:
+        """The tables of the first checkpoint, and the name under which *client* was added, if it was unknown."""
+        # Clients take the features of the file's format for granted, so the state must not be older.
+        tables = replace(state.tables, state_format=max(state.tables.state_format, configuration.state_format))
+        tables, administrator = _let_in(tables, client)
+        if tables.state_format >= features.APPROVALS:
+            # A new administrator needs no approval: it has the keys of all replicas.
+            table = approvals.for_new_incarnation(tables.approvals, 1) if administrator else tables.approvals
+            subject = f"administrator {administrator}; " * bool(administrator) + restored_until(state)
+            log = approvals.with_restore(table, number, self._time, (client,), subject)
+            tables = replace(tables, approvals=log)
+        return tables, administrator
 
     def _begin(
         self, cluster: ClusterFolder, configuration: ClusterConfiguration, summary: Summary, state: State
@@ -235,7 +259,7 @@ class Restorer:
         interval = configuration.settings.checkpoint_interval
         number = max(1, -(-state.sequence_number // interval)) * interval
         client, _ = load_client(cluster.client(), self._passphrase_of)
-        tables, administrator = _let_in(state.tables, client.public_key, number)
+        tables, administrator = self._first_tables(state, configuration, client.public_key, number)
         clients, left_out = _list_clients(tables)
         if set(clients) != set(configuration.clients):
             configuration = replace(configuration, clients=clients)
@@ -262,15 +286,21 @@ class Restorer:
             read_back(replica, number, digest)
         begun = cluster._replace(configuration=configuration)
         skipped = tuple(sorted(set(self._choices.skipped)))
-        return Restored(begun, summary, digest, administrator, left_out, False, self._module, skipped, self._different)
+        return Restored(begun, summary, digest, administrator, left_out, False, self._module, skipped, self.different)
 
 
-def other_results(numbers: Sequence[int]) -> str:
-    """For people: these batches have changed."""
-    named = ", ".join(map(str, numbers[:_NAMED_MAX]))
-    more = f" and {len(numbers) - _NAMED_MAX:,} more" if len(numbers) > _NAMED_MAX else ""
-    which = f"batch {named} of the backup has" if len(numbers) == 1 else f"batches {named}{more} of the backup have"
-    return f"{which} other results than replicas had"
+def restored_until(state: State) -> str:
+    """For the audit log: where the restored history ends."""
+    return f"anything after sequence number {state.sequence_number} was dropped"
+
+
+def _refuse_disputed_state(summary: Summary, notes: Sequence[bytes]) -> None:
+    disputed = disputed_batches(checksums_in(notes), quorums_of(summary.configuration.replica_count).faults)
+    if disputed and disputed[0] <= summary.sequence_number:
+        raise ConfigurationError(
+            f"the folders disagree on the results of batch {disputed[0]}, and the backup has the state of one of them: "
+            "if a replica was faulty, make the backup from more folders; if the code was, correct it and give --adopt"
+        )
 
 
 def _refuse_other_results(differences: Sequence[Difference], choices: Choices) -> None:
@@ -284,8 +314,10 @@ def _refuse_other_results(differences: Sequence[Difference], choices: Choices) -
         )
     follows_a_skip = any(number <= first.sequence_number for number in choices.skipped)
     how = "without --skip" if follows_a_skip else "with the code of the service that the replicas ran"
-    changed = other_results([one.sequence_number for one in differences])
-    raise ConfigurationError(f"{changed}: restore it {how}, or give --adopt to accept the new results")
+    raise ConfigurationError(
+        f"{other_results(differences)}: restore it {how}, or give --adopt to accept the new results. If the code is "
+        "not deterministic, make the backup with --from, which takes the state that a replica has saved"
+    )
 
 
 def _chosen_part(summary: Summary, choices: Choices, name: str) -> Summary:
@@ -340,10 +372,9 @@ def _authenticator(replica: ReplicaFolder) -> ReplicaAuthenticator:
     return ReplicaAuthenticator(replica.replica_id, replica.key_pair, replica.configuration)
 
 
-def _let_in(tables: TablesSnapshot, client: bytes, number: int) -> tuple[TablesSnapshot, str | None]:
+def _let_in(tables: TablesSnapshot, client: bytes) -> tuple[TablesSnapshot, str | None]:
     """The tables in which the client of the restored folder is an administrator, and its new name; no name when it may
-    use the cluster anyway. In the new incarnation nobody has recovered yet. A new administrator needs no approval:
-    it has the keys of all replicas."""
+    use the cluster anyway. In the new incarnation nobody has recovered yet."""
     tables = replace(tables, recoveries=b"", disks=b"", members=members.for_new_incarnation(tables.members))
     rows = {row.grant.public_key: row for row in decode_rows(tables.access)}
     present = rows.get(client)
@@ -363,9 +394,6 @@ def _let_in(tables: TablesSnapshot, client: bytes, number: int) -> tuple[TablesS
             "the backup's access table is full, so the folder's client cannot be let in: restore into the folder "
             "of the cluster itself, whose client is in it"
         )
-    if tables.state_format >= features.APPROVALS:
-        log = approvals.for_new_incarnation(tables.approvals, 1, number, tables.time, f"administrator {name}")
-        tables = replace(tables, approvals=log)
     return replace(tables, access=encoded), name
 
 

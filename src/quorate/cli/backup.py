@@ -25,7 +25,8 @@ from quorate.backup.live import PAUSE_SECONDS, LiveBackup, Result, Tell
 from quorate.backup.live import Progress as Step
 from quorate.backup.offline import back_up_folders, is_replicas_folder
 from quorate.backup.place import put_in_place
-from quorate.backup.restore import Choices, Restored, Restorer, Wanted, other_results
+from quorate.backup.repair import execute_batches
+from quorate.backup.restore import Choices, Restored, Restorer, Wanted
 from quorate.backup.rotation import rotating
 from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in, is_believed
@@ -39,6 +40,7 @@ from quorate.cli.common.directory import (
     holds_cluster,
 )
 from quorate.cli.common.options import Seconds
+from quorate.cli.common.other_results import differences_as_json, exit_if_different
 from quorate.cli.common.output import iso_time, print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.cli.common.reading_bar import reading_bar
@@ -82,6 +84,18 @@ _fingerprint = click.option(
     help="FILE is a folder: add a backup of the running cluster, verify it, and then remove all but the last N.",
 )
 @click.option(
+    "--from",
+    "source",
+    type=click.IntRange(min=0),
+    metavar="ID",
+    help="For a repair: take the newest state of this stopped replica, which no quorum has signed.",
+)
+@click.option(
+    "--execute",
+    is_flag=True,
+    help="For a joint repair of killed replicas: execute the remaining batches now, and back up the result.",
+)
+@click.option(
     "--timeout",
     default=60.0,
     show_default=True,
@@ -96,6 +110,8 @@ def backup(
     stable: bool,
     may_replace: bool,
     keep: int | None,
+    source: int | None,
+    execute: bool,
     timeout: float,
     as_json: bool,
 ) -> None:
@@ -116,15 +132,12 @@ def backup(
               quorate backup quorate-data/replica-* shop.backup
               quorate backup quorate-data backups --keep 7
 
-    Exit codes: 0 made; 1 it was refused, or timed out; 2 DIRECTORY or FILE is wrong.
+    Exit codes: 0 made; 1 it was refused, or timed out; 2 DIRECTORY or FILE is wrong; 7 made for a repair, but calls
+    have other results than clients were told.
     """
     directory = directories[0]
     is_offline = len(directories) > 1 or is_replicas_folder(directory)
-    if keep is not None and (is_offline or stable or may_replace):
-        raise ConfigurationError(
-            "--keep is for complete backups of a running cluster: name an administrator's folder, "
-            "without --stable or --replace"
-        )
+    _check_options(is_offline, keep is not None, stable or may_replace, source is not None or execute)
     with (
         signals_as_ctrl_c(),
         _destination(file, directory, keep) as (path, removed),
@@ -132,7 +145,8 @@ def backup(
         _steps(not as_json) as tell,
     ):
         if is_offline:
-            result = back_up_folders(directories, out, tell, ask_passphrase)
+            result = back_up_folders(directories, out, tell, ask_passphrase, source)
+            result = execute_batches(result, out, path) if execute else result
             directory = result.folder or directory
             configuration = configuration_at(directory)
         else:
@@ -141,21 +155,35 @@ def backup(
         out.seek(0)
         anchor = Anchor(configuration, f"the public keys in {directory}")
         summary = verify(BackupReader(out, str(path)), anchor, _nothing, lambda position: None)
-    remarks = [*result.remarks, *([_ONLY_STABLE] if stable and not is_offline else [])]
+    remarks = (*result.remarks, *([_ONLY_STABLE] if stable and not is_offline else []))
+    _report_backup(path, summary, anchor, result._replace(remarks=remarks), removed, as_json)
+    exit_if_different(result.different, as_json)
+
+
+def _check_options(is_offline: bool, rotates: bool, is_single: bool, repairs: bool) -> None:
+    if rotates and (is_offline or is_single):
+        raise ConfigurationError(
+            "--keep is for complete backups of a running cluster: name an administrator's folder, "
+            "without --stable or --replace"
+        )
+    if repairs and not is_offline:
+        raise ConfigurationError("--from and --execute are for a stopped cluster: name the folders of its replicas")
+
+
+def _report_backup(
+    file: Path, summary: Summary, anchor: Anchor, result: Result, removed: list[Path], as_json: bool
+) -> None:
+    liars = result.liars
     if as_json:
-        more = {"liars": result.liars, "remarks": remarks, "removed": list(map(str, removed))}
-        print_json({**_summary_as_object(path, summary), **more})
-    else:
-        _print_backup(path, summary, anchor, result.liars, [*remarks, *(f"{old} was removed" for old in removed)])
-
-
-def _print_backup(file: Path, summary: Summary, anchor: Anchor, liars: list[int], remarks: list[str]) -> None:
+        more = {"liars": liars, "remarks": result.remarks, "removed": list(map(str, removed))}
+        print_json({**_summary_as_object(file, summary), **more, **differences_as_json(result.different)})
+        return
     say(f"{file}: {_size(summary.file_bytes)}, read back and verified; {_vouchers(summary)}")
-    _print_summary(summary, anchor, not summary.lacking_versions)
+    _print_summary(summary, anchor, not summary.lacking_versions and not result.different)
     say("Note the fingerprint down: it verifies this backup if all folders of the cluster are lost.")
     if liars:
         say(f"  {_replicas(liars)} sent data that does not match the signed checkpoint: see `quorate status`")
-    for remark in remarks:
+    for remark in (*result.remarks, *(f"{old} was removed" for old in removed)):
         say(f"note: {remark}")
     _warn(summary, lacks_classes=True)
 
@@ -289,7 +317,7 @@ def restore(
               quorate restore shop.backup new-shop --keys shop/client --port-base 7200
 
     Exit codes: 0 made; 1 the backup is damaged or not vouched for; 2 a file, a folder or an option is wrong, or the
-    cluster runs.
+    cluster runs; 7 made with --adopt, but calls have other results than clients were told.
     """
     wishes = _Wishes(**new)
     if cluster is not None:
@@ -332,6 +360,7 @@ def _restore_all(
         _print_restored(file, restored, anchor, not exists)
         if choices.is_certified_only and reader.supplement.tail is not None and reader.supplement.tail.batches:
             say("WARNING: --certified left out the batches after the checkpoint, which may have been acknowledged")
+    exit_if_different(restored.different, as_json)
 
 
 def _restore_own(
@@ -340,13 +369,15 @@ def _restore_own(
     if any(others):
         raise ConfigurationError(f"{cluster} says how it is restored: leave out the other options")
     with signals_as_ctrl_c():
-        replica, summary = refounding.restore(file, folder, cluster, wanted, Terminal(as_json))
+        replica, first = refounding.restore(file, folder, cluster, wanted, Terminal(as_json))
     begun = fingerprint(replica.configuration)
     if as_json:
-        print_json({"directory": str(folder), "fingerprint": begun, "backup": _summary_as_object(file, summary)})
+        more = {"backup": _summary_as_object(file, first.summary), **differences_as_json(first.different)}
+        print_json({"directory": str(folder), "fingerprint": begun, **more})
     else:
         say(f"{folder} begins with {file}, in the cluster with the fingerprint {begun}")
         say(f"  start it: quorate replica {folder}")
+    exit_if_different(first.different, as_json)
 
 
 class _Wishes(NamedTuple):
@@ -460,8 +491,6 @@ def _print_restored(file: Path, restored: Restored, anchor: Anchor, is_new: bool
     _warn(restored.summary, lacks_classes=False)
     for number in restored.skipped:
         say(f"WARNING: --skip left out batch {number}: if it was acknowledged, what it did is missing")
-    if restored.different:
-        say(f"WARNING: {other_results(restored.different)}")
 
 
 def _replicas(ids: list[int]) -> str:
@@ -538,6 +567,6 @@ def _restored_as_object(file: Path, restored: Restored) -> dict[str, object]:
         "left_out": restored.left_out,
         "has_new_authority": restored.has_new_authority,
         "skipped": restored.skipped,
-        "other_results": restored.different,
+        **differences_as_json(restored.different),
         "backup": _summary_as_object(file, restored.summary),
     }

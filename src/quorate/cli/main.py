@@ -192,8 +192,8 @@ def cli() -> None:
 
     Exit codes: 0 all is well; 1 the cluster is unhealthy, or what was asked of it failed; 2 the command line, a file or
     a folder is wrong; 3 a replica stopped because of a defect; 4 it has left the cluster; 5 a change is proposed, and
-    awaits approvals; 6 an operation was executed, and has no receipt. `doctor` and `attack` have their own meanings for
-    3 and 4: see their help.
+    awaits approvals; 6 an operation was executed, and has no receipt; 7 data were restored, but some results differ
+    from the acknowledged ones. `doctor` and `attack` have their own meanings for 3 and 4: see their help.
     """
 
 

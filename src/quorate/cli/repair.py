@@ -14,9 +14,10 @@ import click
 from quorate.admin.newcomers import retiring_former
 from quorate.backup.classes import present_version
 from quorate.backup.repair import Repaired, left_by_replicas, repair_cluster
-from quorate.backup.restore import other_results, refuse_unfinished
+from quorate.backup.restore import refuse_unfinished
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import Seconds
+from quorate.cli.common.other_results import differences_as_json, exit_if_different
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.signals import signals_as_ctrl_c
@@ -59,7 +60,8 @@ def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -
               quorate repair quorate-data --from 0
 
     Exit codes: 0 repaired, or no call differs; 1 calls differ, or the chosen state is damaged or too old; 2 DIRECTORY
-    or an option is wrong, the new code is refused, or the cluster runs.
+    or an option is wrong, the new code is refused, or the cluster runs; 7 repaired, but calls have other results than
+    clients were told.
     """
     load_client(directory, ask_passphrase)
     refuse_unfinished(directory)
@@ -80,6 +82,8 @@ def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -
         folder = "DIR" if is_client else shlex.quote(str(directory))
         remark = "    # DIR has the folders of all replicas" * is_client
         say(f"  {own_name()} repair {folder} --from {found[0].groups[0][0] if found else 0}{remark}")
+    if repaired is not None:
+        exit_if_different(repaired.restored.different, as_json)
     sys.exit(DIVERGED if found and repaired is None else 0)
 
 
@@ -128,7 +132,7 @@ def _as_json(repaired: Repaired) -> dict[str, object]:
     return {
         "sequence_number": restored.summary.sequence_number,
         "last_sequence_number": restored.summary.last,
-        "other_results": restored.different,
+        **differences_as_json(restored.different),
         "class_version": present_version(restored.cluster.configuration.service),
         "old_folders": str(repaired.old_folders),
         "remarks": repaired.remarks,
@@ -141,8 +145,6 @@ def _print_repaired(repaired: Repaired, source: int | None) -> None:
     say(f"repaired: all replicas have the state of replica {source} at sequence number {summary.sequence_number}")
     if summary.last > summary.sequence_number:
         say(f"it had saved no later state, so the batches up to {summary.last} were executed again")
-    if repaired.restored.different:
-        say(f"WARNING: {other_results(repaired.restored.different)}")
     if (version := present_version(service)) is not None:
         remark = ", as before: unless it is corrected, the replicas will diverge again" * (version == summary.version)
         say(f"version {version} of {service} is in force{remark}")

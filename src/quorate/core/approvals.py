@@ -141,11 +141,18 @@ class Approvals:
         self.permitted_version = None if rows.policy.needed == 1 else rows.policy.version
 
 
-def for_new_incarnation(encoded: bytes, needed: int, sequence_number: int, time: int, subject: str) -> bytes:
-    """The table of a cluster that was restored with other administrators. The log says so."""
+def for_new_incarnation(encoded: bytes, needed: int) -> bytes:
+    """The table of a cluster that was restored with other administrators: a new policy, and no open proposals."""
     table = Approvals()
     table.restore(encoded)
-    table.prune(time, lambda key: False)
+    table.prune(0, lambda key: False)
     table.policy = Policy(needed, table.policy.lifetime)
-    table.record(sequence_number, time, (), "restore", subject)
+    return table.encode()
+
+
+def with_restore(encoded: bytes, sequence_number: int, time: int, authors: tuple[bytes, ...], subject: str) -> bytes:
+    """The table with an entry for a restore in its audit log."""
+    table = Approvals()
+    table.restore(encoded)
+    table.record(sequence_number, time, authors, "restore", subject)
     return table.encode()

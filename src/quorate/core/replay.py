@@ -48,6 +48,13 @@ def ring_bytes(window: int) -> int:
     return 2 * window * _SEALED.size
 
 
+def decode_ring(ring: bytes | memoryview) -> dict[int, tuple[bytes, int]]:
+    """The intact notes in a ring of any size: by sequence number the start of the seed, and the checksum."""
+    sealed = _SEALED.iter_unpack(ring[: len(ring) - len(ring) % _SEALED.size])
+    notes = (_NOTE.unpack(note) for note, seal in sealed if crc32(note) == seal)
+    return {number: (seed, checksum) for number, seed, checksum in notes}
+
+
 def _checksum(results: Iterable[bytes], checksum: int) -> int:
     for result in results:
         checksum = crc32(result, checksum)
@@ -71,9 +78,7 @@ class Replay:
         self._raise_if_failed: Final = raise_if_failed
         self.ring: Final = ring
         self._explain: Final = explain
-        sealed = () if ring is None else _SEALED.iter_unpack(ring[: len(ring) - len(ring) % _SEALED.size])
-        notes = (_NOTE.unpack(note) for note, seal in sealed if crc32(note) == seal)
-        self._earlier: dict[int, tuple[bytes, int]] = {number: (seed, checksum) for number, seed, checksum in notes}
+        self._earlier = decode_ring(ring or b"")
         """The notes of earlier processes that no replay has confirmed yet. Those of this process are not compared: it
         executes a batch twice only with the same code, or after it has fetched a state in place of a damaged one."""
         self.until: Final = max(self._earlier, default=0)

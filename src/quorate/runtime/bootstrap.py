@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from quorate.config import ClusterConfiguration, Settings
+from quorate.contract.hooks import unwrapped
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay
 from quorate.core.sessions import connections_max
@@ -34,7 +35,7 @@ from quorate.runtime.leaving import leave
 from quorate.runtime.lifetime import has_started, hold_folder, mark_started
 from quorate.runtime.logged_service import SlowCalls
 from quorate.runtime.memory import drop_state, settle_memory
-from quorate.runtime.moving import keep_trying, keeps_service, probe_unconnected, tell_settings, unwrapped
+from quorate.runtime.moving import keep_trying, keeps_service, probe_unconnected, tell_settings
 from quorate.runtime.ports import SystemClock
 from quorate.runtime.schedule import Schedule, may_be_spared
 from quorate.runtime.stopping import Stopping

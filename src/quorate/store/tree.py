@@ -140,11 +140,6 @@ class Tree:
         """The same for a change between two digests. A leaf that equals the checkpoint's again takes no room."""
         self.count_growth(path, 0 if self._changed.originals.setdefault(path, before) == after else length)
 
-    def skip_checkpoint(self) -> None:
-        """Count further growth as if a checkpoint had been taken."""
-        self._changed.charged.clear()
-        self._changed.originals.clear()
-
     def revert(self) -> None:
         """Go back to the newest checkpoint."""
         for path, digest in self._changed.digests.items():

@@ -1,0 +1,74 @@
+"""Compares the results of a restore with the checksums that the replicas noted before they answered (DISK-7)."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from quorate.core.replay import decode_ring
+from quorate.messages.protocol import Request
+from quorate.runtime.divergence.reports import TICK, title_of
+from quorate.services.registry import has_classes
+from quorate.wording import printable
+
+_CALLS_MAX: Final = 5
+_BATCHES_MAX: Final = 10
+"""Maximum numbers of calls and batches in a message."""
+
+
+class Difference(NamedTuple):
+    """A batch whose results or writes are not the ones that replicas noted."""
+
+    sequence_number: int
+    is_disputed: bool
+    """Whether other replicas noted just these results."""
+    calls: tuple[str, ...]
+    """Its distinct calls. A checksum covers a whole batch, so it cannot tell which of them differ."""
+
+
+class Checksum(NamedTuple):
+    """What one replica recorded about a batch. Only values with equal numbers and scopes can be compared."""
+
+    sequence_number: int
+    scope: object
+    value: object
+
+
+def is_settled(agreeing: int, total: int, faults: int) -> bool:
+    """Whether replicas confirm a result: all agree, or at most f deviate from f + 1, of which one is correct."""
+    return agreeing == total or total - agreeing <= faults < agreeing
+
+
+def checksums_in(rings: Iterable[bytes]) -> Iterator[Checksum]:
+    """The notes of several replicas. The seed tells apart tentative batches with the same number."""
+    return (Checksum(number, *note) for ring in rings for number, note in decode_ring(ring).items())
+
+
+def disputed_batches(checksums: Iterable[Checksum], faults: int) -> list[int]:
+    """The sequence numbers at which replicas differ and confirm no result, in order."""
+    votes: defaultdict[tuple[int, object], Counter[object]] = defaultdict(Counter)
+    for number, scope, value in checksums:
+        votes[number, scope][value] += 1
+    return sorted({key[0] for key, one in votes.items() if not is_settled(max(one.values()), one.total(), faults)})
+
+
+def calls_in(requests: Iterable[Request], service: str) -> tuple[str, ...]:
+    """Name the distinct calls of a batch."""
+    classes = has_classes(service)
+    operations = (operation for request in requests if request.session for operation in request.operations)
+    return tuple(dict.fromkeys(title_of(operation, classes) for operation in operations)) or (TICK,)
+
+
+def other_results(differences: Sequence[Difference]) -> str:
+    """Name the batches that differ, and the calls of the first one: later ones may only have used its values."""
+    first, numbers = differences[0], _listed([str(one.sequence_number) for one in differences], _BATCHES_MAX)
+    calls = printable(_listed(first.calls, _CALLS_MAX))
+    calls = calls if len(first.calls) == 1 else f"at least one of {calls}"
+    if len(differences) == 1:
+        return f"batch {numbers} of the backup has other results than replicas had, for {calls}"
+    return f"batches {numbers} of the backup have other results than replicas had, first for {calls}"
+
+
+def _listed(items: Sequence[str], limit: int) -> str:
+    return ", ".join(items[:limit]) + (f" and {len(items) - limit:,} more" if len(items) > limit else "")

@@ -1,0 +1,28 @@
+"""How `backup`, `restore` and `repair` report results that differ from the acknowledged ones."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from typing import Final
+
+from quorate.backup.differences import Difference, other_results
+from quorate.cli.common.output import say
+
+OTHER_RESULTS: Final = 7
+
+
+def differences_as_json(differences: Sequence[Difference]) -> dict[str, object]:
+    """The fields for `--json`."""
+    return {
+        "other_results": [one.sequence_number for one in differences],
+        "other_results_calls": {str(one.sequence_number): one.calls for one in differences},
+    }
+
+
+def exit_if_different(differences: Sequence[Difference], as_json: bool) -> None:
+    """End a command that has done its work, but must not report plain success."""
+    if differences:
+        if not as_json:
+            say(f"WARNING: {other_results(differences)}")
+        sys.exit(OTHER_RESULTS)
