@@ -22,7 +22,7 @@ from quorate.config import Settings
 from quorate.folders.folder import ClusterFolder, create_cluster
 from support.deadlines import scaled
 
-pytest_plugins = ["support.tiers"]
+pytest_plugins = ["support.tiers", "support.forking"]
 pytest.register_assert_rewrite("support.clusters", "support.core", "support.members")
 
 settings.register_profile("quorate", deadline=None)

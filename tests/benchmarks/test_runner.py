@@ -241,6 +241,7 @@ def test_a_peer_that_is_not_installed_ends_in_exit_code_1(tmp_path, monkeypatch)
 
 
 @pytest.mark.processes
+@pytest.mark.real_starts
 def test_a_real_measurement_of_the_unreplicated_engine(tmp_path):
     answer = CliRunner().invoke(
         main,
@@ -266,6 +267,7 @@ def test_a_real_measurement_of_the_unreplicated_engine(tmp_path):
 
 
 @pytest.mark.processes
+@pytest.mark.real_starts
 def test_over_links_with_a_delay_no_answer_comes_sooner(tmp_path):
     answer = CliRunner().invoke(
         main,

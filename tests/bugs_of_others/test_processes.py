@@ -15,7 +15,7 @@ from quorate.local.addresses import free_ports
 from support.clusters import RunningCluster, eventually
 from support.samples import long_except
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.real_starts]
 
 VALUE = b"v" * 100_000
 ROUNDS, KEYS = 12, 50

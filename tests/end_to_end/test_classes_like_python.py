@@ -12,7 +12,7 @@ import pytest
 
 import quorate
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.real_starts]
 
 AUCTION = (Path(__file__).parents[2] / "examples" / "auction.py").read_text()
 HEAD = """

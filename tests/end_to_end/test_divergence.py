@@ -13,7 +13,7 @@ from quorate.cli.main import cli
 from support.clusters import eventually, run_quorate
 from support.deadlines import scaled
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.real_starts]
 
 CLASSES = """import quorate, re
 from email.utils import make_msgid

@@ -15,7 +15,7 @@ from quorate.folders.folder import create_cluster, load_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.samples import long_except
 
-pytestmark = [pytest.mark.processes, pytest.mark.default_settings]
+pytestmark = [pytest.mark.processes, pytest.mark.default_settings, pytest.mark.real_starts]
 
 
 @pytest.mark.parametrize("number", long_except([signal.SIGINT, signal.SIGTERM], [signal.SIGINT]))

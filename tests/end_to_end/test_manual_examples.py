@@ -23,7 +23,7 @@ from support.deadlines import scaled
 from support.files.rig import need_fuse
 from support.needs import need_program
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.real_starts]
 
 ROOT = Path(__file__).parents[2]
 BLOCK = re.compile(r"(?:`(\w+\.py)`\S*:\n\n)?```(python|console)\n(.*?)```", re.DOTALL)

@@ -807,6 +807,7 @@ def test_the_folder_of_a_replica_that_missed_its_removal_spoils_no_later_backup(
     assert start_cluster(directory=directory).wait_until_up().redis().get("later") == b"yes"
 
 
+@pytest.mark.real_starts
 def test_after_a_change_up_outlasts_a_replica_that_exits_during_the_start(start_cluster):
     """As one does that completes its move to a wrong address only then."""
     cluster = start_cluster().wait_until_up()

@@ -14,7 +14,7 @@ from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.needs import needs_native
 
-pytestmark = [pytest.mark.processes, needs_native]
+pytestmark = [pytest.mark.processes, needs_native, pytest.mark.real_starts]
 
 SERVICE = """
 import gc

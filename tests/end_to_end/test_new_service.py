@@ -15,7 +15,7 @@ import quorate
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.clusters import RunningCluster, run_quorate
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.real_starts]
 
 PAGE = Path(__file__).parents[2] / "CONTRIBUTING.md"
 TABLE = "BUILT_IN: Final = {\n"

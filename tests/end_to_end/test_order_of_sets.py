@@ -13,7 +13,7 @@ from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.real_starts]
 
 SOURCE = """
 import datetime, enum, json, pydantic, quorate

@@ -17,7 +17,11 @@ from support.clusters import eventually, is_alive
 from support.members import done, names
 from support.samples import long_except
 
-pytestmark = [pytest.mark.processes, pytest.mark.cluster_settings(checkpoint_interval=16, early_proposals=True)]
+pytestmark = [
+    pytest.mark.processes,
+    pytest.mark.cluster_settings(checkpoint_interval=16, early_proposals=True),
+    pytest.mark.real_starts,
+]
 
 CHANGES = {
     "two to one": (2, "remove", ["replica-0"]),

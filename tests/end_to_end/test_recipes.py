@@ -18,7 +18,7 @@ from support.clusters import eventually
 from support.deadlines import scaled
 from support.members import done
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.real_starts]
 
 DEPLOY = Path(__file__).parents[2] / "deploy"
 

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-pytestmark = [pytest.mark.processes, pytest.mark.default_settings]
+pytestmark = [pytest.mark.processes, pytest.mark.default_settings, pytest.mark.real_starts]
 ROOT = Path(__file__).parents[2]
 COORDINATION = ROOT / "docs" / "guide" / "coordination.md"
 

@@ -23,7 +23,7 @@ from quorate.local.addresses import free_ports, hold
 from quorate.objects.code.archive import version_of
 from quorate.redis.tools import redis_operation
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.real_starts]
 
 PAGES = Path(__file__).parents[2] / "docs" / "operations"
 SETTINGS = Settings(durability="sync", transport="tls", checkpoint_interval=16, recovery_pause_ms=0)

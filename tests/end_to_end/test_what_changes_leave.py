@@ -11,7 +11,7 @@ from quorate.batteries import Dict
 from support.clusters import eventually
 from support.members import done
 
-pytestmark = [pytest.mark.processes, pytest.mark.cluster_settings(checkpoint_interval=16)]
+pytestmark = [pytest.mark.processes, pytest.mark.cluster_settings(checkpoint_interval=16), pytest.mark.real_starts]
 
 VALUE, KEYS = b"x" * 100_000, 400
 STATE_BYTES = KEYS * len(VALUE)

@@ -10,7 +10,7 @@ import pytest
 from support.clusters import eventually, is_alive, run_quorate
 from support.without_linux import hide_linux_from_children
 
-pytestmark = [pytest.mark.processes, pytest.mark.default_settings]
+pytestmark = [pytest.mark.processes, pytest.mark.default_settings, pytest.mark.real_starts]
 
 BANK = """
 import quorate

@@ -22,7 +22,7 @@ from support.files.rig import SECONDS, Rig, need_fuse, unmount
 from support.members import done
 from support.needs import need_program, need_root
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.real_starts]
 
 ROOT = Path(__file__).parents[3]
 QUORATE = [sys.executable, "-m", "quorate"]

@@ -129,6 +129,7 @@ def test_a_scheduler_needs_dask_and_the_error_names_the_extra(tmp_path: Path, mo
 
 
 @pytest.mark.processes
+@pytest.mark.real_starts
 def test_without_dask_there_are_processes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(crew_module, "has_dask", lambda: False)
     chunk = Chunk(Selection("calm", (4,)), Seeds(0, 1), 1.0)
@@ -152,6 +153,7 @@ def of_session(session: int) -> list[str]:
 
 
 @pytest.mark.processes
+@pytest.mark.real_starts
 @pytest.mark.long
 def test_ctrl_c_keeps_what_was_run_and_leaves_nothing_behind(tmp_path: Path) -> None:
     """A real local cluster. Ctrl-C goes to all processes of the terminal, as it does in one."""
