@@ -7,6 +7,7 @@ import signal
 from asyncio.subprocess import DEVNULL, Process, create_subprocess_exec
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any, Final
 
 from quorate.host.own_command import own_command
@@ -69,6 +70,7 @@ class Children:
         inside: Sequence[str] = (),
         errors: int | None = None,
         output: int = DEVNULL,
+        cwd: Path | None = None,
     ) -> Child:
         """Run `quorate` with *arguments*, and call *when_ended* if it exits before `stop`.
 
@@ -80,6 +82,7 @@ class Children:
             stdin=DEVNULL,
             stdout=output,  # errors and logs go to standard error, by default this process's own
             stderr=errors,
+            cwd=cwd,
             env=environment_of_child(),
             start_new_session=True,
         )

@@ -1,4 +1,4 @@
-"""`quorate chaos` on real processes: a short run, with partitions where the machine allows them, and Ctrl-C."""
+"""`quorate chaos` on real processes: a short run with a restore, partitions where possible, and Ctrl-C."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from quorate.cli.laboratory.chaos import Terms, _run_in
 from quorate.folders.folder import load_configuration
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.members import make_members
-from quorate.lab.chaos.plan import Change, ChangeKind, Fault, Step
+from quorate.lab.chaos.plan import Change, ChangeKind, Fault, Restore, Step
 from quorate.lab.chaos.processes import LocalMachines
 from quorate.lab.sites import SHAPES
 from support.samples import long_except
@@ -50,7 +50,7 @@ def processes_in(folder: Path) -> list[str]:
 @pytest.mark.slow
 def test_a_short_run(tmp_path: Path) -> None:
     output = tmp_path / "run"
-    arguments = chaos("--seconds", str(SECONDS), "--seed", "1", "--json", "--output", str(output))
+    arguments = chaos("--seconds", str(SECONDS), "--seed", "14", "--json", "--output", str(output))
     run = subprocess.run(arguments, capture_output=True, text=True, timeout=PATIENCE, check=False)
 
     assert run.returncode == 0, run.stdout + run.stderr
@@ -58,6 +58,7 @@ def test_a_short_run(tmp_path: Path) -> None:
     assert verdict["problems"] == []
     assert sum(verdict["faults"].values()) > 0
     assert verdict["operations"] > 0
+    assert verdict["restores"] == 1
     reason = namespaces.why_not()
     assert bool(reason) == bool(verdict["why_skipped"])
     assert reason is None or "no partitions" in run.stderr
@@ -111,18 +112,26 @@ def test_a_short_run_across_sites(links: str) -> None:
 
 @pytest.mark.processes
 @pytest.mark.slow
-def test_members_and_settings_change_while_all_replicas_are_killed(tmp_path: Path) -> None:
+def test_classes_are_restored_after_changes_of_members_settings_and_code(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.chdir(Path(__file__).parent)
+    monkeypatch.syspath_prepend(Path.cwd())
+
     class Scripted(Terms):
         def plan(self):
             return [
                 Change(1, 0, ChangeKind.REPLACE, (1,), (4,)),
                 Step(2, 2, Fault.KILL_ALL, (0, 2, 3, 4), 0.1, 0),
                 Change(3, 0, ChangeKind.SETTINGS, settings={"checkpoint_interval": 16}),
+                Change(4, 0, ChangeKind.UPGRADE, version=1),
             ]
 
-    verdict = asyncio.run(_run_in(tmp_path, Scripted(PATIENCE, 1, 4, "objects", 0, False, "no links are cut here")))
+        def restores(self):
+            return [Restore(PATIENCE, False, 0)]
 
-    assert (verdict.problems, verdict.faults) == ((), {"kill-all": 4, "replace": 1, "settings": 1})
+    verdict = asyncio.run(_run_in(tmp_path, Scripted(PATIENCE, 1, 4, "warehouse", 0, False, "no links are cut here")))
+
+    assert (verdict.problems, verdict.faults) == ((), {"kill-all": 4, "replace": 1, "settings": 1, "upgrade": 1})
+    assert verdict.restores == 1
     assert load_configuration(tmp_path / "cluster" / "replica-4").settings.checkpoint_interval == 16
 
 
@@ -135,7 +144,8 @@ def test_a_plan_is_printed_and_the_same_again() -> None:
     assert first.stdout == second.stdout
     assert first.stdout.startswith("seed 7, 7 replicas")
     assert "kill-all for" in first.stdout
-    assert all(f"{kind}: " in first.stdout for kind in ChangeKind)
+    assert all(f"{kind}: " in first.stdout for kind in set(ChangeKind) - {ChangeKind.UPGRADE})
+    assert "restore from the folders" in first.stdout
 
 
 @pytest.mark.parametrize("arguments", [("--replicas", "3"), ("--seconds", "0"), ("--seed", "-1"), ("--in-python", "5")])

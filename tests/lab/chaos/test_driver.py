@@ -15,7 +15,7 @@ from quorate.errors import RequestFailed
 from quorate.lab.attack.paths import Path as LinkPath
 from quorate.lab.chaos import driver as driver_module
 from quorate.lab.chaos.driver import KILLED_IN_RECOVERY, Driver
-from quorate.lab.chaos.plan import Change, ChangeKind, Fault, Step
+from quorate.lab.chaos.plan import Change, ChangeKind, Fault, Restore, Step
 from quorate.lab.chaos.watch import Watch
 
 
@@ -49,6 +49,12 @@ class Machines:
     async def stop(self, replica: int) -> None:
         self.running[replica] = False
         self.did.append(f"stop {replica}")
+
+    async def restore(self, sources: Sequence[int], members: Sequence[int]) -> None:
+        assert not any(self.running)
+        assert len(set(sources) & set(members)) >= 2
+        self.running = [True] * 4
+        self.did.append("restore")
 
     async def let_recover(self, replica: int, is_clean: bool) -> None:
         assert not self.running[replica]
@@ -111,12 +117,14 @@ def _hurry(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(driver_module, "_AGAIN_SECONDS", 0.01)
 
 
-def carry_out(machines: Machines, *plan: Step, lines: list[str] | None = None) -> Driver:
+def carry_out(
+    machines: Machines, *plan: Step, lines: list[str] | None = None, restores: Sequence[Restore] = ()
+) -> Driver:
     async def run() -> Driver:
         watch = Recovery()
         watch.may.set()
         driver = driver_of(machines, watch, lines)
-        await driver.carry_out(plan, 60)
+        await driver.carry_out(plan, 60, restores)
         return driver
 
     return asyncio.run(run())
@@ -292,3 +300,23 @@ def test_a_change_is_repeated_among_faults_until_it_is_made_or_its_time_is_over(
     monkeypatch.setattr(driver_module, "RECOVER_SECONDS", 0.01)
     [problem] = carry_out(Refusing(tmp_path), change).stuck
     assert problem.startswith("step 1 (settings: checkpoint_interval=16) has not ended")
+
+
+def test_restores_wait_for_the_faults_and_the_plan_continues(tmp_path: Path) -> None:
+    machines = Machines(tmp_path)
+    plan = step_of(1, Fault.KILL, 2), step_of(2, Fault.PAUSE, 1)
+    driver = carry_out(machines, *plan, restores=[Restore(0, False, 1), Restore(60, True, 2)])
+
+    stops, kills = ([f"{verb} {replica}" for replica in range(4)] for verb in ("stop", "kill"))
+    assert machines.did == [*stops, "restore", "kill 2", "start 2", *kills, "restore"]
+    assert (driver.restores, len(driver.outages), driver.done[Fault.PAUSE], driver.stuck) == (2, 2, 1, [])
+
+
+def test_a_refused_restore_ends_the_run(tmp_path: Path) -> None:
+    class Refusing(Machines):
+        async def restore(self, sources: Sequence[int], members: Sequence[int]) -> None:
+            raise RequestFailed("other results")
+
+    driver = carry_out(Refusing(tmp_path), step_of(1, Fault.KILL, 2), restores=[Restore(0, True, 1)] * 2)
+
+    assert (driver.restores, driver.done, driver.stuck) == (0, {}, ["restore 1 has failed: other results"])

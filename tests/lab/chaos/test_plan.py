@@ -10,7 +10,17 @@ from hypothesis import strategies as st
 
 from quorate.core.quorum import quorums_of
 from quorate.lab.attack.paths import SHAPES
-from quorate.lab.chaos.plan import PARTITIONS, SPARE_MACHINES, WORDS, Change, ChangeKind, Fault, Step, draw_plan
+from quorate.lab.chaos.plan import (
+    PARTITIONS,
+    SPARE_MACHINES,
+    WORDS,
+    Change,
+    ChangeKind,
+    Fault,
+    Step,
+    draw_plan,
+    draw_restores,
+)
 from quorate.lab.chaos.victims import Ledger
 
 DESTRUCTIVE = frozenset({Fault.DAMAGE_STATE, Fault.DAMAGE_VOTES, Fault.WIPE, Fault.RECOVER})
@@ -153,3 +163,11 @@ def test_during_a_change_the_lower_f_holds_and_newcomers_keep_their_disks() -> N
     ledger.release(two, 3)
     ledger.begin(shrink)
     assert not ledger.may_begin(newcomer)
+
+
+def test_a_quarter_of_an_hour_has_six_restores_or_more_after_stops_and_kills() -> None:
+    for seed in range(100):
+        restores = draw_restores(seed, 900)
+        assert len(restores) >= 6
+        assert {restore.kills for restore in restores} == {False, True}
+        assert draw_restores(seed, 1800)[: len(restores)] == restores

@@ -20,7 +20,7 @@ import msgspec
 from quorate.cli.common.native_notice import tell_if_native_is_missing
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, say
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import AsyncClient
 from quorate.config import Settings, for_new_cluster
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.errors import ConfigurationError, QuorateError
@@ -30,8 +30,9 @@ from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
 from quorate.lab.chaos.course import Course, Work
 from quorate.lab.chaos.members import CLIENTS, GATEWAYS, SETTINGS, make_members
-from quorate.lab.chaos.plan import SPARE_MACHINES, WORDS, Change, ChangeKind, Step, draw_plan
+from quorate.lab.chaos.plan import SPARE_MACHINES, WORDS, Change, ChangeKind, Restore, Step, draw_plan, draw_restores
 from quorate.lab.chaos.processes import NAMESPACE_PORT, LocalMachines
+from quorate.lab.chaos.upgrades import WorkingCopy, upgradable_module
 from quorate.lab.chaos.verdict import Verdict
 from quorate.lab.chaos.watch import Watch
 from quorate.lab.chaos.workload import callers_of_registers
@@ -72,7 +73,12 @@ class Terms(NamedTuple):
         """The faults and changes. A relay has links only for the first members."""
         kinds = [] if self.links else [ChangeKind.REPLACE, ChangeKind.RESIZE]
         kinds += [] if self.has_default_settings else [ChangeKind.SETTINGS]
+        kinds += [ChangeKind.UPGRADE] if upgradable_module(self.service) else []
         return draw_plan(self.seed, self.quorums, self.seconds, kinds if self.has_changes else ())
+
+    def restores(self) -> list[Restore]:
+        """With a relay there are none: each member has its own addresses, and a restore needs equal files."""
+        return draw_restores(self.seed, self.seconds) if self.has_changes and not self.links else []
 
 
 @click.command()
@@ -99,14 +105,15 @@ class Terms(NamedTuple):
 @click.option(
     "--default-settings",
     is_flag=True,
-    help="Use the settings of a new cluster. Otherwise checkpoints, new keys and recoveries come more often.",
+    help="Use the settings of a new cluster. Otherwise checkpoints, new keys and recoveries come more often, "
+    "and the work budget is small.",
 )
 @click.option(
     "--links",
     type=click.Choice(list(SHAPES)),
     help="Put the replicas at different sites, with round trips of 20 to 300 ms. A relay delays and cuts their links.",
 )
-@click.option("--no-changes", is_flag=True, help="Keep the members and the settings as they are.")
+@click.option("--no-changes", is_flag=True, help="Keep the members, the settings and the classes, and restore nothing.")
 @click.option("--plan", "plans", is_flag=True, help="Print the seed's fault plan, and exit.")
 @click.option("--output", type=click.Path(path_type=Path), help="A new folder for the logs, the history and the data.")
 @click.option("--json", "as_json", is_flag=True, help="Print the verdict as one JSON document, for programs.")
@@ -134,10 +141,12 @@ def chaos(
     linearizable, and all replicas come to one state without help.
 
     Among the faults, replicas are replaced, added and removed (not with --links), and settings change (not with
-    --default-settings).
+    --default-settings). Replicas start with random log levels. About every 100 seconds all are stopped or killed, and
+    the run continues on a cluster that is restored from their folders (not with --links).
 
     With the replicated classes of a module, callers make up calls from the types of the methods, and every answer has
-    to be that of the class itself.
+    to be that of the class itself. A module in the current folder is also upgraded, in a copy. Each new version adds a
+    field to the classes that contain the comment line `# chaos: add fields`.
 
     Links are cut between network namespaces; without the permission to create them, this fault is skipped, with a
     notice. When something is broken, the folder with the logs, the history and the replicas' files stays.
@@ -190,7 +199,7 @@ async def _run(terms: Terms, output: Path | None) -> Verdict:
     stays = output is not None
     try:
         folder.mkdir(parents=True, exist_ok=True)
-        verdict = await _run_in(folder, terms)
+        verdict = await _run_in(folder.absolute(), terms)
         stays = stays or bool(verdict.problems)
     finally:
         if not stays:
@@ -215,10 +224,11 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
     description = describe(terms.service)
     uses_gateways = description.gateway and description.callers
     gateways = [(LOOPBACK, port) for port in free_ports(len(GATEWAYS))] if uses_gateways else []
-    async with _cluster(folder, terms, gateways) as (machines, clients):
+    async with _cluster(folder, terms, gateways) as machines:
+        clients = machines.clients
         course = Course(machines, clients[0], _callers(terms, clients, gateways), progress.tell)
         try:
-            await course.run(plan, terms.seconds)
+            await course.run(plan, terms.seconds, terms.restores())
         finally:
             _write_lines(folder / "history.jsonl", course.deeds)
         verdict = course.judge(terms.seed, terms.seconds)
@@ -238,9 +248,7 @@ def _callers(terms: Terms, clients: Sequence[AsyncClient], gateways: Sequence[tu
 
 
 @asynccontextmanager
-async def _cluster(
-    folder: Path, terms: Terms, gateways: Sequence[tuple[str, int]]
-) -> AsyncIterator[tuple[LocalMachines, list[AsyncClient]]]:
+async def _cluster(folder: Path, terms: Terms, gateways: Sequence[tuple[str, int]]) -> AsyncIterator[LocalMachines]:
     """A running cluster with clients, which ends with the block."""
     if terms.why_no_partitions is None and terms.links is None:
         namespaces.set_up(terms.replicas + SPARE_MACHINES)
@@ -251,6 +259,8 @@ async def _cluster(
     cluster = make_members(folder / "cluster", addresses, terms.service, settings)
     logs = folder / "logs"
     logs.mkdir()
+    module = upgradable_module(terms.service) if terms.has_changes else None
+    classes = None if module is None else WorkingCopy(module, folder / "classes")
     async with AsyncExitStack() as stack:
         relay = None
         if terms.links is not None:
@@ -258,13 +268,14 @@ async def _cluster(
             relay = Relay(draw_lines(Random(terms.seed), terms.links, terms.replicas, len(folders)))
             stack.push_async_callback(relay.close)
             await relay.stand_between(cluster.configuration, folders)
-        machines = LocalMachines(cluster, gateways, logs, terms.why_no_partitions, terms.in_python, relay)
+        machines = LocalMachines(
+            cluster, gateways, logs, terms.why_no_partitions, terms.in_python, relay, classes, terms.seed
+        )
         stack.push_async_callback(machines.close)
         await machines.start_all()
-        clients = [await stack.enter_async_context(connect(cluster.path / name, wait_seconds=0)) for name in CLIENTS]
-        if not await Watch(clients[0]).all_executed_equally(_START_SECONDS):
+        if not await Watch(machines.clients[0]).all_executed_equally(_START_SECONDS):
             raise QuorateError(f"the cluster did not come up in {_START_SECONDS:.0f} seconds")
-        yield machines, clients
+        yield machines
 
 
 class _Progress:
@@ -295,6 +306,8 @@ def _print_plan(terms: Terms) -> None:
     for step in terms.plan():
         passed += step.pause
         say(f"{passed:7.1f}  {step.number}: {step}  ({WORDS[step.fault]})")
+    for restore in terms.restores():
+        say(f"after {restore.due:.1f} s by the clock: {restore}")
 
 
 def _print(verdict: Verdict) -> None:
@@ -302,6 +315,7 @@ def _print(verdict: Verdict) -> None:
     recoveries = ", ".join(f"{name} {seconds:.1f}" for name, seconds in verdict.slowest_recoveries.items())
     say(f"seed:          {verdict.seed}, {verdict.replicas} replicas, {verdict.seconds:g} seconds")
     say(f"faults:        {faults}")
+    say(f"restores:      {verdict.restores}")
     if verdict.skipped:
         skipped = ", ".join(f"{name} {count}" for name, count in verdict.skipped.items())
         say(f"skipped:       {skipped}: {verdict.why_skipped}")

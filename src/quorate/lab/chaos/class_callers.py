@@ -23,7 +23,7 @@ from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.lab.attack.callers import now
 from quorate.lab.chaos.history import Deed
-from quorate.lab.chaos.workload import PATIENCE_SECONDS, CallersAtWork, patient_among
+from quorate.lab.chaos.workload import BURST_SHARE, PATIENCE_SECONDS, CallersAtWork, patient_among
 from quorate.objects.calls import decode_calls, encode_plain
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService
@@ -31,6 +31,7 @@ from quorate.services.registry import SHORT_NAMES, describe
 
 CALLS_MAX: Final = 40
 """After so many calls of one object a caller goes on with another one."""
+_BURST_OBJECTS: Final = 10
 _THINK_SECONDS: Final = 0.1
 _SHOWN: Final = 80
 _CONTEXTS: Final = (Context(b"a" * 32, 10**15, b"a" * 32, 1), Context(b"b" * 32, 2 * 10**15, b"b" * 32, 2))
@@ -129,20 +130,29 @@ class ClassCallers(CallersAtWork):
         await self._ask(next(iter(self._clients)), "the end", self._sample(self._kinds[0], "touched"))
 
     async def _call(self, caller: str) -> None:
-        expected: Expected | None = None
+        objects: list[Expected] = []
         while not self._callers.is_over:
-            if expected is None or expected.calls >= CALLS_MAX or expected.doubtful or not expected.is_foreseeable:
-                kind = self._random.choice(self._kinds)
-                expected = Expected(kind, f"{caller.replace(' ', '-')}-{len(self._objects)}", self._service)
-                self._objects.append(expected)
-            operation, invoked = self._sample(expected.kind, expected.name), now()
-            expected.doubtful = operation
-            answer = await self._ask(caller, caller, operation)
-            if answer is not None:
-                expected.doubtful = None
-                self._callers.served[caller] = invoked
-                self._compare(expected, operation, answer, {expected.answer(operation)})
+            count = _BURST_OBJECTS if caller in self.patient and self._random.random() < BURST_SHARE else 1
+            objects = [one for one in objects if one.calls < CALLS_MAX and one.is_foreseeable and not one.doubtful]
+            objects += (self._new_object(caller) for _ in range(count - len(objects)))
+            async with asyncio.TaskGroup() as calls:
+                for expected in objects[:count]:
+                    calls.create_task(self._call_object(caller, expected))
             await asyncio.sleep(self._random.random() * 2 * _THINK_SECONDS)
+
+    def _new_object(self, caller: str) -> Expected:
+        name = f"{caller.replace(' ', '-')}-{len(self._objects)}"
+        self._objects.append(Expected(self._random.choice(self._kinds), name, self._service))
+        return self._objects[-1]
+
+    async def _call_object(self, caller: str, expected: Expected) -> None:
+        operation, invoked = self._sample(expected.kind, expected.name), now()
+        expected.doubtful = operation
+        answer = await self._ask(caller, caller, operation)
+        if answer is not None:
+            expected.doubtful = None
+            self._callers.served[caller] = invoked
+            self._compare(expected, operation, answer, {expected.answer(operation)})
 
     async def _ask(self, caller: str, name: str, operation: bytes) -> bytes | None:
         """Make a call and write down its answer. None: the outcome stays unknown."""

@@ -15,7 +15,7 @@ from quorate.lab.chaos.driver import Driver
 from quorate.lab.chaos.history import Deed
 from quorate.lab.chaos.judge import failures_of, longest_gaps
 from quorate.lab.chaos.machines import Machines
-from quorate.lab.chaos.plan import Change, Step
+from quorate.lab.chaos.plan import Change, Restore, Step
 from quorate.lab.chaos.verdict import Verdict
 from quorate.lab.chaos.watch import Report, Watch, number
 from quorate.lab.chaos.workload import PATIENCE_SECONDS
@@ -139,7 +139,7 @@ class Course:
         """Everything that callers did."""
         return self._workload.deeds
 
-    async def run(self, plan: Sequence[Step | Change], seconds: float) -> None:
+    async def run(self, plan: Sequence[Step | Change], seconds: float, restores: Sequence[Restore] = ()) -> None:
         """Hit the cluster with faults for so many seconds, and see whether all is well again afterwards."""
         workload = self._workload
         async with AsyncExitStack() as closing:
@@ -149,7 +149,7 @@ class Course:
             self._begin = now()
             if not await workload.all_served_since(self._begin, SERVED_SECONDS, workload.patient):
                 self._problems.append("callers were not served before the first fault")
-            await self._driver.carry_out(plan, seconds)
+            await self._driver.carry_out(plan, seconds, restores)
             await self._settle(workload)
 
     def reports(self) -> dict[int, Report]:
@@ -210,6 +210,7 @@ class Course:
             seconds=seconds,
             problems=(*self._workload.problems, *driver.stuck, *self._problems, *self._machines.ended_by_itself()),
             faults=dict(sorted(driver.done.items())),
+            restores=driver.restores,
             skipped=dict(sorted(driver.skipped.items())),
             why_skipped=self._machines.why_no_partitions() or "",
             operations=sum(1 for deed in deeds if deed.returned is not None),

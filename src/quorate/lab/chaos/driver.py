@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from collections import Counter, defaultdict
+from collections import Counter, defaultdict, deque
 from collections.abc import Awaitable, Callable, Sequence
 from random import Random
 from typing import Final
 
-from quorate.core.quorum import Quorums
+from quorate.core.quorum import Quorums, quorums_of
 from quorate.errors import QuorateError
 from quorate.lab.attack.callers import now
 from quorate.lab.attack.paths import lost_paths
 from quorate.lab.chaos.damage import STATE_FILES, do_damage, draw_damage, used_bytes
 from quorate.lab.chaos.machines import Machines
-from quorate.lab.chaos.plan import PARTITIONS, Change, Fault, Step
+from quorate.lab.chaos.plan import PARTITIONS, Change, Fault, Restore, Step
 from quorate.lab.chaos.victims import Ledger
 from quorate.lab.chaos.watch import Watch
 from quorate.storage.votes import VOTES_FILE
@@ -38,16 +38,18 @@ class Driver:
     def __init__(self, machines: Machines, watch: Watch, quorums: Quorums, tell: Callable[[int, str], None]) -> None:
         self.done: Counter[str] = Counter()
         """How often each fault has hit a replica, a gateway or a file."""
+        self.restores = 0
         self.skipped: Counter[str] = Counter()
         self.outages: list[tuple[int, int]] = []
         """The times in which all replicas were killed or recovered from that, in microseconds."""
         self.slowest: dict[str, float] = {}
         """The longest time from a fault's end until a replica had recovered from it, in seconds."""
         self.stuck: list[str] = []
-        """Replicas that did not recover by themselves, and changes that did not end."""
+        """Replicas that did not recover by themselves, changes that did not end, and restores that failed."""
         self._machines = machines
         self._watch = watch
         self._machine_count = quorums.replica_count
+        self._members = set(range(quorums.replica_count))
         self._tell = tell
         self._ledger = Ledger(quorums)
         self._down: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
@@ -56,12 +58,21 @@ class Driver:
         self._routing = asyncio.Lock()
         self._changed = asyncio.Event()
 
-    async def carry_out(self, plan: Sequence[Step | Change], seconds: float) -> None:
-        """Begin steps for so many seconds, and then wait until all are over. Ends early if a replica does not
-        recover."""
-        end = now() + int(seconds * 1_000_000)
+    async def carry_out(self, plan: Sequence[Step | Change], seconds: float, restores: Sequence[Restore] = ()) -> None:
+        """Begin steps for so many seconds, and then wait until all are over. Every restore is made, even if it is late.
+        Ends early if a replica does not recover."""
+        start, remaining = now(), deque(plan)
+        for restore in restores:
+            await self._take_steps(remaining, start + int(restore.due * 1_000_000))
+            if not self.stuck:
+                await self._restore(restore)
+        await self._take_steps(remaining, start + int(seconds * 1_000_000))
+
+    async def _take_steps(self, remaining: deque[Step | Change], end: int) -> None:
+        """Begin steps until the time *end*, and wait until they are over."""
         async with asyncio.TaskGroup() as steps:
-            for step in plan:
+            while remaining and not self.stuck:
+                step = remaining.popleft()
                 await asyncio.sleep(step.pause)
                 if step.fault in PARTITIONS and self._machines.why_no_partitions() is not None:
                     self.skipped[step.fault] += 1
@@ -72,6 +83,7 @@ class Driver:
                     self._changed.clear()
                     await self._changed.wait()
                 if now() >= end or self.stuck:
+                    remaining.appendleft(step)
                     return
                 self._ledger.begin(step)
                 self._tell(step.number, str(step))
@@ -82,6 +94,25 @@ class Driver:
                     steps.create_task(self._reconfigure(step))
                 else:
                     steps.create_task(self._take(step))
+
+    async def _restore(self, restore: Restore) -> None:
+        begin, random, members = now(), Random(restore.chance), sorted(self._members)
+        sources = sorted(random.sample(members, random.randint(quorums_of(len(members)).weak, len(members))))
+        self._tell(0, f"{restore}; backing up {', '.join(map(str, sources))}")
+        try:
+            async with asyncio.timeout(RECOVER_SECONDS):
+                await asyncio.gather(*map(self._machines.kill if restore.kills else self._machines.stop, members))
+                await self._machines.restore(sources, members)
+                for replica in members:
+                    await self._watch.has_recovered(replica, RECOVER_SECONDS)
+        except QuorateError as error:
+            self.stuck.append(f"restore {self.restores + 1} has failed: {error}")
+        except TimeoutError:
+            self.stuck.append(f"restore {self.restores + 1} has not ended within {RECOVER_SECONDS:.0f} s")
+        else:
+            self.restores += 1
+            self._tell(0, f"the restored cluster runs after {(now() - begin) / 1_000_000:.1f} s")
+        self.outages.append((begin, now()))
 
     async def _reconfigure(self, change: Change) -> None:
         """Make a change. Faults may interrupt it or have it refused, and then it is repeated, as an operator would."""
@@ -97,6 +128,7 @@ class Driver:
         else:
             self.done[change.fault] += 1
             self._tell(change.number, f"the change is made after {(now() - begin) / 1_000_000:.1f} s")
+            self._members ^= {*change.leaving, *change.joining}
             self._ledger.finish(change)
         self._changed.set()
 

@@ -29,6 +29,9 @@ class Machines(Protocol):
     async def reconfigure(self, change: Change) -> None:
         """Make a change, and wait until the replicas that leave have exited. Raises QuorateError."""
 
+    async def restore(self, sources: Sequence[int], members: Sequence[int]) -> None:
+        """Restore the stopped cluster from the folders of *sources*, and start it again. Raises QuorateError."""
+
     async def kill(self, replica: int) -> None:
         """SIGKILL, and wait for its end."""
 

@@ -42,11 +42,12 @@ class Fault(StrEnum):
 
 
 class ChangeKind(StrEnum):
-    """What a reconfiguration does."""
+    """What an administrator changes."""
 
     REPLACE = "replace"
     RESIZE = "resize"
     SETTINGS = "settings"
+    UPGRADE = "upgrade"
 
 
 WORDS: Final = {
@@ -66,6 +67,7 @@ WORDS: Final = {
     ChangeKind.REPLACE: "a new replica takes the place of another",
     ChangeKind.RESIZE: "the group grows, or shrinks to its first size",
     ChangeKind.SETTINGS: "a setting changes at all replicas",
+    ChangeKind.UPGRADE: "the classes change to a new version",
 }
 PARTITIONS: Final = frozenset({Fault.CUT, Fault.DEAF, Fault.UNHEARD})
 """The faults that need network namespaces. Their names are the shapes of `lab.attack.paths`."""
@@ -92,10 +94,14 @@ _FAULTS_PER_CHANGE: Final = 4
 _GROWTHS: Final = (1, 3, 3)
 SPARE_MACHINES: Final = max(_GROWTHS) + 1
 """Enough to replace a replica of the largest group."""
+_FIRST_RESTORE_SECONDS: Final = (5.0, 45.0)
+_RESTORE_INTERVAL_SECONDS: Final = (45.0, 150.0)
+SMALL_WORK_MS: Final = 1
+"""An `operation_work_ms` with which a burst of calls exceeds the budget of its request."""
 _SETTINGS: Final[dict[str, tuple[bool | int | str, ...]]] = {
     "checkpoint_interval": (16, 64, 32),
     "batch_requests_max": (4, 256),
-    "operation_work_ms": (2000, 1000),
+    "operation_work_ms": (2 * SMALL_WORK_MS, SMALL_WORK_MS, 1000, SMALL_WORK_MS),
     "tentative_execution": (False, True),
     "read_only_path": (False, True),
     "request_authentication": ("mac", "signature"),
@@ -124,7 +130,7 @@ class Step(Struct, frozen=True):
 
 
 class Change(Struct, frozen=True):
-    """A reconfiguration. The faults that follow it in the plan begin while it is in progress."""
+    """A reconfiguration or an upgrade. The faults that follow it in the plan begin while it is in progress."""
 
     number: int
     pause: float
@@ -132,6 +138,8 @@ class Change(Struct, frozen=True):
     leaving: tuple[int, ...] = ()
     joining: tuple[int, ...] = ()
     settings: dict[str, bool | int | str] = {}
+    version: int = 0
+    """For an upgrade: how many there have been, including this one."""
 
     @property
     def growth(self) -> int:
@@ -140,7 +148,22 @@ class Change(Struct, frozen=True):
 
     def __str__(self) -> str:
         parts = [*(f"{one} leaves" for one in self.leaving), *(f"{one} joins" for one in self.joining)]
+        parts += [f"version {self.version}"] if self.version else []
         return f"{self.fault}: " + ", ".join([*parts, *(f"{name}={value}" for name, value in self.settings.items())])
+
+
+class Restore(Struct, frozen=True):
+    """All replicas end under load, and the cluster is restored from a backup of their folders."""
+
+    due: float
+    """Seconds after the start. Unlike steps, restores follow the clock, so a slow machine has as many of them."""
+    kills: bool
+    """SIGKILL rather than SIGTERM."""
+    chance: int
+    """Decides which folders are backed up."""
+
+    def __str__(self) -> str:
+        return f"restore from the folders, after {'SIGKILL' if self.kills else 'SIGTERM'} for all"
 
 
 def name_of(machine: int) -> str:
@@ -164,6 +187,16 @@ def draw_plan(seed: int, quorums: Quorums, seconds: float, kinds: Sequence[Chang
             return steps
         steps.append(step)
     raise AssertionError("the pack never ends")
+
+
+def draw_restores(seed: int, seconds: float) -> list[Restore]:
+    """The restores of a run of this length."""
+    random, restores = Random(f"restores {seed}"), []
+    kills, due = _deal(random, (False, True)), random.uniform(*_FIRST_RESTORE_SECONDS)
+    while due <= seconds:
+        restores.append(Restore(round(due, 1), next(kills), random.getrandbits(32)))
+        due += random.uniform(*_RESTORE_INTERVAL_SECONDS)
+    return restores
 
 
 def _steps(random: Random, replica_count: int, kinds: Sequence[ChangeKind]) -> Iterator[Step | Change]:
@@ -191,11 +224,14 @@ class _Group:
         self._random = random
         self._first_count = replica_count
         self._spare = list(range(replica_count, replica_count + SPARE_MACHINES))
+        self._versions = count(1)
         self._values = {name: cycle(values) for name, values in _SETTINGS.items()}
 
     def change(self, number: int, kind: ChangeKind) -> Change:
         random, surplus = self._random, len(self.members) - self._first_count
         pause = round(random.uniform(*_PAUSE_SECONDS), 1)
+        if kind is ChangeKind.UPGRADE:
+            return Change(number, pause, kind, version=next(self._versions))
         if kind is ChangeKind.SETTINGS:
             name = random.choice(list(_SETTINGS))
             return Change(number, pause, kind, settings={name: next(self._values[name])})

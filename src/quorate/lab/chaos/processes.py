@@ -4,19 +4,25 @@ process."""
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import shutil
 import signal
+from asyncio.subprocess import PIPE
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Final
+from random import Random
+from typing import Final, cast
 
 from quorate.address import Address
 from quorate.admin.members import change_members, change_settings
 from quorate.admin.watching import Options
+from quorate.client.aio import AsyncClient
 from quorate.config import Member
+from quorate.errors import QuorateError
 from quorate.folders.folder import (
+    CLUSTER_FILE,
     KEY_FILE,
     LEFT,
     MEMBER_FILE,
@@ -28,8 +34,10 @@ from quorate.folders.folder import (
 from quorate.folders.member_folders import NO_KEY, create_member
 from quorate.lab.attack import namespaces
 from quorate.lab.attack.paths import Path as LinkPath
-from quorate.lab.chaos.members import GATEWAYS
+from quorate.lab.chaos.clients import ReconnectingClient
+from quorate.lab.chaos.members import CLIENTS, GATEWAYS
 from quorate.lab.chaos.plan import Change, name_of
+from quorate.lab.chaos.upgrades import WorkingCopy
 from quorate.lab.relay import Relay
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
@@ -42,6 +50,8 @@ _PATIENCE_SECONDS: Final = 600.0
 """How long a gateway waits for replicas. It may be started while all of them are down."""
 _IN_PYTHON: Final = ("env", "QUORATE_NATIVE=0")
 """Runs a command without the compiled parts, as the same process."""
+_LOG_LEVELS: Final = ("debug", "info", "info", "warning")
+"""One is drawn whenever a replica starts. No result may depend on it."""
 _CRASH: Final = "compiled-parts-crashed"
 """What a replica logs when its compiled parts have crashed. It goes on without them, so it does not end."""
 
@@ -57,9 +67,11 @@ class LocalMachines:
         why_no_partitions: str | None,
         in_python: int = 0,
         relay: Relay | None = None,
+        classes: WorkingCopy | None = None,
+        seed: int = 0,
     ) -> None:
         """The first *in_python* replicas run without the compiled parts. If there is a *relay*, it cuts the links, and
-        no namespaces are used."""
+        no namespaces are used. All processes run in the folder of *classes*."""
         self._cluster = cluster
         self._gateway_addresses = gateways
         self._logs = logs
@@ -67,6 +79,10 @@ class LocalMachines:
         self._in_python = in_python
         self._relay = relay
         self._cutter = namespaces.NamespaceCutter() if why_no_partitions is None and relay is None else None
+        self._classes = classes
+        self._cwd = None if classes is None else classes.folder
+        self._random = Random(f"log levels {seed}")
+        self._clients = [ReconnectingClient(cluster.path / name) for name in CLIENTS]
         self._children = Children()
         self._replicas: dict[int, Child] = {}
         self._gateways: dict[int, Child] = {}
@@ -78,15 +94,24 @@ class LocalMachines:
         """How many gateways there are."""
         return len(self._gateway_addresses)
 
-    async def start_all(self) -> None:
-        """Start all replicas and gateways."""
-        for replica in range(self._cluster.configuration.replica_count):
+    @property
+    def clients(self) -> Sequence[AsyncClient]:
+        """The clients for callers that use the library. They stay valid after a restore."""
+        return cast(Sequence[AsyncClient], self._clients)
+
+    async def start_all(self, members: Sequence[int] = ()) -> None:
+        """Start the replicas, by default the first ones, and the gateways, and connect the clients."""
+        for replica in members or range(self._cluster.configuration.replica_count):
             await self.start(replica)
         for gateway in range(self.gateway_count):
             await self._start_gateway(gateway)
+        for client in self._clients:
+            await client.reconnect()
 
     async def close(self) -> None:
-        """Kill all processes."""
+        """Close the clients, and kill all processes."""
+        for client in self._clients:
+            await client.disconnect()
         running = [child for child in (*self._replicas.values(), *self._gateways.values()) if child.is_running]
         for child in running:
             await self._end(child, signal.SIGKILL)
@@ -101,7 +126,7 @@ class LocalMachines:
 
     async def start(self, replica: int) -> None:
         """Start a replica that is down."""
-        arguments = ["replica", str(self._folder(replica)), "--log-level", "info"]
+        arguments = ["replica", str(self._folder(replica)), "--log-level", self._random.choice(_LOG_LEVELS)]
         inside = namespaces.inside(replica) if self._cutter is not None else ()
         without = _IN_PYTHON if replica < self._in_python else ()
         self._replicas[replica] = await self._start(name_of(replica), arguments, (*inside, *without))
@@ -118,7 +143,9 @@ class LocalMachines:
         """Make a change, and wait until the replicas that leave have exited. Raises QuorateError."""
         options, leavers = Options(self._cluster.client()), {one: self._replicas[one] for one in change.leaving}
         self._made_to_end.update(leavers.values())
-        if change.settings:
+        if change.version:
+            await self._upgrade(change.version)
+        elif change.settings:
             await change_settings(options, change.settings)
         else:
             joining = [load_member(self._folder(one) / MEMBER_FILE) for one in change.joining]
@@ -126,6 +153,40 @@ class LocalMachines:
         for replica, child in leavers.items():
             if await child.process.wait() != LEFT or (self._folder(replica) / KEY_FILE).exists():
                 self._ended.append(f"{child.name} has not left cleanly ({child.how_it_ended()}), pid {child.pid}")
+
+    async def _upgrade(self, version: int) -> None:
+        assert self._classes is not None
+        self._classes.write_version(version)
+        await self._run("upgrade", self._cluster.path, self._cluster.configuration.service)
+
+    async def restore(self, sources: Sequence[int], members: Sequence[int]) -> None:
+        """Restore the stopped cluster from the folders of *sources*, and start it again. Raises QuorateError.
+
+        A replica that has just recovered cannot vouch for everything. If the backup says so, all folders are used."""
+        for gateway in self._gateways.values():
+            await self._end(gateway, signal.SIGKILL)
+        file = self._cluster.path.with_suffix(".backup")
+        for replicas in (sources, members):
+            summary = json.loads(await self._run("backup", *map(self._folder, replicas), file, "--replace", "--json"))
+            if summary["may_be_missing"] is None:
+                break
+        await self._run("restore", file, self._cluster.path, "--replace")
+        for name in (*CLIENTS[1:], *GATEWAYS):
+            shutil.copy(self._cluster.client() / CLUSTER_FILE, self._cluster.path / name)
+        await self.start_all(members)
+
+    async def _run(self, command: str, *arguments: str | Path) -> bytes:
+        """Run a command to its end, and return its output. Raises QuorateError if it fails."""
+        words = [command, *map(str, arguments)]
+        child = await self._children.start(command, words, lambda _: None, errors=PIPE, output=PIPE, cwd=self._cwd)
+        output, errors = await child.process.communicate()
+        with self._log(command) as log:
+            os.write(log, output + errors)
+        if child.process.returncode != 0:
+            raise QuorateError(
+                f"`quorate {command}`, {child.how_it_ended()}: {errors.decode(errors='replace').strip()}"
+            )
+        return output
 
     async def _start_gateway(self, gateway: int) -> None:
         host, port = self._gateway_addresses[gateway]
@@ -136,7 +197,7 @@ class LocalMachines:
 
     async def _start(self, name: str, arguments: Sequence[str], inside: Sequence[str]) -> Child:
         with self._log(name) as log:
-            return await self._children.start(name, arguments, self._note_end, inside, log)
+            return await self._children.start(name, arguments, self._note_end, inside, log, cwd=self._cwd)
 
     @contextmanager
     def _log(self, name: str) -> Iterator[int]:

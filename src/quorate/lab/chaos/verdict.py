@@ -16,6 +16,8 @@ class Verdict(Struct, frozen=True, kw_only=True):
     """Everything that was broken. It should be empty."""
     faults: dict[str, int] = {}
     """How often each fault has hit a replica, a gateway or a file."""
+    restores: int = 0
+    """How often the cluster was restored from its folders."""
     skipped: dict[str, int] = {}
     """Faults that are not possible on this machine."""
     why_skipped: str = ""

@@ -22,6 +22,9 @@ REGISTERS: Final = 5
 DEEDS_PER_AGE: Final = 250
 """After about so many operations callers go on with new keys, since short histories are judged quickly. The old keys
 have to keep their values until the end."""
+BURST_SHARE: Final = 0.2
+"""How often a caller submits many operations at once. They share a request, which the work budget may then cut."""
+_BURST_OPERATIONS: Final = (4, 48)
 _THINK_SECONDS: Final = 0.1
 _READERS: Final = 16
 _SHARES: Final = (
@@ -42,7 +45,7 @@ def callers_of_registers(clients: Sequence[AsyncClient], dialect: Dialect, seed:
         for one, seconds in enumerate(PATIENCE_SECONDS)
         for index, client in enumerate(clients)
     }
-    return Workload(callers, seed, _REGISTER_SHARES)
+    return Workload(callers, seed, _REGISTER_SHARES, patient_among(callers))
 
 
 def patient_among(callers: Iterable[str]) -> list[str]:
@@ -108,12 +111,20 @@ class CallersAtWork:
 
 
 class Workload(CallersAtWork):
-    """Callers by their names, each with one operation at a time."""
+    """Callers by their names. Each has one operation at a time, but those in *bursting* sometimes have many."""
 
-    def __init__(self, callers: Mapping[str, Caller], seed: int, shares: Sequence[tuple[str, float]] = _SHARES) -> None:
+    def __init__(
+        self,
+        callers: Mapping[str, Caller],
+        seed: int,
+        shares: Sequence[tuple[str, float]] = _SHARES,
+        bursting: Collection[str] = (),
+    ) -> None:
         super().__init__()
         self._named = callers
         self._shares = shares
+        self._bursting = bursting
+        self._bursts = 0
         self._random = Random(f"workload {seed}")
         self._deeds: list[Deed] = []
         self._begun = 0
@@ -170,7 +181,15 @@ class Workload(CallersAtWork):
             answer = await self._perform(caller, self._next_operation(), caller)
             if answer is not None:
                 self._callers.served[caller] = invoked
+                if caller in self._bursting and self._random.random() < BURST_SHARE:
+                    await self._burst(caller)
             await asyncio.sleep(self._random.random() * 2 * _THINK_SECONDS)
+
+    async def _burst(self, caller: str) -> None:
+        self._bursts += 1
+        async with asyncio.TaskGroup() as appends:
+            for number in range(self._random.randint(*_BURST_OPERATIONS)):
+                appends.create_task(self._perform(caller, f"append log-burst-{self._bursts} {number}.", caller))
 
     async def _perform(self, caller: str, wanted: str, name: str) -> Answer | None:
         """Have one operation executed, and write it down. None: the outcome stays unknown."""

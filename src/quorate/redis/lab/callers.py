@@ -8,7 +8,7 @@ from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed
 from quorate.lab.chaos.course import SideBySide, Work
 from quorate.lab.chaos.history import ACCOUNTS
-from quorate.lab.chaos.workload import PATIENCE_SECONDS, Answer, Workload
+from quorate.lab.chaos.workload import PATIENCE_SECONDS, Answer, Workload, patient_among
 from quorate.lab.sim.register import ABSENT, DONE, REFUSED
 from quorate.redis.lab.doors import Command, DirectDoor, Door, GatewayDoor, Reply, ScriptDoor
 from quorate.redis.lab.waiting_callers import WaitingCallers
@@ -23,7 +23,8 @@ def callers_of_redis(clients: Sequence[AsyncClient], gateways: Sequence[tuple[st
         for index, (host, port) in enumerate(gateways):
             doors[f"gateway {index}-{one}"] = GatewayDoor(host, port, seconds)
             doors[f"script {index}-{one}"] = ScriptDoor(host, port, seconds)
-    workload = Workload({name: RedisCaller(door) for name, door in doors.items()}, seed)
+    bursting = patient_among(name for name, door in doors.items() if isinstance(door, DirectDoor))
+    workload = Workload({name: RedisCaller(door) for name, door in doors.items()}, seed, bursting=bursting)
     return SideBySide([workload, WaitingCallers(gateways, seed)])
 
 

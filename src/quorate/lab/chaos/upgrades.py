@@ -1,0 +1,51 @@
+"""New versions of a user's replicated classes. They are written to a copy, so the user's files stay as they are."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Final
+
+from quorate.objects.code.sources import files_of, path_below_root, root_of
+from quorate.service_import import search_current_folder
+from quorate.services.loading import source_of
+
+_MARKER: Final = re.compile(rb"^([ \t]+)(?=# chaos: add fields)", re.MULTILINE)
+
+
+def upgradable_module(service: str) -> Path | None:
+    """The file of a service that is a module of replicated classes in the current folder."""
+    search_current_folder()
+    module = source_of(service)
+    return module if module and module.suffix == ".py" and root_of(module) == Path.cwd() else None
+
+
+def version_source(source: bytes, version: int) -> bytes:
+    """A later version with the same methods. Each version has one more field wherever a comment asks for it. Line
+    numbers stay as they are, because the answer to a call that raises has its traceback."""
+    fields = b"".join(b"added_%d: int = %d; " % (number, number) for number in range(1, version + 1))
+    return _MARKER.sub(rb"\1" + fields, source) + b"\n# version %d\n" % version
+
+
+class WorkingCopy:
+    """The folder in which replicas and commands run: copies of a module's sources, and links to its data files."""
+
+    def __init__(self, module: Path, folder: Path) -> None:
+        self.folder: Final = folder
+        self._module = folder / path_below_root(module)
+        self._source = module.read_bytes()
+        files = files_of(module)
+        for name, source in files.items():
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (folder / name).write_bytes(source)
+        for parent in {parent for name in files for parent in Path(name).parents}:
+            for entry in (root_of(module) / parent).iterdir():
+                link = folder / parent / entry.name
+                if not (link.exists() or entry.name.endswith((".versions", "__pycache__"))):
+                    link.symlink_to(entry)
+
+    def write_version(self, version: int) -> None:
+        """Replace the module atomically, since a replica may be starting."""
+        unfinished = self.folder.with_suffix(".new")
+        unfinished.write_bytes(version_source(self._source, version))
+        unfinished.replace(self._module)
