@@ -4,12 +4,16 @@ The earlier version comes from git, and is installed with its native extension i
 versions write all the time. Each checks every answer, and at the end, after all replicas were killed and started again,
 everything that it was told. They go on while a replica is replaced and a setting changes, unless they are older than
 0.3. The exit code is 1 if anything is lost, doubled or refused.
+
+With --short nothing is installed: the earlier version runs in Python, with the packages of this environment. Clients
+write less, and members and settings stay as they are.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import shlex
 import socket
 import subprocess
 import sys
@@ -29,10 +33,13 @@ import quorate
 from quorate.local.addresses import LOOPBACK, free_ports, why_not_free
 
 ROOT: Final = Path(__file__).resolve().parents[1]
-EARLIER: Final = "49bf786"
+BUILD: Final = ROOT / "build" / "rolling-upgrade"
+EARLIER: Final = "5455620"
 REPLICAS: Final = 4
 WRITES_A_STEP: Final = 200
 """Each client writes so many times between two steps, which is more than a checkpoint interval."""
+SHORT_WRITES_A_STEP: Final = 30
+SHORT_PAUSE_SECONDS: Final = 0.03
 PATIENCE: Final = 120.0
 JOURNAL: Final = """
 import quorate
@@ -62,14 +69,14 @@ def entry(number: int) -> str:
     return f"entry {number}".ljust(2000 if number % 10 == 0 else 0, ".")
 
 
-def write(service: str, name: str) -> None:
+def write(service: str, name: str, pause: float) -> None:
     """Be a client, of whichever version runs this: append and print the count until a line comes, then check all."""
     told = threading.Event()
     threading.Thread(target=lambda: (sys.stdin.readline(), told.set()), daemon=True).start()
     with quorate.connect_sync("shop") as cluster:
         append, holds = SERVICES[service](cluster, name)
         count = 0
-        while not told.is_set():
+        while not told.wait(pause):
             count += 1
             if (answer := append(entry(count))) != count:
                 raise Failed(f"{name}: write {count} was answered with {answer}")
@@ -128,7 +135,8 @@ def is_before_0_3(python: str) -> bool:
 class Upgrade:
     """One cluster, its processes and its clients."""
 
-    def __init__(self, service: str, old: str, place: Path, stack: ExitStack) -> None:
+    def __init__(self, service: str, old: str, place: Path, stack: ExitStack, is_short: bool) -> None:
+        self._is_short = is_short
         self._service, self._old, self._place, self._stack = service, old, place, stack
         self._replicas: dict[int, subprocess.Popen[bytes]] = {}
         self._clients: dict[str, subprocess.Popen[bytes]] = {}
@@ -142,7 +150,8 @@ class Upgrade:
             self._start_replica(self._old, number)
         self._wait("the replicas", lambda: all(row["reachable"] for row in self._rows()))
         for name, python in (("old-client", self._old), ("new-client", sys.executable)):
-            self._clients[name] = self._start(name, python, __file__, "--write", self._service, name)
+            pace = ["--short"] if self._is_short else []
+            self._clients[name] = self._start(name, python, __file__, *pace, "--write", self._service, name)
         self._go_on("all replicas have the earlier version")
         for number in range(REPLICAS):
             self._replicas[number].terminate()
@@ -151,14 +160,18 @@ class Upgrade:
             self._go_on(f"replica {number} has this version")
         self._go_on(self._command(sys.executable, "upgrade", "shop", "--timeout", str(PATIENCE)).strip())
         self._kill_and_restart()
+        if not self._is_short:
+            self._reconfigure()
+        for name in list(self._clients):
+            self._finish(name)
+
+    def _reconfigure(self) -> None:
         if is_before_0_3(self._old):
             self._command(sys.executable, "settings", "shop", "checkpoint_interval=64", codes=(1,))
             self._finish("old-client")  # it cannot follow a change, which is why that one was refused
         self._replace_replica(0)
         self._go_on(self._command(sys.executable, "settings", "shop", "checkpoint_interval=64").splitlines()[0])
         self._kill_and_restart()
-        for name in list(self._clients):
-            self._finish(name)
 
     def _kill_and_restart(self) -> None:
         for process in self._replicas.values():
@@ -188,7 +201,8 @@ class Upgrade:
 
     def _go_on(self, what: str) -> None:
         """Wait until the clients have written more, and all replicas have executed that."""
-        wanted = {name: self._written(name) + WRITES_A_STEP for name in self._clients}
+        writes = SHORT_WRITES_A_STEP if self._is_short else WRITES_A_STEP
+        wanted = {name: self._written(name) + writes for name in self._clients}
         self._wait("the clients", lambda: all(self._written(name) >= count for name, count in wanted.items()))
         mark = max(row.get("last_executed") or 0 for row in self._rows())
         self._wait("the replicas", lambda: all((row.get("last_executed") or 0) >= mark for row in self._rows()))
@@ -249,16 +263,39 @@ def _free_base() -> int:
             return base
 
 
+def has_commit(commit: str) -> bool:
+    """A shallow clone or an unpacked archive lacks earlier commits."""
+    try:
+        subprocess.run(["git", "cat-file", "-e", f"{commit}:src"], cwd=ROOT, capture_output=True, check=True)
+    except (OSError, subprocess.CalledProcessError):
+        return False
+    return True
+
+
+def _check_out(commit: str, folder: Path, *paths: str) -> None:
+    folder.mkdir(parents=True, exist_ok=True)
+    archive = subprocess.check_output(["git", "archive", commit, *paths], cwd=ROOT)
+    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+
+
+def from_source(commit: str, folder: Path) -> str:
+    """A script that runs this Python with the source of a commit, and without the native extension."""
+    _check_out(commit, folder, "src")
+    command = ["env", f"PYTHONPATH={folder / 'src'}", "PYTHONDONTWRITEBYTECODE=", "QUORATE_NATIVE=0", sys.executable]
+    python = folder / "python"
+    python.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
+    python.chmod(0o755)
+    return str(python)
+
+
 def install(commit: str) -> str:
     """The Python of a virtual environment with this commit."""
     name = subprocess.check_output(["git", "rev-parse", "--short", f"{commit}^{{commit}}"], cwd=ROOT, text=True).strip()
-    folder = ROOT / "build" / "rolling-upgrade" / name
+    folder = BUILD / name
     python, installed = folder / ".venv" / "bin" / "python", folder / "installed"
     if not installed.exists():
         print(f"installing {name} into {folder}", flush=True)
-        folder.mkdir(parents=True, exist_ok=True)
-        archive = subprocess.check_output(["git", "archive", name], cwd=ROOT)
-        subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+        _check_out(name, folder)
         venv.create(folder / ".venv", with_pip=True)
         pip = [python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
         subprocess.run([*pip, f"{folder}[tls]"], check=True)
@@ -274,12 +311,20 @@ def main() -> int:
     parser.add_argument("--from", dest="commit", default=EARLIER, help=f"the earlier commit; {EARLIER} by default")
     parser.add_argument("--python", help="a Python that has the earlier version installed already")
     parser.add_argument("--tls", action="store_true", help="upgrade clusters with TLS")
+    parser.add_argument("--short", action="store_true", help="a short run that builds nothing, as in CI")
     parser.add_argument("--write", nargs=2, help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.write:
-        write(*options.write)
+        write(*options.write, SHORT_PAUSE_SECONDS if options.short else 0)
         return 0
-    old = str(Path(options.python).absolute()) if options.python else install(options.commit)
+    if options.python:
+        old = str(Path(options.python).absolute())
+    elif not has_commit(options.commit):
+        parser.error(f"this checkout lacks the commit {options.commit}: fetch its history, or give --python")
+    elif options.short:
+        old = from_source(options.commit, BUILD / f"{options.commit}-source")
+    else:
+        old = install(options.commit)
     for service in SERVICES:
         if service == "files" and is_before_0_3(old):
             print("service files is skipped: the earlier version lacks it")
@@ -287,7 +332,9 @@ def main() -> int:
         print(f"service {service}", flush=True)
         try:
             with ExitStack() as stack:
-                upgrade = Upgrade(service, old, Path(stack.enter_context(tempfile.TemporaryDirectory())), stack)
+                upgrade = Upgrade(
+                    service, old, Path(stack.enter_context(tempfile.TemporaryDirectory())), stack, options.short
+                )
                 upgrade.run(*(["--tls"] if options.tls else []))
         except Failed as error:
             print(f"FAILED: {error}", file=sys.stderr)
