@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -86,10 +87,21 @@ def test_files_that_rot_are_written_anew(helpers: Any, directory: Path, replicas
         return "votes.log was damaged" in found and f"{segment.name} was damaged" in found
 
     helpers.eventually(is_found, "the damage of both files", 200.0)
-    while segment.exists():
-        fill(directory)
+    helpers.eventually(lambda: not segment.exists(), "a new segment, without a checkpoint", 200.0)
     kill(replicas[3])
     replicas[3] = start(helpers, directory, 3)
     fill(directory)
     helpers.eventually(lambda: are_equal(directory), "replica 3 is back", 200.0)
     assert reports(directory)[3]["incidents"] == {}
+
+
+def test_an_orderly_stop_writes_what_was_just_deleted(helpers: Any, tmp_path: Path) -> None:
+    directory = create_cluster(tmp_path / "alone", [("127.0.0.1", free_ports(1)[0])], "redis", SETTINGS).path
+    process = start(helpers, directory, 0)
+    fill(directory)
+    shutil.rmtree(directory / "replica-0/storage", ignore_errors=True)
+    process.terminate()
+    assert process.wait() == 0
+    start(helpers, directory, 0)
+    with connect_sync(directory / "client", wait_seconds=200) as client:
+        assert client.invoke(encode_operation(Pipeline(0, 2, b"*1\r\n$6\r\nDBSIZE\r\n"))) == b":20\r\n"

@@ -75,6 +75,7 @@ def test_replicas_that_keep_no_evidence_clear_nobody(cluster_folder):
             "replica 2: No space left; make room",
         ),
         ({"disk": disk(waiting_seconds=9.0)}, 1, ["replicas", "margin", "disks"], "replica 2 has not finished a write"),
+        ({"damaged_files": ["store.mdb"]}, 1, ["disks"], "replica 2 has deleted or damaged files"),
         ({"disk": disk(sync_seconds=0.4)}, 3, ["disks"], "replica 2 takes 0.40 seconds"),
         ({"disk": disk(free_bytes=1 << 30)}, 3, ["disks"], "replica 2 has only 1,024 MB free"),
         ({"disk": disk(free_bytes=4096)}, 1, ["margin", "disks"], "the disk of replica 2 is full"),
@@ -93,6 +94,11 @@ def test_the_replica_and_its_fault_are_named(
 
     assert (found_code, set(found)) == (code, set(questions))
     assert words in found[questions[-1]]
+
+
+def test_a_file_that_is_not_written_again_yet_blocks_restarts(cluster_folder: ClusterFolder) -> None:
+    health = health_of(cluster_folder.configuration, [one | {"damaged_files": ["store.mdb"]} for one in answers_of(4)])
+    assert (health.healthy, len(health.restart_blockers)) == (False, 4)
 
 
 def test_nothing_is_affirmed_of_a_replica_that_does_not_answer(cluster_folder: ClusterFolder) -> None:

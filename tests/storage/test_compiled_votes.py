@@ -293,6 +293,7 @@ def test_where_nobody_waits_a_commit_is_finished_at_once(journal_in: Any, tmp_pa
 def test_a_file_that_rots_is_written_anew(journal_in: Any, tmp_path: Path, owner: Owner) -> None:
     records = [DecidedRecord(number, A) for number in range(1, 30)]
     journal = journal_in(tmp_path)
+    journal.path.touch()
     assert journal.look(1024) is None
     for record in records:
         append(journal, [record])

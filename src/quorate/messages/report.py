@@ -162,6 +162,7 @@ class Report(Struct, frozen=True, kw_only=True):
     recent_view_changes: Natural | None = None
     certificate_expires: Natural | None = None
     certificate_refused: str | None = None
+    damaged_files: list[str] = []
     class_versions: list[str] = []
     class_version: str | None = None
     approved_version: str | None = None

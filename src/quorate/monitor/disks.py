@@ -27,6 +27,16 @@ def hanging_disks(replicas: Sequence[Replica]) -> Iterator[str]:
             yield f"the disk of replica {replica.id} has not finished a write for {seconds:.0f} seconds: {REMEDY}"
 
 
+def damaged_files(replicas: Sequence[Replica]) -> Iterator[str]:
+    """A problem for each replica that has not written its deleted or damaged files again yet."""
+    for replica in replicas:
+        if names := ", ".join(replica.damaged_files):
+            yield (
+                f"replica {replica.id} has deleted or damaged files to write again ({names}): "
+                "keep it running; if this lasts, make a backup, and give it write access and room for a copy of them"
+            )
+
+
 def is_nearly_full(free: int, size: int) -> bool:
     """Whether somebody should make room."""
     return size > 0 and free < min(max(_FREE_BYTES_MIN, _FREE_SHARE_MIN * size), _FREE_BYTES_PLENTY, size / 2)

@@ -19,7 +19,15 @@ from quorate.messages.report import (
 from quorate.monitor.answers import UNREACHABLE, Answer, NoAnswer, Replica
 from quorate.monitor.certificates import bad_certificates, fault_of, refused_client
 from quorate.monitor.diagnosis import Terms, diagnose, differing_classes, format_in_use, stalled_seconds
-from quorate.monitor.disks import disk_alarm, full_disks, hanging_disks, is_full, nearly_full_disks, oversized_volumes
+from quorate.monitor.disks import (
+    damaged_files,
+    disk_alarm,
+    full_disks,
+    hanging_disks,
+    is_full,
+    nearly_full_disks,
+    oversized_volumes,
+)
 from quorate.monitor.links import Pair, can_form_quorums, dead_links, describe_links, fully_linked, seen_by_others
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.health.hearing import LAG_SECONDS
@@ -86,7 +94,7 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     found.problems.extend(text for _, text in differing)
     dead = dead_links(replicas, _status_intervals(replicas, settings.status_interval_ms))
     found.problems.extend(describe_links(dead))
-    for describe in (describe_lag, hanging_disks, full_disks, bad_certificates, refused_client):
+    for describe in (describe_lag, hanging_disks, full_disks, damaged_files, bad_certificates, refused_client):
         found.problems.extend(describe(replicas))
     problems = [*found.problems, *disk_alarm(replicas)]
     found.notes.extend(seen_by_others(replicas, quorums.weak, settings.status_interval_ms))

@@ -27,6 +27,7 @@ from quorate.net.tls import Credentials, credentials_of
 from quorate.net.waiting import LOG_SECONDS, wait_for_address
 from quorate.runtime.assembly import Assembly, Fittings
 from quorate.runtime.disk.durability import let_recover
+from quorate.runtime.disk.file_watch import FileWatch
 from quorate.runtime.divergence.slow_call import write_slow_call
 from quorate.runtime.hand_over import hand_over
 from quorate.runtime.health.disk_probe import HANGS_SECONDS
@@ -179,7 +180,8 @@ async def _work(
         slow_calls.start()
         assembly.node.start()
         Stopping(assembly.replica, assembly.node, assembly.roster, end).take_signals()
-        _watch_storage(assembly)
+        files = _watch_storage(assembly)
+        tasks.append(watching := asyncio.create_task(files.run()))
         if is_first:
             _announce(assembly)
         fittings.has_started(assembly)
@@ -190,7 +192,11 @@ async def _work(
         if end.done():
             end.result()  # it has the error, if a part of the replica has failed
             assembly.driver.perform(assembly.replica.stop())
-        return None if end.done() else moved.result()
+        successor = None if end.done() else moved.result()
+        assembly.node.stop()
+        watching.cancel()
+        await files.check(with_state=successor is None)
+        return successor
     finally:
         for task in tasks:
             task.cancel()
@@ -388,15 +394,21 @@ def _note_start(assembly: Assembly, end: asyncio.Future[bool]) -> None:
         end.add_done_callback(lambda _: check.cancel())
 
 
-def _watch_storage(assembly: Assembly) -> None:
+def _watch_storage(assembly: Assembly) -> FileWatch:
     """Check the files and the disk of the replica now and then."""
     keeper, interval = assembly.found.keeper, assembly.folder.configuration.settings.scrub_interval_ms
+
+    def log_damage(what: str) -> None:
+        assembly.telemetry.say(logging.WARNING, "storage-damaged", {"damage": what})
+
     if keeper is not None:
         assembly.disk_probe.start()
         assembly.node.disk_hangs = lambda: assembly.disk_probe.disk.waiting_seconds >= HANGS_SECONDS
-        say = assembly.telemetry.say
-        keeper.when_damaged = lambda what: say(logging.WARNING, "storage-damaged", {"damage": what})
+        keeper.when_damaged = log_damage
         keeper.look(interval / 1000)
+    files = FileWatch(assembly.folder, assembly.found, log_damage)
+    assembly.inspector.damaged_files = files.damaged_files
+    return files
 
 
 def _announce(assembly: Assembly) -> None:

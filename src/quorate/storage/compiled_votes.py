@@ -27,6 +27,7 @@ QUICK_SECONDS: Final = 0.001
 """A disk that syncs within this time is a quick one."""
 RETRY_SECONDS: Final = 0.5
 """So long after a refusal the disk is asked again."""
+_NOT_OPEN: Final = (None, 0, ())
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(Record).decode
@@ -78,13 +79,11 @@ class CompiledJournal:
 
     def look(self, size: int) -> Damage | None:
         """Check the next piece of the file. A damaged file is written anew, as everything is in memory too."""
-        before = self.writer.extent()
-        if before is None:
-            return None
-        number, reached, stretches = before
-        damage = self._patrol.look({self.path: reached}, size, [Stretch(*one) for one in stretches])
-        after = self.writer.extent()
-        if damage is None or after is None or after[0] != number:
+        number, reached, stretches = self.writer.extent() or _NOT_OPEN
+        damage = self._patrol.find_lost([self.path], number)
+        if damage is None and size and number is not None:
+            damage = self._patrol.look({self.path: reached}, size, [Stretch(*one) for one in stretches])
+        if damage is None or (self.writer.extent() or _NOT_OPEN)[0] != number:
             return None  # another file has taken its place meanwhile
         self.rewrite()
         return damage

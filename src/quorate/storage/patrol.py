@@ -34,8 +34,24 @@ class Patrol:
         self._offset = 0
         self._blank_at: int | None = None
         """The first sector of the present file that is still empty."""
+        self._open: tuple[object, int] | None = None
+        """The file that is being written, and its inode."""
         self.rounds = 0
         """How often all files were read."""
+
+    def find_lost(self, paths: Sequence[Path], writer: object) -> Damage | None:
+        """The last of the *paths* that is missing. The very last is written through an open file, for which *writer*
+        stands, so it must not be replaced by a copy either."""
+        for path in reversed(paths):
+            try:
+                inode = path.stat().st_ino
+            except OSError:
+                return Damage(path, "is missing")
+            if path == paths[-1]:
+                before, self._open = self._open, (writer, inode)
+                if before is not None and before[0] == writer and before[1] != inode:
+                    return Damage(path, "was replaced")
+        return None
 
     def look(self, files: Mapping[Path, int], size: int, stretches: Sequence[Stretch] = ()) -> Damage | None:
         """Read the next piece of *files*, which are given in order with their lengths. Returns what is wrong with

@@ -89,7 +89,7 @@ class StateLog:
         self._room = room
         self._file: LogFile | None = None
         self._newest = 0
-        self._version = 0
+        self._version = self._stable = 0
         self._used: dict[int, int] = {}
         """By segment its bytes."""
         self._places: dict[Path, tuple[int, int]] = {}
@@ -105,6 +105,16 @@ class StateLog:
     def spare_bytes(self) -> int:
         """Minus the space that the files may still take although the state does not grow. Any thread may ask."""
         return min(0, sum(self._used.copy().values()) - PEAK_FACTOR * self._live_bytes)
+
+    @property
+    def damaged(self) -> list[str]:
+        """The names of the damaged segments that the stable version still needs. Any thread may ask."""
+        return [self._path(number).name for number in sorted(self._damaged.copy())]
+
+    @property
+    def lacks_leaves(self) -> bool:
+        """Whether the newest version needs a damaged segment too. Any thread may ask."""
+        return any(number not in self._freed for number in self._damaged.copy())
 
     def load(self, sequence_number: int) -> Loaded:
         """The state at a version that was stable. Raises what `read_log_file` raises, except FileNotFoundError."""
@@ -126,12 +136,13 @@ class StateLog:
             damages.append(f"{self._folder}: holds no state for sequence number {sequence_number}")
         self._places = {path: (homes[path], len(leaves[path])) for path in sorted(leaves, key=homes.__getitem__)}
         self._live_bytes = sum(map(len, leaves.values()))
-        self._version = sequence_number
+        self._version = self._stable = sequence_number
         return Loaded(leaves, damages[0] if damages else None)
 
     def write(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> list[Path]:
         """Add the version in which *leaves* differ from the one before. It is on disk when this returns. Returns
         leaves that have to be among those of the next version, changed or not, as their segment is to be removed.
+        For that the same version may be written again.
 
         After an OSError call it again in the same way. Then it begins a new segment."""
         try:
@@ -150,10 +161,13 @@ class StateLog:
         self._used[self._newest] = self._file.used
         self._version = sequence_number
         self._freed = {number: self._freed.get(number, sequence_number) for number in self._used if number < oldest}
+        if self._damaged and sequence_number == self._stable:
+            self.stabilise(sequence_number)
         return self._to_be_copied(oldest, sum(map(len, leaves.values())))
 
     def stabilise(self, sequence_number: int) -> None:
         """Nobody will go back behind this version. Remove the oldest segments that it does not need."""
+        self._stable = sequence_number
         for number in sorted(self._used):
             if number not in self._freed or self._freed[number] > sequence_number:
                 return
@@ -170,7 +184,8 @@ class StateLog:
         """Check the next piece of the segments. If one is damaged, `write` asks for its leaves until all of them
         stand somewhere else. Then the segment is removed with the older ones."""
         whole = {self._path(number): self._used[number] for number in sorted(self._used) if number not in self._damaged}
-        damage = self._patrol.look(whole, size)
+        paths = list(whole)
+        damage = self._patrol.find_lost(paths, paths[-1:]) or (self._patrol.look(whole, size) if size else None)
         if damage is None:
             return None
         number = next(number for number in self._used if self._path(number) == damage.path)

@@ -118,9 +118,9 @@ class FileJournal:
 
     def look(self, size: int) -> Damage | None:
         """Check the next piece of the file. A damaged file is written anew, as everything is in memory too."""
-        if self._segments is None:
-            return None
-        damage = self._patrol.look({self.path: self._segments.reached}, size, self._segments.stretches())
+        damage = self._patrol.find_lost([self.path], self._file)
+        if damage is None and size and self._segments is not None:
+            damage = self._patrol.look({self.path: self._segments.reached}, size, self._segments.stretches())
         if damage is not None:
             self.rewrite()
         return damage

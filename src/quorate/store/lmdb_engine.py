@@ -13,6 +13,7 @@ from typing import Final
 
 import lmdb
 
+from quorate.host import system
 from quorate.host.folder_sync import sync_folder
 from quorate.store.engine import Changes, Unreadable
 
@@ -37,8 +38,10 @@ class LmdbEngine:
         self._why_closed = "it is closed"
         self._map_lock = Lock()
         """Keeps the reading thread out while the writing one replaces the map."""
+        self._copy_lock = Lock()
+        """Keeps `renew` from closing the database while it is copied."""
         self._recently_used: deque[int] = deque(maxlen=_HELD_TRANSACTIONS)
-        self._file_bytes = 0
+        self._file_bytes = self._inode = 0
         self._overhead = 1.0
         self.reusable_bytes = 0
         """An estimate of how much can be written before the file grows."""
@@ -70,17 +73,45 @@ class LmdbEngine:
         """Make the changes in one transaction, and sync it."""
         try:
             while not self._try_to_write(changes):
+                if self.is_unlinked():  # growing opens the file by its name
+                    self.write_again()
                 with self._map_lock:
                     self._grow_map()
             self._count_pages()
         except (lmdb.Error, MemoryError) as error:
             raise self._translated(error) from error
 
+    def is_unlinked(self) -> bool:
+        """Whether the open file is no longer the one at its path."""
+        try:
+            return self._database is not None and self.path.stat().st_ino != self._inode
+        except FileNotFoundError:
+            return True
+
+    def write_again(self) -> None:
+        """Copy the open file to its path, and go on with the copy. For the writing thread. Raises OSError."""
+        new = self.path.with_suffix(".new")
+        try:
+            if disk_usage(new.parent).free < self._file_bytes:
+                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), os.fspath(new))
+            with self._copy_lock, open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
+                self._opened().copyfd(file.fileno())
+                system.sync_file(file.fileno())
+                new.replace(self.path)
+                with self._map_lock:
+                    self.close()
+                    self._open()
+        except (lmdb.Error, Unreadable) as error:
+            raise OSError(errno.EIO, str(error), os.fspath(new)) from error
+        finally:
+            new.unlink(missing_ok=True)
+
     def renew(self) -> None:
         """Put the file aside, and begin a new one."""
-        self.close()
-        put_aside(self.path.parent)
-        self._open()
+        with self._copy_lock:
+            self.close()
+            put_aside(self.path.parent)
+            self._open()
 
     def close(self) -> None:
         """Use the file no more."""
@@ -142,6 +173,7 @@ class LmdbEngine:
             readahead=False,  # it would push what is needed out of memory, once the file is larger than that
             mode=0o600,
         )
+        self._inode = self.path.stat().st_ino
 
     def _open(self) -> None:
         try:

@@ -53,7 +53,7 @@ class CheckedFile(Protocol):
         """Number of complete passes that `look` has made."""
 
     def look(self, size: int) -> Damage | None:
-        """Check the next piece of the file."""
+        """Check that the file is in its place, and its next *size* bytes."""
 
     def rewrite(self) -> None:
         """Write the file anew."""
@@ -69,6 +69,14 @@ class States(Protocol):
     def spare_bytes(self) -> int:
         """Reusable space inside the files; negative if they need more for the present state. Any thread may ask."""
 
+    @property
+    def damaged(self) -> list[str]:
+        """The names of the files that are not written again yet. Any thread may ask."""
+
+    @property
+    def lacks_leaves(self) -> bool:
+        """Whether `write` has to be given leaves for that. Any thread may ask."""
+
     def write(self, sequence_number: int, changes: Mapping[Any, bytes], /) -> list[TreePath]:
         """Write what changed. Returns the leaves that have to be written once more."""
 
@@ -80,7 +88,7 @@ class States(Protocol):
         """Number of complete passes that `look` has made."""
 
     def look(self, size: int) -> Damage | None:
-        """Check the next piece of the files."""
+        """Check that the files are in their places, and their next *size* bytes."""
 
     def close(self) -> None:
         """Use the files no more."""
@@ -91,7 +99,7 @@ class Keeper:
 
     def __init__(self, journal: CheckedFile, states: States) -> None:
         self._file = journal
-        self._states = states
+        self.states: Final = states
         self._writers = {name: ThreadPoolExecutor(1, name) for name in (VOTES, STATE)}
         self._closing = Event()
         self._is_closed = False
@@ -117,7 +125,7 @@ class Keeper:
     @property
     def spare_bytes(self) -> int:
         """See `States.spare_bytes`."""
-        return self._states.spare_bytes
+        return self.states.spare_bytes
 
     def commit(self, records: Sequence[Record], then: Callable[[], None]) -> None:
         """Write *records*, and call *then* on the event loop once they are as durable as the setting promises.
@@ -140,7 +148,7 @@ class Keeper:
         self._next_look = loop.call_later(every, self.look, every)
         if self._looks == 0 and not self._troubles:
             self._start_look(VOTES, self._file, VOTES_A_LOOK)
-            self._start_look(STATE, self._states, STATE_A_LOOK)
+            self._start_look(STATE, self.states, STATE_A_LOOK)
 
     def _start_look(self, name: str, files: CheckedFile | States, size: int) -> None:
         if files.passes != self._passes[name]:
@@ -148,8 +156,19 @@ class Keeper:
         if self._pauses[name]:
             self._pauses[name] -= 1
         else:
-            self._looks += 1
-            self._submit(self._writers[name], self._look, name, partial(files.look, size), asyncio.get_running_loop())
+            self._submit_look(name, files, size)
+
+    async def check_paths(self) -> None:
+        """Check that all files are in their places, without reading them."""
+        for name, files in ((VOTES, self._file), (STATE, self.states)):
+            if name not in self._troubles:
+                await asyncio.shield(asyncio.wrap_future(self._submit_look(name, files, 0)))
+
+    def _submit_look(self, name: str, files: CheckedFile | States, size: int) -> Future[None]:
+        self._looks += 1
+        return self._submit(
+            self._writers[name], self._look, name, partial(files.look, size), asyncio.get_running_loop()
+        )
 
     def close(self) -> None:
         """Stop. What is being written is finished. What the disk refuses is given up."""
@@ -160,7 +179,7 @@ class Keeper:
         for thread in self._writers.values():
             thread.shutdown(wait=True, cancel_futures=True)
         self._file.close()
-        self._states.close()
+        self.states.close()
 
     def detach(self) -> None:
         """Call nobody any more, so that a closed keeper and its replica can be freed."""
@@ -190,7 +209,7 @@ class Keeper:
         wanted: list[TreePath] = []
 
         def write() -> None:
-            wanted[:] = self._states.write(sequence_number, leaves)
+            wanted[:] = self.states.write(sequence_number, leaves)
 
         if not self._insist(STATE, write, write, loop):
             raise GivenUp
@@ -204,10 +223,10 @@ class Keeper:
 
         again = self._file.rewrite if name == VOTES else work
         self._insist(name, work, again, loop)
-        _call(loop, partial(self._end_look, name, found))
+        _call(loop, partial(self._end_look, found))
 
     def _stabilise(self, sequence_number: int, loop: asyncio.AbstractEventLoop) -> None:
-        drop = partial(self._states.stabilise, sequence_number)
+        drop = partial(self.states.stabilise, sequence_number)
         self._insist(STATE, drop, drop, loop)
 
     def _insist(
@@ -230,11 +249,10 @@ class Keeper:
 
     # ---------------------------------------------------------------------------------------- on the loop again
 
-    def _end_look(self, name: str, found: list[Damage]) -> None:
+    def _end_look(self, found: list[Damage]) -> None:
         self._looks -= 1
         for damage in found:
-            remedy = "is written anew" if name == VOTES else "goes, what it holds is written once more"
-            self.damages[f"STORAGE: {damage.path.name} was damaged; it {remedy}"] += 1
+            self.damages[f"STORAGE: {damage.path.name} was damaged; it is written anew"] += 1
             self.when_damaged(str(damage))
 
     def _tell(self, name: str, error: OSError | None) -> None:

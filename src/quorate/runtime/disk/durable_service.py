@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
 from itertools import islice
@@ -46,6 +47,7 @@ class KeptService(ServiceWrapper):
         self._search: Iterator[None] | None = None
         self._writing: Future[list[Path]] | None = None
         self._frozen = 0
+        self._writes = 0
 
     def begin(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Fill the inner service, which is new, with *leaves*. They are on disk as this version."""
@@ -89,7 +91,20 @@ class KeptService(ServiceWrapper):
         self._hand_over(sequence_number)
         self._version = self._frozen = sequence_number
 
+    async def write_again(self, is_needed: Callable[[], bool]) -> None:
+        """Give the disk the leaves of the newest checkpoint that it asks for. A new checkpoint takes this work over."""
+        number, writes, copies = self._version, self._writes, dict[Path, bytes]()
+        while is_needed() and (self._frozen, self._writes) == (number, writes):
+            # Shielded, since records wait for every state that was announced.
+            wanted, copies = await asyncio.shield(asyncio.wrap_future(self._keep(number, copies))), {}
+            for start in range(0, len(wanted), NODES_A_CALL):
+                if (self._frozen, self._writes) != (number, writes) or (root := self.inner.digest(number)) is None:
+                    return
+                copies |= {path: self._leaf(number, path, root) for path in wanted[start : start + NODES_A_CALL]}
+                await asyncio.sleep(0)
+
     def _hand_over(self, sequence_number: int) -> Future[list[Path]]:
+        self._writes += 1
         copies, self._copies = self._copies, {}
         return self._keep(sequence_number, {**copies, **self._changed.take()})
 
@@ -97,15 +112,15 @@ class KeptService(ServiceWrapper):
         """Find what changed, and what has to be written once more. One step is one node."""
         yield from self._changed.search(sequence_number, root)
         for path in self._wanted:
-            self._copy(sequence_number, path, root)
+            self._copies[path] = self._leaf(sequence_number, path, root)
             yield
 
-    def _copy(self, sequence_number: int, path: Path, root: bytes) -> None:
-        """Write a leaf again though it has not changed, so that its old place on disk can be reused."""
+    def _leaf(self, sequence_number: int, path: Path, root: bytes) -> bytes:
+        """A leaf that is written again though it has not changed, so that its old place on disk can be reused."""
         digest = root
         if path:
             start = path[-1] * DIGEST_SIZE
             digest = (self.inner.fetch(sequence_number, path[:-1]) or b"")[start : start + DIGEST_SIZE] or EMPTY
         data = self.inner.fetch(sequence_number, path) or b""
         require(kind_of_node(path, data, digest) is NodeKind.LEAF, f"the leaf {path} of the state has its digest")
-        self._copies[path] = data
+        return data

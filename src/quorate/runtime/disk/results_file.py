@@ -48,6 +48,7 @@ class ResultsFile:
         self._path = place / RESULTS_FILE
         self._periods = periods
         self._map = _open(self._path, ring_bytes(window))
+        self._inode = self._path.stat().st_ino
         self.replay: Final = Replay(memoryview(self._map), self._explain, raise_if_failed, stored)
 
     async def keep_on_disk(self) -> None:
@@ -55,13 +56,15 @@ class ResultsFile:
         synced = b""
         while True:
             await asyncio.sleep(SYNC_SECONDS)
-            if self._map[:] != synced:
+            if self._map[:] != synced or not await asyncio.to_thread(os.path.exists, self._path):
                 synced = self._map[:]
                 await asyncio.to_thread(self.sync)
 
     def sync(self) -> None:
         """Wait until the notes are on disk. A disk that fails is reported by the journal."""
-        with suppress(OSError), self._path.open("rb") as file:
+        with suppress(OSError), open(os.open(self._path, os.O_RDWR | os.O_CREAT, 0o600), "r+b", 0) as file:
+            if os.fstat(file.fileno()).st_ino != self._inode:  # the mapped file was deleted, and this is a copy
+                file.write(self._map[:])
             system.sync_data(file.fileno())  # `mmap.flush` would hold Python's lock meanwhile
 
     def _explain(self, sequence_number: int) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from quorate.messages.records import CheckpointRecord, Record, StableRecord
 from quorate.messages.tree import EMPTY
 from quorate.messages.tree import Path as TreePath
 from quorate.runtime.disk.disk_writer import Keeper
+from quorate.storage.patrol import Damage
 from quorate.storage.votes import VOTES_FILE
 from quorate.store.engine import Changes
 from quorate.store.lmdb_engine import STORE_FILE, LmdbEngine
@@ -26,6 +28,8 @@ class StoredStates:
     def __init__(self, tree: Tree, place: Path, records: Sequence[Record], is_synced: bool) -> None:
         self._tree = tree
         self.passes = 0
+        self.damaged: list[str] = []
+        self.lacks_leaves = False
         self._place = place
         self._is_synced = is_synced
         stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
@@ -67,9 +71,17 @@ class StoredStates:
             sync_folder(self._place)
         self._tree.stabilise(sequence_number)
 
-    def look(self, size: int) -> None:
-        """The rules have the store scrubbed, as only they can repair it."""
-        self.passes += 1
+    def look(self, size: int) -> Damage | None:
+        """Write the file again if it has lost its name. The rules scrub its nodes, as only they can repair those."""
+        self.passes += size > 0
+        if not self._engine.is_unlinked():
+            self.damaged = []
+            return None
+        is_new, self.damaged = not self.damaged, [STORE_FILE]
+        with suppress(OSError):  # the replica goes on with the open file, so that a backup can still be made
+            self._engine.write_again()
+            self.damaged = []
+        return Damage(self._engine.path, "was deleted or replaced") if is_new else None
 
     def close(self) -> None:
         """Use the file no more."""

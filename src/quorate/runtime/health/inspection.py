@@ -94,6 +94,7 @@ class Inspector:
         self._latest_until = self._started
         self._connections: Mapping[str, int] = {}
         self._dialers: Mapping[int, Dialer] = {}
+        self.damaged_files: Callable[[], list[str]] = list
         self._settings = settings_of(parts.folder.configuration)
 
     def watch(self, connections: Mapping[str, int], dialers: Mapping[int, Dialer]) -> None:
@@ -163,6 +164,7 @@ class Inspector:
             uptime_seconds=(clock.now() - self._started) / 1_000_000,
             links={str(other): self._link_state(other) for other in others},
             configuration_read_only=not may_save_configuration(folder.path),
+            damaged_files=self.damaged_files()[:_NAMES_MAX],
             dropped_frames=driver.dropped_frames,
             votes_lost=found.votes_lost if replica.core.succession.has_lost_votes else None,
             refused=refusals.rows() + self._refused_handshakes(),
