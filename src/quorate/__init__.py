@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from quorate.core.ports import Context, Service
     from quorate.errors import (
         AwaitsApproval,
+        ClusterReplaced,
         ClusterUnreachable,
         ConfigurationError,
         DiskFull,
@@ -72,6 +73,7 @@ __all__ = [
     "AsyncClient",
     "AwaitsApproval",
     "Client",
+    "ClusterReplaced",
     "ClusterUnreachable",
     "ConfigurationError",
     "Context",

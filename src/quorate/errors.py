@@ -133,6 +133,15 @@ class PermissionDenied(RequestRefused):
     Safe to retry: Yes, but it fails again until the client has the permission."""
 
 
+class ClusterReplaced(RequestRefused):
+    """A quorum of the replicas belongs to another cluster or incarnation than this client, as after a restore or a
+    repair. What the client has read may no longer be part of the history.
+
+    Executed: Possibly, at most once, if it was sent before the old cluster stopped.
+
+    Safe to retry: Only if the operation is idempotent. Connect again first, with the new `cluster.toml`."""
+
+
 class DiskFull(RequestRefused):
     """The replicas' disks are nearly full, and the operation may grow the state of a service of bytes. Replicated
     classes and files raise `OSError` with `ENOSPC` instead.

@@ -16,6 +16,7 @@ from quorate.client.aio import AsyncClient, ClusterUnreachable, connect
 from quorate.client.waiting import ClientLimits
 from quorate.config import ClientEntry, Settings
 from quorate.errors import (
+    ClusterReplaced,
     ConfigurationError,
     OperationFailed,
     PermissionDenied,
@@ -579,9 +580,9 @@ def test_processes_that_share_a_key_and_start_at_once_have_sessions_of_their_own
         (
             {"incarnation": "0" * 32},
             "older than the cluster's last new start: copy it from a replica's folder",
-            RequestTimeout,
+            ClusterReplaced,
         ),
-        ({"cluster_id": "0" * 32}, "is of another cluster, or older", RequestTimeout),
+        ({"cluster_id": "0" * 32}, "is of another cluster, or older", ClusterReplaced),
         ({}, "the replicas do not know this client's key", PermissionDenied),
     ],
 )
@@ -691,3 +692,33 @@ class TestAClientThatTheReplicasDoNotKnow:
                     await client.wait_closed()
 
         run(scenario())
+
+
+def test_a_restore_fails_all_who_wait_and_one_liar_does_not(fake_cluster: Any, run: Any) -> None:
+    async def restart(cluster: Any, incarnation: str, *replica_ids: int) -> None:
+        await cluster.stop_some(*replica_ids)
+        for replica_id in replica_ids:
+            cluster.replicas[replica_id].know(replace(cluster.configuration, incarnation=incarnation))
+            await cluster.replicas[replica_id].start(cluster.port(replica_id))
+
+    async def scenario() -> None:
+        async with fake_cluster(4, Settings(durability="sync"), True) as cluster, connect(cluster.path) as client:
+            watch = asyncio.create_task(client.next_answer(b"get a", b"got get a"))
+            await restart(cluster, "0" * 32, 3)
+            while not client._replicas.remedy():
+                await asyncio.sleep(0.01)
+            assert (await client.invoke(b"a"), watch.done()) == (b"done a", False)
+
+            await cluster.stop_some(1, 2)
+            calls = [client.submit(b"b"), client.submit(b"get b", only_reads=True), client.access.proposals()]
+            waiting = asyncio.gather(watch, *calls, client.with_receipt(b"b"), return_exceptions=True)
+            await restart(cluster, "0" * 32, 1, 2)
+            assert [type(error) for error in await waiting] == [ClusterReplaced] * 5
+            with pytest.raises(ClusterReplaced, match="restored"):
+                await client.query(b"get c")
+
+            await restart(cluster, cluster.configuration.incarnation, 1, 2)
+            await client.wait_connected(60)
+            assert await client.invoke(b"d") == b"done d"
+
+    run(scenario())

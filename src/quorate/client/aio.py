@@ -40,7 +40,7 @@ from quorate.client.upgraded import UpgradeWatch
 from quorate.client.waiting import ClientLimits, Operation, Receiver, Waiting, bytes_of, deadline_after
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
-from quorate.errors import AuthenticationFailed, MalformedMessage, RequestRefused, RequestTimeout
+from quorate.errors import AuthenticationFailed, ClusterReplaced, MalformedMessage, RequestRefused, RequestTimeout
 from quorate.errors import ClusterUnreachable as ClusterUnreachable
 from quorate.folders.folder import client_folder_of, is_behind, load_client
 from quorate.messages.codec import decode, decode_envelope
@@ -443,7 +443,7 @@ class AsyncClient:
         )
 
     def _make_solo_session(self) -> SoloSession:
-        return SoloSession(self._make_session(), self._replicas.send)
+        return SoloSession(self._make_session(), self._replicas.send, self._replicas.refusal)
 
     def _solo_sessions(self) -> list[SoloSession]:
         return self.access.sessions + self._receipts.sessions
@@ -457,8 +457,11 @@ class AsyncClient:
             for replica_id in self.connected:
                 self.inspections.send(replica_id, Complaint(self._authenticator.client_id, accused))
 
-    def _refused(self, reason: str | None) -> None:
-        self._coalescer.refuse(reason)
+    def _refused(self, error: RequestRefused | None) -> None:
+        self._coalescer.refuse(error)
+        self._receipts.is_replaced = isinstance(error, ClusterReplaced)
+        if error is not None:
+            self._awaits.close()
 
     def _link_changed(self, replica_id: int) -> None:
         self._let_mailbox_send()

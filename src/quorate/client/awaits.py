@@ -135,7 +135,7 @@ class Awaits:
         self._room.quorums = self._quorums
 
     def close(self) -> None:
-        """Let those who wait ask again, and so learn that the client is closed, or has moved."""
+        """Let those who wait ask again, and so learn that the client is closed, is refused, or has moved."""
         for replica in range(self._quorums.replica_count):
             self._room.forget(replica)
         for awaited in self._awaited.values():

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
+from copy import copy
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -28,7 +29,7 @@ from quorate.client.waiting import (
     time_out,
 )
 from quorate.config import ClusterConfiguration
-from quorate.errors import DiskFull, OperationFailed, PermissionDenied, RequestFailed, RequestRefused
+from quorate.errors import ClusterReplaced, DiskFull, OperationFailed, PermissionDenied, RequestFailed, RequestRefused
 from quorate.messages.protocol import Reply
 from quorate.net.alarm import Alarm, microseconds_now
 
@@ -121,7 +122,7 @@ class Coalescer:
         self._alarm = Alarm(self._ring)
         self._expiry: int | None = None
         """The time of no operation is up before this."""
-        self._refusal: str | None = None
+        self._refusal: RequestRefused | None = None
         """Why the replicas do not serve this client; None: they do."""
         self._is_closed = False
 
@@ -135,7 +136,7 @@ class Coalescer:
     def enqueue(self, submitted: Sequence[Waiting]) -> None:
         """Have operations ordered that only read, as far as there is room for them."""
         if self._is_closed or self._refusal is not None:
-            fail_all(submitted, RequestRefused(CLOSED) if self._is_closed else PermissionDenied(self._refusal))
+            fail_all(submitted, RequestRefused(CLOSED) if self._is_closed or self._refusal is None else self._refusal)
             return
         offer(self._queue, submitted)
         self._expect(submitted)
@@ -144,7 +145,7 @@ class Coalescer:
         """Have operations ordered that were submitted earlier and waited elsewhere. The number of these is bounded
         there."""
         if self._refusal is not None:
-            fail_all(submitted, PermissionDenied(self._refusal))
+            fail_all(submitted, self._refusal)
             return
         for waiting in submitted:
             append_if_it_fits(self._queue, waiting)
@@ -170,9 +171,9 @@ class Coalescer:
         return self._refusal is not None
 
     def raise_if_refused(self) -> None:
-        """Raise PermissionDenied if the replicas refuse to serve this client."""
+        """Raise RequestRefused if the replicas refuse to serve this client."""
         if self._refusal is not None:
-            raise PermissionDenied(self._refusal)
+            raise copy(self._refusal)
 
     def is_writing(self) -> bool:
         """Whether an operation that may change something is being ordered, without trouble."""
@@ -264,18 +265,18 @@ class Coalescer:
             lane.session.follow(configuration, now)
             self._settle(lane, now)
 
-    def refuse(self, reason: str | None) -> None:
-        """The replicas do not know this client, or know it again (None). Operations that were not sent fail at once.
-        The others may have been executed, and wait until their time is up."""
-        self._refusal = reason
-        if reason is None or self._is_closed:
+    def refuse(self, error: RequestRefused | None) -> None:
+        """The replicas refuse this client, or accept it again (None). Operations that were not sent fail at once. The
+        others may have been executed, which PermissionDenied would deny, so with that they wait for their timeout."""
+        self._refusal = error
+        if error is None or self._is_closed:
             return
         self._queue.shut()
-        fail_all(self._queue, PermissionDenied(reason))
+        fail_all(self._queue, error)
         self._queue.clear()
         for lane in self._lanes:
-            if lane.session.is_opening:
-                fail_all(lane.carried, PermissionDenied(reason))
+            if lane.session.is_opening or isinstance(error, ClusterReplaced):
+                fail_all(lane.carried, error)
                 self._desert(lane)
 
     # -------------------------------------------------------------------------------------------- requests

@@ -61,6 +61,8 @@ class Receipts:
         """By the nonce of their questions."""
         self._last_signers: set[int] = set()
         self._has_format = self._is_closed = False
+        self.is_replaced = False
+        """Whether a restore has cut the client off. Then its sessions raise, and nobody signs."""
 
     def awaits(self, answer: Inspection) -> bool:
         """Whether an answer, not verified yet, would be of use."""
@@ -76,7 +78,7 @@ class Receipts:
 
     def follow(self, configuration: ClusterConfiguration) -> None:
         """Signatures of different configurations do not add up, so ask the new replicas."""
-        self._configuration = configuration
+        self._configuration, self.is_replaced = configuration, False
         for gathering in self._gatherings.values():
             gathering.is_due.set()
 
@@ -127,7 +129,7 @@ class Receipts:
 
     async def _require_format(self) -> None:
         """Ask the replicas, as `cluster.toml` has only the format with which the cluster began. f + 1 prove it."""
-        while not self._has_format and not self._is_closed:
+        while not (self._has_format or self._is_closed or self.is_replaced):
             quorums, formats = quorums_of(self._configuration.replica_count), []
             asking = [asyncio.create_task(self._format_at(one)) for one in range(quorums.replica_count)]
             try:
@@ -175,6 +177,8 @@ class Receipts:
             if signatures.claim is not None:
                 self._last_signers = {signed.replica for signed in signatures.claim.signatures}
                 return Receipt(signatures.configuration, signatures.claim)
+            if self.is_replaced:
+                raise _no_receipt("the cluster was restored or replaced", result)
             if signatures.is_over and signatures.configuration is self._configuration:
                 raise _no_receipt("its session was closed before a quorum had signed", result)
         raise _no_receipt("the client was closed", result)
@@ -187,6 +191,8 @@ class Receipts:
         asked = self._last_signers if len(self._last_signers) == signatures.quorum else signatures.awaited
         try:
             while not (signatures.is_over or self._is_closed) and signatures.configuration is self._configuration:
+                if self.is_replaced:
+                    return
                 is_due.clear()
                 for replica_id in asked & signatures.awaited:
                     self._inspections.send(replica_id, question)

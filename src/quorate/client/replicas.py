@@ -6,6 +6,7 @@ import asyncio
 import secrets
 from collections.abc import Callable
 from contextlib import suppress
+from copy import copy
 from functools import partial
 from typing import Final
 
@@ -14,7 +15,7 @@ from quorate.auth.chain import follow
 from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
-from quorate.errors import AuthenticationFailed
+from quorate.errors import AuthenticationFailed, ClusterReplaced, PermissionDenied, RequestRefused
 from quorate.messages.reasons import CERTIFICATE_CODES, Code
 from quorate.net.handshake import FOLLOWS_CHANGES, NO_HALF
 from quorate.net.links import Dialer, Identity, Link, LinkHandler, LinkLimits
@@ -55,6 +56,14 @@ _ODD_REPLICA: Final = (
     "more replicas accept this client's cluster.toml than refuse it, so a replica that refuses it probably runs from "
     "an old folder: after a restore give it the folder that `quorate restore` made, otherwise the others' cluster.toml"
 )
+_REFUSALS: Final = {
+    Code.OWN_KEY_REFUSED: PermissionDenied(_REMEDIES[Code.OWN_KEY_REFUSED]),
+    Code.OTHER_CLUSTER: ClusterReplaced(
+        "the cluster was restored or replaced, and the outcome of calls in progress is unknown; "
+        + _REMEDIES[Code.OTHER_CLUSTER]
+    ),
+}
+"""Calls fail with a copy of these errors while a quorum refuses the client."""
 _KEY_BYTES: Final = 32
 
 
@@ -90,7 +99,7 @@ class Replicas:
         on_frames: Callable[[list[bytes]], None],
         on_change: Callable[[int], None],
         credentials: Credentials | None = None,
-        on_refusal: Callable[[str | None], None] = lambda reason: None,
+        on_refusal: Callable[[RequestRefused | None], None] = lambda error: None,
         on_moved: Callable[[ClusterConfiguration], None] = lambda configuration: None,
     ) -> None:
         """KEY-5: *authenticator* has a replica's session key only while there is a link whose handshake named it.
@@ -113,8 +122,8 @@ class Replicas:
         self._dialers: list[Dialer] = []
         self._closing: list[Dialer] = []
         """Those of the configuration before."""
-        self._refusing: set[int] = set()
-        """The replicas that did not know this client when it connected last."""
+        self._refusing: dict[int, Code] = {}
+        """By replica why it has refused this client since it was last connected."""
         self.switchboard: Switchboard | None = None
         """The links, if they are compiled."""
         self.connect(configuration)
@@ -194,6 +203,11 @@ class Replicas:
             return _ODD_REPLICA
         return next((remedy for code, remedy in _REMEDIES.items() if code in asked), "")
 
+    def refusal(self) -> RequestRefused | None:
+        """Why a quorum refuses this client; None: no quorum does."""
+        codes = list(self._refusing.values())
+        return next((copy(error) for code, error in _REFUSALS.items() if codes.count(code) >= self._enough), None)
+
     def failure_code(self, replica_id: int) -> Code:
         """Why there is no link to a replica. `OTHER` if there is one, or the replica has left."""
         is_down = replica_id < len(self._dialers) and self._dialers[replica_id].link is None
@@ -226,9 +240,8 @@ class Replicas:
     def link_opened(self, link: Link) -> None:
         """A replica is connected."""
         if link.peer.replica_id in self._refusing:
-            self._refusing.remove(link.peer.replica_id)
-            if len(self._refusing) == self._enough - 1:
-                self._on_refusal(None)
+            del self._refusing[link.peer.replica_id]
+            self._on_refusal(self.refusal())
         if link.peer.replica_id is not None:
             with suppress(AuthenticationFailed):  # a liar's: what it says will not be authentic
                 self._authenticator.learn(link.peer.replica_id, None if link.peer.half == NO_HALF else link.peer.half)
@@ -251,10 +264,10 @@ class Replicas:
 
     def _refused(self, replica_id: int, address: str, reason: str) -> None:
         """A replica ended the handshake. Nobody signs that, so it says nothing about requests that were sent before."""
-        if self.failure_code(replica_id) is Code.OWN_KEY_REFUSED and replica_id not in self._refusing:
-            self._refusing.add(replica_id)
-            if len(self._refusing) == self._enough:
-                self._on_refusal(_REMEDIES[Code.OWN_KEY_REFUSED])
+        code = self.failure_code(replica_id)
+        if code in _REFUSALS and self._refusing.get(replica_id) is not code:
+            self._refusing[replica_id] = code
+            self._on_refusal(self.refusal())
 
     def _changed(self, link: Link) -> None:
         if link.peer.replica_id is not None:

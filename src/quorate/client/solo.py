@@ -8,7 +8,7 @@ from typing import Final
 
 from quorate.client.session import Completed, Failed, SendRequest, Session
 from quorate.config import ClusterConfiguration
-from quorate.errors import RequestFailed
+from quorate.errors import ClusterReplaced, RequestFailed
 from quorate.messages.protocol import Reply
 from quorate.net.alarm import Alarm, microseconds_now
 
@@ -16,11 +16,14 @@ from quorate.net.alarm import Alarm, microseconds_now
 class SoloSession:
     """Does what a `Session` wants done, for one caller at a time. Used inside one event loop."""
 
-    def __init__(self, session: Session, send: Callable[[int, bytes], bool]) -> None:
+    def __init__(
+        self, session: Session, send: Callable[[int, bytes], bool], refusal: Callable[[], RequestFailed | None]
+    ) -> None:
         self.session: Final = session
         self.sent = (0, 0)
         """Session and timestamp of the request that was sent last."""
         self._send = send
+        self._refusal = refusal
         self._alarm = Alarm(self._settle)
         self._completed: asyncio.Future[Completed] | None = None
 
@@ -60,6 +63,9 @@ class SoloSession:
 
     def _settle(self) -> None:
         if self._completed is None or self._completed.done():
+            return
+        if isinstance(error := self._refusal(), ClusterReplaced):
+            self._completed.set_exception(error)
             return
         now = microseconds_now()
         for effect in self.session.settle(now):

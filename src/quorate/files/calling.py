@@ -7,7 +7,7 @@ import secrets
 from collections.abc import Sequence
 from typing import Final
 
-from quorate.errors import PermissionDenied, RequestRefused
+from quorate.errors import ClusterReplaced, PermissionDenied, RequestRefused
 from quorate.files.client import AsyncFiles, R
 from quorate.files.protocol.calls import Call, Caller
 from quorate.files.protocol.operations import Operation
@@ -45,6 +45,6 @@ class Calls:
                 return await self._files.run(operation, caller, after=after, lease=lease, token=token)
             except RequestRefused as error:
                 tries += 1
-                if isinstance(error, PermissionDenied) or tries == _TRIES:
+                if isinstance(error, PermissionDenied | ClusterReplaced) or tries == _TRIES:
                     raise
             await asyncio.sleep(_PAUSE_SECONDS * tries)

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable
 from typing import Final
 
-from quorate.errors import MalformedMessage, OperationFailed, PermissionDenied, RequestFailed
+from quorate.errors import ClusterReplaced, MalformedMessage, OperationFailed, PermissionDenied, RequestFailed
 from quorate.gateways.ports import Invoker, until_changed
 from quorate.redis.engine.operation import Forgotten, Heard, decode_heard
 from quorate.redis.gateway.listening import Audience
@@ -60,7 +60,7 @@ class Feed:
                 answer = await self._ask(question)
                 heard = decode_heard(answer)
             except (RequestFailed, MalformedMessage) as failure:
-                if isinstance(failure, PermissionDenied):  # the client was revoked, and hears nothing any more
+                if isinstance(failure, PermissionDenied | ClusterReplaced):  # the client hears nothing any more
                     for number in self._audience.sessions():
                         self._lose(number)
                 await asyncio.sleep(_PAUSE)

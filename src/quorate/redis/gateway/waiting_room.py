@@ -13,7 +13,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, Protocol
 
-from quorate.errors import OperationFailed, PermissionDenied, RequestFailed
+from quorate.errors import ClusterReplaced, OperationFailed, PermissionDenied, RequestFailed
 from quorate.gateways.ports import POLL_SECONDS, Invoker, until_changed
 from quorate.redis.engine.operation import Leave, Turn, encode_operation
 from quorate.redis.gateway.blocking import Place
@@ -133,7 +133,7 @@ class WaitingRoom:
         while len(question) <= self._limits().message_bytes:
             try:
                 return await invoker.submit(question, self._limits().answer_seconds, only_reads=True)
-            except PermissionDenied:
+            except (PermissionDenied, ClusterReplaced):
                 return None
             except OperationFailed:
                 break
