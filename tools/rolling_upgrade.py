@@ -30,7 +30,8 @@ from typing import Any, Final
 from quorate.cli.operations import redis_operation  # its former place: the earlier version runs this file too
 
 import quorate
-from quorate.local.addresses import LOOPBACK, free_ports, why_not_free
+from quorate.local import addresses
+from quorate.local.addresses import LOOPBACK, free_ports
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 BUILD: Final = ROOT / "build" / "rolling-upgrade"
@@ -256,10 +257,10 @@ def _listens(port: int) -> bool:
 
 
 def _free_base() -> int:
-    """The first of four free ports in a row."""
+    """The first of four ports in a row. They stay reserved while their replicas are down."""
     while True:
         (base,) = free_ports(1)
-        if not any(why_not_free(LOOPBACK, base + number) for number in range(REPLICAS)):
+        if all(addresses.hold(base + number) for number in range(1, REPLICAS)):
             return base
 
 
