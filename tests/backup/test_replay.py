@@ -1,9 +1,11 @@
 """A restore executes decided batches exactly as the replicas did."""
 
+import logging
 from random import Random
 
 import pytest
 
+import quorate
 from quorate.backup.gathering import digest_of, nodes_of
 from quorate.backup.replay import Executor, State, first_tables
 from quorate.backup.supplement import Ordered, Tail
@@ -11,7 +13,10 @@ from quorate.backup.tail import batches_above
 from quorate.config import Settings
 from quorate.messages.records import Forget
 from quorate.messages.tree import NodeKind
+from quorate.objects.calls import Call, encode
+from quorate.objects.classes import kind_of
 from quorate.redis.engine import RedisService
+from quorate.services.objects import service_of
 from support.core.group import Group
 from support.core.redis_group import operation
 from support.core.services import Blocks, objects
@@ -47,3 +52,28 @@ def test_a_request_ends_where_its_budget_ended_it(service):
         waiting = waiting[len(results) :]
     assert requests > 1
     assert_equal_to_replica(restored(group, service), group)
+
+
+@quorate.replicated
+class Logged:
+    """Formatting it writes, as formatting a Map with old entries does in state format 4."""
+
+    is_formatted: bool = False
+
+    def log(self) -> None:
+        logging.getLogger(__name__).info("%s", self)
+
+    def __str__(self) -> str:
+        self.is_formatted = True
+        return "formatted"
+
+
+def test_messages_are_formatted_at_the_default_level_of_replicas(caplog, monkeypatch):
+    service = service_of(__name__, {"Logged": kind_of(Logged)})
+    group = Group(4, Settings(), service=service)
+    with caplog.at_level(logging.INFO):
+        group.submit(group.request((encode([Call("Logged", "a", "log", [])]),), group.open_session(0, 1), 1))
+    assert "formatted" in caplog.messages
+    with monkeypatch.context() as patches:
+        patches.setattr(logging.getLogger(), "handlers", [])
+        assert_equal_to_replica(restored(group, service), group)

@@ -30,6 +30,7 @@ from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError, NotReady
 from quorate.messages.members import Transition, decode_members
 from quorate.messages.tree import NodeKind, Path
+from quorate.runtime.method_output import logging_as_in_a_replica
 from quorate.runtime.moving import keeps_service, tell_settings
 from quorate.runtime.service_exits import WithoutExits
 from quorate.services.emptying import emptied
@@ -170,7 +171,8 @@ class Executor:
 
     def _run(self, number: int, batch: OpenBatch) -> list[Execution]:
         try:
-            return execution.run_batch(self._core, number, batch)
+            with logging_as_in_a_replica():
+                return execution.run_batch(self._core, number, batch)
         except OwnTrouble as error:
             # The replicas had what is missing here, so they may have answered this batch.
             is_missing = isinstance(error.__cause__, NotReady)

@@ -6,8 +6,8 @@ import json
 import logging
 import sys
 import threading
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any, TextIO
 
@@ -36,6 +36,20 @@ def capture_method_output(folder: ReplicaFolder, *, is_relayed: bool) -> None:
     root.addHandler(_MethodHandler())
     logging.getLogger("quorate").setLevel(root.level)
     root.setLevel(min(root.level, logging.INFO))
+
+
+@contextmanager
+def logging_as_in_a_replica() -> Iterator[None]:
+    """Format the messages that a replica formats by default. Before state format 5, that can change the state."""
+    root, handler = logging.getLogger(), _MethodHandler()
+    level = root.level
+    root.addHandler(handler)
+    root.setLevel(logging.INFO)
+    try:
+        yield
+    finally:
+        root.setLevel(level)
+        root.removeHandler(handler)
 
 
 def _running_method() -> Surroundings | None:
