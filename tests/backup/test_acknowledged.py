@@ -15,12 +15,13 @@ import pytest
 from quorate.auth.keyfile import render_key
 from quorate.backup.gathering import digest_of, nodes_of
 from quorate.backup.offline import back_up_folders
-from quorate.backup.replay import State, _Skipping
+from quorate.backup.replay import State
 from quorate.backup.restore import Choices, Restorer
 from quorate.backup.verification import Summary, anchor_of, open_backup
 from quorate.backup.witnesses import witnesses_needed
 from quorate.config import Settings
 from quorate.core.access import AccessTable
+from quorate.core.guard import Skipping
 from quorate.core.ports import Context
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, ring_bytes
@@ -360,7 +361,7 @@ def folders_with_odd_replicas(place: Path, odd: set[int], fault: str) -> list[Pa
     skippers = {"executed": {0, 1, 2, 3} - odd, "skipped": odd}.get(fault, set())
     for number, ring in enumerate(rings):
         group.core(number).replay = Replay(memoryview(ring))
-        group.core(number).guard.attempts = _Skipping({2} if number in skippers else ())
+        group.core(number).guard.attempts = Skipping({2} if number in skippers else ())
     for service in (group.services[number] for number in odd if fault == "other code"):
         service.execute = lambda what, when, execute=service.execute: execute(what + b"0", when)
     session = group.open_session()

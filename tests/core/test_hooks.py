@@ -22,7 +22,7 @@ WRAPPERS = {
     "restore": (WithoutExits, set()),
     "simulator": (
         lambda inner: Witness(inner, Disk(Random(0)), 0, Judge(set(), set())),
-        {"compiled", "stored_tree", "runs_on_full_disk"},
+        {"compiled", "stored_tree", "read_tracker"},
     ),
 }
 """Each with the hooks that it replaces on purpose."""

@@ -25,5 +25,5 @@ PLAN = Plan(
 
 
 def in_papers_form(plan: Plan) -> Plan:
-    """The world that a seed gave when it found a defect, before there were early proposals."""
-    return without(plan, ["early-proposals"])
+    """The world that a seed gave when it found a defect, before there were early proposals and small budgets."""
+    return without(plan, ["early-proposals", "small-budgets"])

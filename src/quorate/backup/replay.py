@@ -21,7 +21,7 @@ from quorate.config import ClusterConfiguration, Settings
 from quorate.core import checkpoints, execution, reconfiguration
 from quorate.core.access import AccessTable
 from quorate.core.context import Core
-from quorate.core.guard import NoAttempts, OwnTrouble
+from quorate.core.guard import OwnTrouble, Skipping
 from quorate.core.log import OpenBatch, open_batch
 from quorate.core.ports import Context, Service
 from quorate.core.replay import Replay, ring_bytes
@@ -58,14 +58,6 @@ def load_state(service: Service, state: State) -> Service:
     elif (tree := tree_of(service)) is not None and tree is not state.tree:
         tree.open(state.tree.nodes.engine, state.sequence_number, state.service_digest)
     return service
-
-
-class _Skipping(NoAttempts):
-    def __init__(self, numbers: Collection[int]) -> None:
-        self._numbers = numbers
-
-    def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
-        return sequence_number in self._numbers
 
 
 def first_tables(configuration: ClusterConfiguration) -> TablesSnapshot:
@@ -122,7 +114,7 @@ class Executor:
         core.replay = Replay(stored=core.hooks.stored_checksums)
         core.tables.restore(state.tables)  # after loading, which must not count as growth
         core.last_executed = core.log.low_watermark = state.sequence_number
-        checkpoints.keep(core, state.sequence_number, Frozen(state.tables, core.tables.digest()), state.service_digest)
+        checkpoints.keep(core, state.sequence_number, Frozen(state.tables, state.tables.digest()), state.service_digest)
         reconfiguration.notice(core)
 
     @property
@@ -147,7 +139,7 @@ class Executor:
 
         Returns those whose results may not be the ones that clients were told."""
         numbered = list(enumerate(tail.batches, self._core.last_executed + 1))
-        attempts = _Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
+        attempts = Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
         notes = self._notes_of(tail)
         different: list[Difference] = []
         for number, one in numbered:

@@ -25,7 +25,7 @@ GUARD-7  If the service's `fetch` fails, this replica has nothing to give to oth
 from __future__ import annotations
 
 import errno
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar
 
 from quorate.contract.error_origin import raising_module
@@ -103,6 +103,17 @@ class NoAttempts:
     def is_wary(self, sequence_number: int) -> bool:
         """Never."""
         return False
+
+
+class Skipping(NoAttempts):
+    """Skips the batches with the given sequence numbers, in a restore or in the simulator."""
+
+    def __init__(self, numbers: Collection[int]) -> None:
+        self._numbers = numbers
+
+    def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
+        """Whether the batch has one of the numbers."""
+        return sequence_number in self._numbers
 
 
 class Trouble(NamedTuple):

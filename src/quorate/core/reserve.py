@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from quorate.config import Settings
+from quorate.contract.hooks import Hooks
+from quorate.errors import NotReady
 
 RESERVED_INTERVALS: Final = 16
 """The reserve, in checkpoint intervals. The window has two. Their requests are in the log, and once more while a
@@ -39,3 +41,11 @@ def reserve_of(disk_bytes: int, settings: Settings) -> int:
     """The space to keep free on a disk of this size."""
     wanted = RESERVED_INTERVALS * max(settings.checkpoint_bytes, settings.batch_bytes_max)
     return min(wanted, RESERVE_MAX, disk_bytes * RESERVED_PERCENT_MAX // 100)
+
+
+def promised_bytes(hooks: Hooks) -> int:
+    """Return the disk space that a service's quotas allow, or 0 if it has none or cannot tell now."""
+    try:
+        return 0 if hooks.promised_disk_bytes is None else int(hooks.promised_disk_bytes())
+    except NotReady:
+        return 0

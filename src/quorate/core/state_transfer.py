@@ -448,6 +448,7 @@ def install(core: Core, transfer: Transfer) -> None:
     core.awaits.invalidate()
     if (tree := core.hooks.stored_tree) is not None:
         tree.adopt(transfer.sequence_number)
+        core.service.revert()  # to the adopted checkpoint: that tells a service to drop its caches
     else:
         core.service.install(transfer.sequence_number, transfer.leaves)
 

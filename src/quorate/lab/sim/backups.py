@@ -1,13 +1,13 @@
 """The judge's backups from the folders, as if all machines lost power at a random moment.
 
 The disks are only copied at that moment, so the run is not disturbed. The backups are made and checked at its end,
-when the agreed history is known.
+when the agreed history is known. One moment is also restored (`lab.sim.restores`).
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from random import Random
 from typing import NamedTuple
@@ -23,20 +23,31 @@ from quorate.backup.witnesses import (
     witnesses_needed,
 )
 from quorate.config import ClusterConfiguration
+from quorate.core.ports import Service
 from quorate.core.tables import decode_snapshot
 from quorate.errors import BackupRefused
 from quorate.lab.sim.checkers import Judge
-from quorate.lab.sim.disk import BitRotFound
+from quorate.lab.sim.disk import BitRotFound, Disk
 from quorate.lab.sim.nodes import ReplicaNode
-from quorate.messages.records import CheckpointRecord, Record
+from quorate.lab.sim.restores import check_restore
+from quorate.messages.records import CheckpointRecord
 
 
 class _Snapshot(NamedTuple):
     time: int
     answers: int
     """How many requests were acknowledged by then."""
-    folders: dict[bytes, tuple[ClusterConfiguration, Iterator[Record]]]
+    folders: dict[bytes, tuple[ClusterConfiguration, Disk]]
     """By public key."""
+
+    def logs(self) -> dict[bytes, Log]:
+        """The logs of the members, without damaged ones."""
+        logs = {}
+        for key, (configuration, disk) in self.folders.items():
+            if key in configuration.member_keys():
+                with suppress(BitRotFound):
+                    logs[key] = Log(configuration, disk.records())
+        return logs
 
 
 class Backups:
@@ -72,15 +83,21 @@ class Backups:
         """Back up each moment from all folders, and from fewer and fewer. Returns how many backups were complete."""
         complete = 0
         for snapshot in self._snapshots.values():
-            logs: dict[bytes, Log] = {}
-            for key, (configuration, records) in snapshot.folders.items():
-                if key in configuration.member_keys():
-                    with suppress(BitRotFound):
-                        logs[key] = Log(configuration, records)
+            logs = snapshot.logs()
             while logs and self._check(snapshot, logs):
                 complete += 1
                 del logs[self._random.choice(list(logs))]
         return complete
+
+    def restore(self, new_service: Callable[[], Service]) -> bool:
+        """Restore a random folder of a random moment. Returns whether one had an intact state."""
+        for snapshot in self._random.sample(list(self._snapshots.values()), len(self._snapshots)):
+            logs, disks = snapshot.logs(), {key: disk for key, (_, disk) in snapshot.folders.items()}
+            notes = [bytes(disk.results) for disk in disks.values() if disk.results is not None]
+            for key in self._random.sample(list(logs), len(logs)):
+                if check_restore(self._judge, logs[key], disks[key], notes, new_service):
+                    return True
+        return False
 
     def _check(self, snapshot: _Snapshot, logs: dict[bytes, Log]) -> bool:
         judge, name = self._judge, f"a backup from {len(logs)} folders at {snapshot.time / 1e6:.6f} s"

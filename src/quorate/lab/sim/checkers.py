@@ -8,7 +8,7 @@ What traitors claim is ignored.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from traceback import format_exception
 from typing import Any, NamedTuple
 
@@ -22,6 +22,8 @@ from quorate.lab.sim.revocations import Revocations
 from quorate.lab.sim.rot import Rotten
 from quorate.lab.sim.timeliness import Timeliness
 from quorate.lab.sim.votes import Votes
+from quorate.messages.codec import encode_batch
+from quorate.messages.digests import NULL_BATCH, NULL_DIGEST
 from quorate.messages.protocol import Checkpoint, Message, ViewChange
 from quorate.messages.reads import ReadReply
 from quorate.messages.records import Record
@@ -72,11 +74,18 @@ Details = dict[str, Any]
 class Judge:
     """Collects what correct nodes do; `verdicts` says what was wrong."""
 
+    skipped: Collection[int] = ()
+    """The batches that the operator has all replicas skip."""
+    may_reset_time = False
+    final_digest: bytes | None = None
+    """The digest of the state with which the correct replicas have ended."""
+
     def __init__(self, correct_replicas: set[int], correct_clients: set[bytes], faults: int | None = None) -> None:
         self.verdicts: list[Verdict] = []
         self.refusals: Counter[str] = Counter()
         self.history: dict[int, bytes] = {}
         """For every sequence number that a correct replica has ever committed, the agreed digest."""
+        self.batches = {NULL_DIGEST: encode_batch(NULL_BATCH)}
         self.last_executed = 0
         self.highest_view = 0
         self._replicas = correct_replicas
@@ -86,7 +95,7 @@ class Judge:
         self._views: dict[int, int] = {}
         self._clients = correct_clients
         self._prepared: dict[tuple[int, int], bytes] = {}
-        self._checkpoints: dict[int, bytes] = {}
+        self.checkpoints: dict[int, bytes] = {}
         self._executions: defaultdict[int, list[Execution]] = defaultdict(list)
         self._executed: dict[tuple[bytes, bytes], int] = {}
         """For each operation of a correct client where it was executed first. All of these operations are different
@@ -165,7 +174,7 @@ class Judge:
     def is_agreed(self, replica: int, number: int) -> bool:
         """Whether a replica whose memory had rotted has the same checkpoint under this number as the others."""
         present, digest = self.rotten.checkpoints.get(replica, (0, b""))
-        return present == number and self._checkpoints.get(number) == digest
+        return present == number and self.checkpoints.get(number) == digest
 
     def see_start(self, replica: int) -> None:
         """The process of a replica starts. It goes on from a checkpoint, with empty memory."""
@@ -242,7 +251,7 @@ class Judge:
         if execution.client in self._clients and asked is None:
             self.accuse("validity", f"replica {replica} executed {execution.operation!r}, which its client never asked")
         if number > self._latest[0]:
-            if execution.time <= self._latest[1]:
+            if execution.time <= self._latest[1] and not self.may_reset_time:
                 self.accuse("agreed time", f"at {number} it is {execution.time}, before that {self._latest[1]}")
             self._latest = (number, execution.time)
 
@@ -393,7 +402,7 @@ class Judge:
 
     def _hear_checkpoint(self, replica: int, details: Details) -> None:
         number, digest = details["sequence_number"], details["digest"]
-        known = self._checkpoints.setdefault(number, digest)
+        known = self.checkpoints.setdefault(number, digest)
         if known != digest:
             self.accuse("equal checkpoints", f"replica {replica} has another state at checkpoint {number}")
 

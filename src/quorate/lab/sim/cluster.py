@@ -29,15 +29,14 @@ def cluster_of(plan: Plan) -> Cluster:
     replica_keys = tuple(key_pair("replica", at) for at in range(plan.replicas))
     client_keys = tuple(key_pair("client", 0 if one.shares_key else at) for at, one in enumerate(plan.clients))
     strangers = {change.client for change in plan.access if not change.is_revoked}
+    has_administrator = bool(plan.access or plan.changes or plan.time_resets)
     configuration = ClusterConfiguration(
         cluster_id="51" * 16,
         incarnation="0a" * 16,
         service="register",
         replicas=tuple(Member(f"replica-{at}", 1 + at, pair.public_key.hex()) for at, pair in enumerate(replica_keys)),
         clients=tuple(
-            ClientEntry(
-                f"client-{at}", pair.public_key.hex(), administrator=bool(plan.access or plan.changes) and at == 0
-            )
+            ClientEntry(f"client-{at}", pair.public_key.hex(), administrator=has_administrator and at == 0)
             for at, pair in enumerate(client_keys)
             if at not in strangers and not (at and plan.clients[at].shares_key)
         ),

@@ -34,6 +34,8 @@ class RaisingService(TableService):
     shape = Shape(bits=2, levels=2)
     may_raise = True
     """The judge accepts that this service raises."""
+    has_transient_faults = True
+    """Whether it runs out of memory and refuses checkpoints. Neither changes a result."""
 
     def __init__(self) -> None:
         self._tries = 0
@@ -46,7 +48,7 @@ class RaisingService(TableService):
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Count, and then fail in the way that the operation names."""
         verb, _, key = operation.partition(b" ")
-        if verb == b"memory":
+        if verb == b"memory" and self.has_transient_faults:
             # This replica alone has no memory: at the tries 1, 2, 4, 8 ... It undoes the batch and tries it again.
             self._tries += 1
             if self._tries.bit_count() == 1:
@@ -65,7 +67,7 @@ class RaisingService(TableService):
             case b"nest":
                 self._nest()
             case b"checkpoint":
-                self._refuses_checkpoint = True
+                self._refuses_checkpoint = self.has_transient_faults
             case b"later":
                 self.table.put(DEADLINE, context.time + PAUSE)
         return b"%d" % total

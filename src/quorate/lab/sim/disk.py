@@ -14,7 +14,7 @@ each start it has to hold just what the table holds.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from copy import copy
 from random import Random
 from struct import Struct as Layout
 from typing import Final, NamedTuple
@@ -166,10 +166,22 @@ class Disk:
             at -= len(data)
         return self.store.rot(at)
 
-    def snapshot(self) -> Iterator[Record]:
-        """The records that a power cut would leave now. They are decoded when they are read, which may raise
-        BitRotFound."""
-        return (self._read(key, frame).record for key, frame in self._table.copy().items() if key[0] != _STATE)
+    def snapshot(self) -> Disk:
+        """A copy of what a power cut would leave now, for a backup."""
+        disk = copy(self)
+        disk._table, disk.results = self._table.copy(), copy(self.results)
+        disk.store = SimulatedEngine()
+        disk.store.write(dict(self.store.values))
+        return disk
+
+    def records(self) -> list[Record]:
+        """The synced records. Raises BitRotFound."""
+        return [self._read(key, frame).record for key, frame in self._table.items() if key[0] != _STATE]
+
+    def leaves(self, sequence_number: int) -> Leaves:
+        """The service's part of a stored checkpoint. Raises BitRotFound."""
+        key = _STATE, sequence_number
+        return dict(self._read(key, self._table[key]).leaves)
 
     # A process that starts
 
@@ -180,14 +192,13 @@ class Disk:
             self._apply(stored.record, data)
         found = self._file.restart([stored.record for stored, _ in intact], self._lost)
         self._left, self._lost = b"", []
-        records = [self._read(key, frame).record for key, frame in self._table.items() if key[0] != _STATE]
+        records = self.records()
         require(set(found) == set(records), "DISK-2: the file of votes holds what was kept, and nothing else")
         stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
-        frame = self._table.get((_STATE, stable))
-        if frame is None:
+        if (_STATE, stable) not in self._table:
             return Contents(records, None, None)
         try:
-            return Contents(records, (stable, dict(self._read((_STATE, stable), frame).leaves)), None)
+            return Contents(records, (stable, self.leaves(stable)), None)
         except BitRotFound as error:
             return Contents(records, None, str(error))
 

@@ -11,6 +11,7 @@ from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.nodes import ReplicaNode
 from quorate.lab.sim.rot import hashed, is_whole
 from quorate.lab.sim.workload import ClientNode
+from quorate.messages.digests import checkpoint_digest
 
 
 class Pending(NamedTuple):
@@ -70,7 +71,11 @@ def check_states(replicas: Sequence[ReplicaNode], judge: Judge) -> None:
         with suppress(Exception):
             service.checkpoint(number)  # one with defects may fail at its first try
         service.checkpoint(number)
-        ends.setdefault(hashed(service, number) + node.behaviour.core.tables.digest(), node.address)
+        tables = node.behaviour.core.tables.snapshot()
+        digest = checkpoint_digest(hashed(service, number), tables.digest())
+        ends.setdefault(digest, node.address)
+        if report.last_executed != node.behaviour.core.configuration.border:  # the next configuration has other tables
+            judge.final_digest = digest
         if not is_whole(service, number):
             judge.accuse("whole states", f"replica {node.address} ends with a state that is damaged")
         if node.address in judge.rotten.found and judge.state_incidents.isdisjoint(report.incidents):

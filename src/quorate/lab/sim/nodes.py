@@ -24,7 +24,7 @@ from quorate.lab.sim.space import SpaceWatch
 from quorate.lab.sim.stored import open_on
 from quorate.lab.sim.trace import NoteKind
 from quorate.messages.protocol import Message
-from quorate.messages.records import Record, RecoveryRecord, StableRecord
+from quorate.messages.records import BatchRecord, Record, RecoveryRecord, StableRecord
 from quorate.proofs.witness import WATCHED
 from quorate.services.emptying import emptied
 
@@ -169,8 +169,8 @@ class ReplicaNode:
         kind = NoteKind.RESTART if self.incarnation > 1 else None
         self._world.tell(self.address, "starts again" if kind else "starts", kind)
         self._judge.see_start(self.address)
-        self._space_watch = SpaceWatch(self._world.plan)
         self.service = Witness(self._machine.service(), self.disk, self.address, self._judge)
+        self._space_watch = SpaceWatch(self._world.plan, self.service.hooks)
         try:
             records = self._read_disk()
             self._open_store(records)
@@ -220,7 +220,7 @@ class ReplicaNode:
 
         if self.disk.results is None or self.has_lost_votes:
             self.disk.results = bytearray(ring_bytes(window))
-        return Replay(memoryview(self.disk.results), alarm)
+        return Replay(memoryview(self.disk.results), alarm, stored=self.service.hooks.stored_checksums)
 
     def crash(self, kept: float = 1.0) -> None:
         """The process dies. This share of what it wrote and did not sync is on the disk."""
@@ -494,6 +494,8 @@ class ReplicaNode:
     def _persist(self, effect: Persist) -> None:
         if self.is_correct:
             self.disk.write(effect.record)
+            if isinstance(effect.record, BatchRecord):
+                self._judge.batches[effect.record.digest] = effect.record.batch
 
     def _trace(self, effect: Trace) -> None:
         if self.is_correct:

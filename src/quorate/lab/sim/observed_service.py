@@ -10,6 +10,7 @@ from quorate.contract.headroom import NO_LIMIT, new_headroom
 from quorate.contract.hooks import ServiceWrapper
 from quorate.core.ports import Context, Service
 from quorate.errors import NotReady
+from quorate.lab.sim.change_reports import ChangeReports
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.disk import Disk, leaves_of
 from quorate.lab.sim.plan import RotKind
@@ -58,12 +59,14 @@ class Witness(ServiceWrapper):
         self._newest_when_it_rotted = 0
         self._headroom = self.hooks.disk_headroom or new_headroom()
         self.tree = tree_of(service)
+        self._has_rotted = False
+        self._reports = ChangeReports(self.hooks, self._accuse_unless_rotted)
         self.hooks = replace(
             self.hooks,
             compiled=None,
             disk_headroom=self._headroom,
             stored_tree=None if self.tree is None else WatchedTree(self.tree, self._go_on_from),
-            runs_on_full_disk=lambda operation: True,  # the judge expects that every answered operation was executed
+            read_tracker=None,  # no simulated client watches, so `ChangeReports` has it
         )
 
     def tell(self, sequence_number: int) -> None:
@@ -99,8 +102,13 @@ class Witness(ServiceWrapper):
         if not damage(self.inner, kind, place):
             return False
         self._is_damaged, self._newest_when_it_rotted = True, self._newest
+        self._has_rotted = True
         self._judge.see_rot(self._replica)
         return True
+
+    def _accuse_unless_rotted(self, rule: str, text: str) -> None:
+        if not self._has_rotted:
+            self._judge.accuse(rule, f"replica {self._replica}: {text}")
 
     @property
     def is_sound(self) -> bool:
@@ -165,9 +173,12 @@ class Witness(ServiceWrapper):
 
     def _stage(self, sequence_number: int, digest: bytes) -> None:
         if self.tree is None:
-            self._disk.stage(sequence_number, leaves_of(self.inner, sequence_number, digest))
+            leaves = leaves_of(self.inner, sequence_number, digest)
+            self._reports.check_leaves(sequence_number, leaves)
+            self._disk.stage(sequence_number, leaves)
 
     def _go_on_from(self, sequence_number: int) -> None:
+        self._reports.forget_answers()
         self._newest, self._position = sequence_number, (0, 0)
         self._changes = {said: number for said, number in self._changes.items() if number <= sequence_number}
 
@@ -183,7 +194,7 @@ class Witness(ServiceWrapper):
     def query(self, operation: bytes, context: Context) -> bytes | None:
         """The result of an operation that changes nothing."""
         try:
-            return self.inner.query(operation, context)
+            return self._reports.query(operation, lambda: self.inner.query(operation, context))
         except NotReady:
             raise  # the operation is ordered instead
         except Exception as error:
@@ -202,6 +213,7 @@ class Witness(ServiceWrapper):
         """Go back to the newest checkpoint. What was executed since then will be executed again at the same place, or
         was never agreed."""
         self.inner.revert()
+        self._reports.forget_answers()
         self._unseen = [seen for seen in self._unseen if seen.context.sequence_number <= self._newest]
         self._position = (0, 0)
 

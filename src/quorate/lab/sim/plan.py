@@ -361,6 +361,10 @@ class Plan(Struct, frozen=True):
     """What the first client, who is an administrator then, changes of the members, one change after the other."""
     rooms: tuple[int, ...] = ()
     """The bytes of room on every disk, each for an equal part of `safety`. The last stays. Empty: nobody measures."""
+    skipped: tuple[int, ...] = ()
+    """The batches that all replicas skip, as after `quorate skip`."""
+    time_resets: tuple[int, ...] = ()
+    """When the first client, who is an administrator then, runs `quorate reset-time`."""
 
 
 def time_to_heal(settings: Settings, replicas: int) -> int:

@@ -22,6 +22,7 @@ from quorate.lab.adversary.registry import (
 )
 from quorate.lab.sim import default_settings
 from quorate.lab.sim.changes import with_changes
+from quorate.lab.sim.emergencies import with_emergencies
 from quorate.lab.sim.large_values import enlarged
 from quorate.lab.sim.network import one_way_cut, star_cut, two_way_cut
 from quorate.lab.sim.networks import draw_network
@@ -58,7 +59,7 @@ from quorate.lab.sim.plots import (
 from quorate.lab.sim.reads import with_reads
 from quorate.lab.sim.rot import draw_rots
 from quorate.lab.sim.space import draw_rooms
-from quorate.lab.sim.switches import EARLY_SHARE, with_early_proposals
+from quorate.lab.sim.switches import EARLY_SHARE, SMALL_BUDGET_SHARE, with_early_proposals, with_small_budgets
 from quorate.lab.sites import SHAPES
 
 SECOND: Final = 1_000_000
@@ -95,6 +96,8 @@ class Profile(NamedTuple):
     """Whether its point would be lost with the default settings, or its worlds would take too long."""
     space: bool = False
     """Whether replicas report their free disk space, and run short of it."""
+    emergencies: bool = False
+    """Whether the operator skips batches and resets the agreed time."""
 
 
 PROFILES: Final[dict[str, Profile]] = {
@@ -181,6 +184,16 @@ PROFILES: Final[dict[str, Profile]] = {
         service="quorate.lab.sim.defective_services:PilingService",
         needs_own_settings=True,
     ),
+    "contract": Profile(
+        "a store with a cache uses every optional method; batches are skipped, time is reset, and disks fill up",
+        ("room", "rough"),
+        ("crash", "pause", "cut"),
+        odd_disks=True,
+        service="quorate.lab.sim.cached_store:CachedStore",
+        needs_own_settings=True,
+        space=True,
+        emergencies=True,
+    ),
     "exile": Profile("one replica is cut off while views fail; others start again, and f die", plot=draw_exile),
     "crowd": Profile("a client takes all places, and lets replicas wait for a correct primary", plot=draw_crowd),
     "questions": Profile("a client floods replicas with READs; others want answers", plot=draw_questions),
@@ -260,15 +273,15 @@ def draw_plan(
             plan = replace(plan, traitors=tuple(replace(one, strategies=strategies) for one in plan.traitors))
     else:
         plan = _Draw(random, known, replicas, strategies).plan(seed, chosen)
-        plan = enlarged(plan, service or known.service, Random(f"{world} large"))
-        if known.changes:
-            plan = with_changes(plan, Random(f"{world} changes"), strategies)
-        if known.space:
-            plan = replace(plan, rooms=draw_rooms(Random(f"{world} space")))
+        plan = _with_extras(
+            enlarged(plan, service or known.service, Random(f"{world} large")), known, world, strategies
+        )
     early = Random(f"{world} early")
     is_early = early.random() < EARLY_SHARE if defaults is None else defaults
     if defaults is None:
         defaults = apart.random() < default_settings.SHARE and not known.needs_own_settings and reads is not False
+        if not defaults and (budgets := Random(f"{world} budgets")).random() < SMALL_BUDGET_SHARE:
+            plan = with_small_budgets(plan, budgets)
     if defaults:
         plan, reads = default_settings.with_default_settings(plan, apart), reads is not False
     if is_early:
@@ -276,6 +289,14 @@ def draw_plan(
     if known.plot is not None:
         return with_reads(plan, random, bool(reads), may_lie=False)
     return with_reads(plan, Random(f"{world} reads"), reads, not strategies)
+
+
+def _with_extras(plan: Plan, profile: Profile, world: str, strategies: tuple[str, ...]) -> Plan:
+    if profile.changes:
+        plan = with_changes(plan, Random(f"{world} changes"), strategies)
+    if profile.space:
+        plan = replace(plan, rooms=draw_rooms(Random(f"{world} space")))
+    return with_emergencies(plan, Random(f"{world} emergencies")) if profile.emergencies else plan
 
 
 class _Draw:

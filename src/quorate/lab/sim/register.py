@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from quorate.contract.budget import UNITS_PER_WORK_MS, new_budget
 from quorate.core.ports import Context
 from quorate.services.table import TableService
 from quorate.state.tree import Shape
@@ -21,6 +22,8 @@ REFUSED: Final = b"no"
 NO_NUMBER: Final = b"? no number"
 SHAPE: Final = Shape(bits=2, levels=2)
 """Sixteen partitions are enough, since a simulated world has few registers."""
+OPERATION_WORK: Final = UNITS_PER_WORK_MS + 1
+"""A request ends after `operation_work_ms` operations."""
 
 Value = bytes
 Rule = Callable[[Value, list[bytes]], tuple[Value, bytes]]
@@ -63,8 +66,12 @@ class RegisterService(TableService):
 
     shape = SHAPE
 
+    def __init__(self) -> None:
+        self.request_budget = new_budget()
+
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Execute one operation. The context is not needed."""
+        self.request_budget[0] -= OPERATION_WORK
         key = key_of(operation)
         before = self.value(key)
         after, result = apply_operation(before, operation)
@@ -79,6 +86,10 @@ class RegisterService(TableService):
     def only_reads(self, operation: bytes) -> bool:
         """Whether the operation is a read."""
         return operation.startswith(b"read ")
+
+    def runs_on_full_disk(self, operation: bytes) -> bool:
+        """Always, as in the built-in services."""
+        return True
 
     def value(self, key: bytes) -> Value:
         """What a register holds now."""

@@ -94,7 +94,7 @@ class ServiceJudge(Judge):
 
     def _hear_checkpoint(self, replica: int, details: Details) -> None:
         number = details["sequence_number"]
-        if self._checkpoints.setdefault(number, details["digest"]) != details["digest"]:
+        if self.checkpoints.setdefault(number, details["digest"]) != details["digest"]:
             self.accuse(
                 "equal checkpoints", f"service {self._name}: replica {replica} has another state at checkpoint {number}"
             )

@@ -5,8 +5,9 @@ from __future__ import annotations
 from random import Random
 from typing import Final
 
+from quorate.contract.hooks import Hooks
 from quorate.core.replica import Replica
-from quorate.core.reserve import RESERVE_MAX, Space
+from quorate.core.reserve import RESERVE_MAX, Space, promised_bytes
 from quorate.lab.sim.plan import Plan
 
 MEASUREMENTS_PER_ROOM: Final = 4
@@ -30,7 +31,8 @@ class _SimulatedSpace(Space):
 class SpaceWatch:
     """Tells one replica its room, as `runtime.disk.space_watch` does."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: Plan, hooks: Hooks) -> None:
+        self._hooks = hooks
         self._rooms = plan.rooms
         self._period = max(1, plan.safety // max(1, len(plan.rooms)))
         self._due = 0
@@ -41,6 +43,6 @@ class SpaceWatch:
             return
         self._due = time + self._period // MEASUREMENTS_PER_ROOM
         room = self._rooms[min(time // self._period, len(self._rooms) - 1)]
-        space = _SimulatedSpace(room, RESERVE_MAX, grown=replica.grown_on_disk())
+        space = _SimulatedSpace(room, RESERVE_MAX, promised=promised_bytes(self._hooks), grown=replica.grown_on_disk())
         if replica.must_note_space(space):
             replica.note_space(space, now, wall)

@@ -8,11 +8,14 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from quorate.config import OPERATION_WORK_MS
 from quorate.errors import ConfigurationError
 from quorate.lab.sim.plan import Plan
 
 EARLY_SHARE: Final = 0.7
 """In this share of the worlds proposals are early. The others follow the paper, as older clusters do."""
+SMALL_BUDGET_SHARE: Final = 0.5
+"""The share of worlds with a small work budget, among those that draw their settings."""
 
 OFF: Final[Mapping[str, Mapping[str, Any]]] = {
     "tentative-execution": {"tentative_execution": False},
@@ -20,6 +23,7 @@ OFF: Final[Mapping[str, Mapping[str, Any]]] = {
     "digest-replies": {"digest_replies": False},
     "separate-transmission": {"separate_requests": False},
     "early-proposals": {"early_proposals": False},
+    "small-budgets": {"operation_work_ms": OPERATION_WORK_MS},
     "read-only-path": {"read_only_path": False},
     "pace-of-primary": {"slow_primary_factor": 0},
     "batching": {"batch_requests_max": 1},
@@ -43,6 +47,15 @@ def with_early_proposals(plan: Plan, random: Random) -> Plan:
         for change in plan.changes
     )
     return replace(plan, settings=replace(plan.settings, early_proposals=True), changes=changes)
+
+
+def with_small_budgets(plan: Plan, random: Random) -> Plan:
+    """The plan with a work budget that cuts requests (EXEC-3). Each of its changes of settings draws a new one."""
+    changes = tuple(
+        replace(change, settings=change.settings | {"operation_work_ms": random.choice((1, 2, OPERATION_WORK_MS))})
+        for change in plan.changes
+    )
+    return replace(plan, settings=replace(plan.settings, operation_work_ms=random.choice((1, 2))), changes=changes)
 
 
 def without(plan: Plan, names: Sequence[str]) -> Plan:

@@ -278,6 +278,10 @@ class ClientNode:
                     self._world.count("request sent again after its session expired")
                     session.begin(tuple(self.attempt.operations[at] for at in self._known.ordered), self._world.now)
                     self._settle()
+                case Completed() if outcome.is_disk_full or (self._world.plan.skipped and None in outcome.results):
+                    self._world.count("request refused or skipped")
+                    self._lose_attempt()
+                    self._think()
                 case Completed():
                     self._known.results.update(zip(self._known.ordered, outcome.results, strict=False))
                     self._drop_postponed()
@@ -315,6 +319,8 @@ class ClientNode:
         if self.attempt is not None:
             results, ordered = self._known
             places = sorted(results)
+            if len(places) < len(self.attempt.operations):
+                self._world.count("request cut")
             self.attempt = self.attempt._replace(operations=tuple(self.attempt.operations[place] for place in places))
             self._known = Known(
                 {new: results[place] for new, place in enumerate(places)},

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import ClusterConfiguration
 from quorate.core.effects import Trace
+from quorate.core.guard import Skipping
 from quorate.core.ports import Opened, Service
 from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
@@ -30,7 +31,9 @@ from quorate.lab.sim.accusations import Accusations
 from quorate.lab.sim.backups import Backups
 from quorate.lab.sim.checkers import Judge, Verdict
 from quorate.lab.sim.cluster import cluster_of
+from quorate.lab.sim.defective_services import RaisingService
 from quorate.lab.sim.disk import Disk
+from quorate.lab.sim.emergencies import schedule_emergencies
 from quorate.lab.sim.liveness import Pending, check_states, is_rot_hidden, look_for_end
 from quorate.lab.sim.losses import Losses
 from quorate.lab.sim.network import Network
@@ -247,6 +250,7 @@ class World:
             self.accusations.check(self.judge, traitors)
         if not self.judge.verdicts:
             self.happened["backup"] = backups.check()
+            self.happened["restore"] = int(backups.restore(self._service_to_restore))
         return self._outcome()
 
     def close(self) -> None:
@@ -261,6 +265,7 @@ class World:
         for fault in self.plan.faults:
             self._schedule_fault(fault)
         AccessChanges(self, self.plan, self._cluster, self.replicas).ask()
+        schedule_emergencies(self, self._cluster, self.judge)
         self._adversary.start()
         self.schedule(self.plan.safety, self._heal)
 
@@ -357,6 +362,12 @@ class World:
     def _new_service(self) -> Service:
         return load_service(self.plan.service) if self.plan.service else RegisterService()
 
+    def _service_to_restore(self) -> Service:
+        service = self._new_service()
+        if isinstance(service, RaisingService):
+            service.has_transient_faults = False  # a restore would report them, and not retry
+        return service
+
     def _make_judge(self) -> Judge:
         keys, plan, faults = self._cluster.client_keys, self.plan, self.quorums.faults
         replicas = set(range(plan.replicas)) - set(self._liars)
@@ -392,8 +403,7 @@ class World:
         if strategies is None:
             replica = self.rules.start(configuration, node.service, authenticator, records, lost_votes, entropy)
             replica.core.replay = node.replay(configuration.settings.window)
-            replica.core.timers.waits_for_quorum = self.waits_for_quorum
-            return replica
+            return self._configured(replica)
         return make_traitor(strategies, self._tools(node), lambda: self._honest(node, entropy))
 
     def _honest(self, node: ReplicaNode, entropy: Callable[[int], bytes]) -> Replica:
@@ -404,7 +414,11 @@ class World:
         elif contents.state is not None:
             emptied(service).install(*contents.state)
         life = (node.address, self._cluster.configuration, service, node.authenticator, contents.records)
-        replica = Replica(*life, entropy=entropy)
+        return self._configured(Replica(*life, entropy=entropy))
+
+    def _configured(self, replica: Replica) -> Replica:
+        if self.plan.skipped:
+            replica.core.guard.attempts = Skipping(self.plan.skipped)
         replica.core.timers.waits_for_quorum = self.waits_for_quorum
         return replica
 

@@ -14,8 +14,7 @@ from typing import Final
 
 from quorate.contract.hooks import hooks_of
 from quorate.core.replica import Replica
-from quorate.core.reserve import RESERVE_MAX, Space, reserve_of
-from quorate.errors import NotReady
+from quorate.core.reserve import RESERVE_MAX, Space, promised_bytes, reserve_of
 from quorate.folders.folder import ReplicaFolder
 from quorate.runtime.disk.disk_writer import Keeper
 from quorate.runtime.disk.durability import Found, storage_of
@@ -52,7 +51,7 @@ class SpaceWatch:
     def __init__(self, folder: ReplicaFolder, found: Found, replica: Replica) -> None:
         self._folder = folder
         self._found = found
-        self._promised_bytes = hooks_of(found.service).promised_disk_bytes
+        self._hooks = hooks_of(found.service)
         self._replica = replica
         self._unconnected_at = 0.0
         self._jobs: SimpleQueue[tuple[int, Future[Space | None]] | None] = SimpleQueue()
@@ -77,7 +76,7 @@ class SpaceWatch:
             space = await self._measure(keeper.spare_bytes)
             if space is not None:
                 if not self._is_connecting(node):
-                    space = space._replace(promised=self._promised(), grown=grown)
+                    space = space._replace(promised=promised_bytes(self._hooks), grown=grown)
                 self.space = space
                 self._report(node, space)
             is_scarce = space is not None and space.room < _SCARCE_BYTES
@@ -105,9 +104,3 @@ class SpaceWatch:
         if len(node.first_heard()) < self._folder.configuration.replica_count - 1:
             self._unconnected_at = time.monotonic()
         return not self._replica.last_executed and time.monotonic() < self._unconnected_at + _CONNECT_SECONDS
-
-    def _promised(self) -> int:
-        try:
-            return 0 if self._promised_bytes is None else int(self._promised_bytes())
-        except NotReady:
-            return 0

@@ -1,0 +1,49 @@
+"""Checks what a service reports about its changes. The runtime relies on it for watches and for the state log."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from quorate.contract.hooks import Hooks
+from quorate.contract.tracking import UNTRACKED
+from quorate.lab.sim.disk import Leaves
+
+
+class ChangeReports:
+    """Compares `read_tracker` and `record_changes` with what really changes. It makes no calls of its own."""
+
+    def __init__(self, hooks: Hooks, accuse: Callable[[str, str], None]) -> None:
+        self._hooks = hooks
+        self._accuse = accuse
+        self._answers: dict[bytes, tuple[bytes, tuple[int, ...]]] = {}
+        """By operation its last answer, and what that depends on."""
+        self._recorded: Leaves = {}
+        if hooks.record_changes is not None:
+            hooks.record_changes(self._recorded)
+
+    def query(self, operation: bytes, run: Callable[[], bytes | None]) -> bytes | None:
+        """Run a query as a watch would (RO-9). Its answer may change only after one of its dependencies has."""
+        if (tracker := self._hooks.read_tracker) is None:
+            return run()
+        self._answers = {key: one for key, one in self._answers.items() if tracker.changed.isdisjoint(one[1])}
+        tracker.changed.clear()
+        tracker.start()
+        try:
+            answer = run()
+        finally:
+            dependencies = tracker.stop()
+        if answer is not None and UNTRACKED not in dependencies:
+            tracker.watched.update(dependencies)
+            if self._answers.setdefault(operation, (answer, dependencies))[0] != answer:
+                self._accuse("reported changes", f"a watch of {operation!r} would have missed a change")
+        return answer
+
+    def forget_answers(self) -> None:
+        """The state was replaced, which wakes every watch."""
+        self._answers.clear()
+
+    def check_leaves(self, sequence_number: int, leaves: Leaves) -> None:
+        """The recorded changes must add up to the leaves of this checkpoint."""
+        recorded = {path: data for path, data in self._recorded.items() if data}
+        if self._hooks.record_changes is not None and recorded != leaves:
+            self._accuse("reported changes", f"the state log would not hold checkpoint {sequence_number}")
