@@ -166,6 +166,57 @@ def test_a_plain_service_is_repaired_beyond_a_checkpoint(start_cluster, source, 
     assert (found["values"]["1"], set(others)) == ([f"b'stamp' = {stamp}"], {b"kept"})
 
 
+def run(*words, code=0):
+    result = run_quorate(*map(str, words))
+    assert result.returncode == code, result.stdout + result.stderr
+    return result.stdout + result.stderr
+
+
+def diverge_and_correct(start_cluster, source, is_killed):
+    cluster = start_cluster("--service", "receipts").wait_until_up()
+    for method in ("sell", "issue_receipt", "sell"):
+        call(cluster.directory, method)
+    for replica in range(4 * is_killed):
+        cluster.kill_replica(replica)
+    cluster.destroy() if is_killed else cluster.end()
+    source.write_text(CLASSES.replace('make_msgid(domain="example.org")', '"corrected"'))
+    return cluster.directory
+
+
+def test_a_repair_names_the_call_that_got_another_value(start_cluster, source):
+    shop = diverge_and_correct(start_cluster, source, is_killed=True)
+    warning = repair(shop, "--from", "0", code=7).partition("WARNING")[2]
+    assert "for `Event.issue_receipt` on `concert`" in warning
+
+
+@pytest.mark.parametrize("is_killed", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_members_who_keep_their_keys_repair_together(start_cluster, source, is_killed):
+    shop = diverge_and_correct(start_cluster, source, is_killed)
+    folders = [shop / f"replica-{at}" for at in range(4)]
+    if is_killed:
+        assert "issue_receipt" in run("backup", *folders, "0.backup", "--execute", code=7)
+        shutil.copy("0.backup", "1.backup")
+    else:
+        assert "have diverged" in run("backup", *folders, "0.backup")
+        run("backup", *reversed(folders), "1.backup")
+    run("client", "prepare", "admin")
+    found = "found", *(one.name for one in folders), "--admin", "admin", "--backup", "0.backup", "--keys", folders[0]
+    assert "give --adopt" in run(*found, "--out", "next.toml", code=2)
+    agreed = "--fingerprint", json.loads(run(*found, "--out", "next.toml", "--adopt", "--json"))["fingerprint"]
+    for at in (0, 1):
+        run("endorse", folders[at], "next.toml", "--backup", f"{at}.backup", *agreed)
+    for folder in folders:
+        run("restore", "0.backup", folder, "--cluster", "next.toml", *agreed)
+    run("join", "admin", "next.toml", *agreed)
+    shutil.rmtree(shop / "client")
+    shutil.move("admin", shop / "client")
+
+    start_cluster(directory=shop).wait_until_up()
+    assert call(shop, "sell") == "3\n"
+    assert "example.org" in ask(shop, "objects", "show", "Event", "concert")
+    assert "was dropped" in ask(shop, "audit")
+
+
 def test_a_call_that_differs_only_after_a_restart_is_named_and_keeps_its_value(start_cluster, source, monkeypatch):
     """With more replicas that takes a coarse clock, such as the seconds in a gzip header."""
     source.write_text(CLASSES + STOP_WHILE_LOADING)

@@ -54,7 +54,7 @@ def test_a_replica_endorses_no_loss_that_the_assembler_has_chosen_or_that_it_can
     last = max(row["last_executed"] for row in cluster.status()["replicas"])
     cluster.end()
     done("backup", *NAMES, "old.backup")
-    for choice in (["--certified"], ["--adopt"], ["--skip", last, "--adopt"]):
+    for choice in (["--certified"], ["--skip", last, "--adopt"]):
         assert choice[0] in found(*choice)
         assert "--accept-loss" in done("endorse", "replica-0", "next.toml", *BACKUP, code=2)
     found()
