@@ -17,7 +17,7 @@ _LARGEST: Final = {b"i": 64, b"u": 63}
 
 
 class _Draft:
-    """A string with changes that its key does not have yet. They are made only if the reply has room."""
+    """A string with buffered writes, which are applied to the key only if the reply fits the size limit."""
 
     def __init__(self, value: Text) -> None:
         self._value = value
@@ -26,12 +26,12 @@ class _Draft:
         """The changes, for `Database.overwrite`."""
 
     def read(self, first: int, stop: int) -> bytes:
-        """Some bytes. Behind the end of the string there are zeros."""
+        """Return the bytes in [first, stop), padded with zeros past the end of the string."""
         stored = self._value[first:stop].ljust(stop - first, b"\0")
         return bytes(map(self._changed.get, range(first, stop), stored)) if self._changed else stored
 
     def write(self, first: int, part: bytes) -> None:
-        """Change some bytes."""
+        """Buffer a write of *part* at byte offset *first*."""
         self._changed.update(enumerate(part, first))
         self.parts.append((first, part))
 
@@ -44,7 +44,7 @@ class _Field(NamedTuple):
     offset: int
 
     def read(self, value: _Draft) -> int:
-        """The integer."""
+        """Read this field's integer from the string."""
         first, stop = self.offset // 8, -(-(self.offset + self.bits) // 8)
         whole = int.from_bytes(value.read(first, stop))
         number = (whole >> -(self.offset + self.bits) % 8) & ((1 << self.bits) - 1)
@@ -59,7 +59,7 @@ class _Field(NamedTuple):
         value.write(first, (whole | ((number << behind) & mask)).to_bytes(stop - first))
 
     def fitted(self, number: int, overflow: bytes) -> int | None:
-        """The number as the field can hold it. None: it cannot, and the client wants that to fail."""
+        """Wrap or saturate *number* to fit the field. Return None if it overflows in FAIL mode."""
         lowest = -(1 << (self.bits - 1)) if self.is_signed else 0
         highest = lowest + (1 << self.bits) - 1
         if lowest <= number <= highest:
@@ -133,9 +133,9 @@ def _perform(call: Call, value: _Draft, step: _Step) -> bytes:
         return integer(before)
     wanted = before + step.number if step.name == b"INCRBY" else step.number
     if step.name == b"SET" and not step.field.is_signed:
-        wanted %= 1 << 64  # redis-server takes a negative number for a very large one
+        wanted %= 1 << 64  # redis-server casts a negative number to unsigned
     elif step.name == b"SET" and step.overflow == b"SAT" and wanted < (1 << (step.field.bits - 1)) - 1 - INTEGER_MAX:
-        wanted = INTEGER_MAX  # and so it does with those whose distance to the highest one needs more than 64 bits
+        wanted = INTEGER_MAX  # redis-server overflows if the distance to the maximum exceeds 64 bits
     number = step.field.fitted(wanted, step.overflow)
     if number is None:
         return call.dialect.null

@@ -126,7 +126,7 @@ def bitpos(call: Call, arguments: list[bytes]) -> bytes:
         wanted ^= (1 << (stop - first)) - 1
     if wanted:
         return integer(stop - wanted.bit_length())
-    # Without an end, the string counts as if zeros came behind it.
+    # Without an end argument, the string is treated as padded with zeros.
     return integer(-1 if bit or len(arguments) > 4 else stop)
 
 

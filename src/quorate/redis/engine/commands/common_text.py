@@ -1,8 +1,8 @@
-"""LCS: the longest text that two strings have in common, with gaps.
+"""LCS: the longest common subsequence of two strings.
 
-Redis fills a table of the lengths of all common texts, cell by cell. Here each row of that table is one integer, which
-has a bit for each cell: whether the length grows there. A few operations on whole integers make the next row. The way
-back through the table needs nothing but these bits, and takes the same turns as Redis does.
+Redis fills the dynamic programming table cell by cell. This version is bit-parallel: each row is one integer, with a
+bit per cell that tells whether the length grows there. Backtracking needs only these bits, and follows the same path as
+in Redis.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from quorate.redis.engine.paged.large_string import Text
 from quorate.redis.engine.reply import array, bulk, integer, integers
 
 CELLS_MAX: Final = 1 << 27
-"""The most cells of the table, as in redis-server with its default settings."""
+"""Maximum number of table cells, as in redis-server with its default settings."""
 LONGEST: Final = 1 << 20
-"""The most bytes of either string. It takes a quarter of a second then."""
+"""Maximum length of either string, in bytes. At this length LCS takes a quarter of a second."""
 _TOO_LARGE: Final = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
 
 
 class _Match(NamedTuple):
-    """A piece that both strings have: where it begins and ends in each."""
+    """A common substring, with its inclusive start and end offsets in each string."""
 
     start: int
     end: int
@@ -32,13 +32,12 @@ class _Match(NamedTuple):
 
     @property
     def length(self) -> int:
-        """How many bytes it has."""
+        """The length in bytes."""
         return self.end - self.start + 1
 
 
 def _rows(one: bytes, other: bytes) -> list[int]:
-    """For each beginning of *one* an integer. Its bit number j is 0 if the common text gets longer when byte j of
-    *other* is added."""
+    """Return a row for each prefix of *one*. Bit j is 0 if byte j of *other* lengthens the common subsequence."""
     places: dict[int, int] = {}
     for byte in set(one) & set(other):
         bits = other.translate(bytes(b"01"[each == byte] for each in range(256)))
@@ -53,13 +52,13 @@ def _rows(one: bytes, other: bytes) -> list[int]:
 
 
 def _matches(one: bytes, other: bytes, rows: list[int]) -> list[_Match]:
-    """The pieces of the common text, the last one first."""
+    """Backtrack through *rows* and return the contiguous matches, last first."""
     found: list[_Match] = []
     place, other_place = len(one), len(other)
     end = other_end = -1
     size = len(other) // 8 + 1
     row, bits = 0, b""
-    """The row that was looked at last, and its bits, of which any is found at once."""
+    """The most recently used row, converted to bytes for constant-time bit access."""
     while place and other_place:
         if one[place - 1] == other[other_place - 1]:
             if end < 0:
@@ -104,7 +103,7 @@ def lcs(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def _options(arguments: list[bytes]) -> tuple[set[bytes], int]:
-    """The options of LCS, and how long a piece has to be to be shown."""
+    """Parse the options of LCS. Return the flags and MINMATCHLEN."""
     options: set[bytes] = set()
     shortest = 0
     rest = iter(arguments)

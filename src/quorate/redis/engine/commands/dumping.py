@@ -24,13 +24,13 @@ from quorate.redis.rdb.source import TooSlow
 
 WRONG_CHECKSUM: Final = "ERR DUMP payload version or checksum are wrong"
 _A_STEP: Final = 450
-"""The work of a step of `rdb.Source`. What DUMP can write within a budget, RESTORE can read within it."""
+"""Cost of one step of `rdb.Source`, chosen so that RESTORE can read whatever DUMP can write on the same budget."""
 _FORMS_OF_FORMAT_2: Final = frozenset({*range(6), *range(10, 22)})
-"""Replicas of format 2 read only these, and no payload of Valkey 9."""
+"""The RDB value types that state format 2 accepts. It also rejects Valkey 9 payloads."""
 
 
 def as_plain(value: Any) -> rdb.Value:
-    """The value of a key for `quorate.redis.rdb`."""
+    """Convert a keyspace value to its `quorate.redis.rdb` representation."""
     match value:
         case LargeString() | LargeHash():
             return as_plain(value.copy())
@@ -56,7 +56,7 @@ def _plain_group(name: bytes, group: Group) -> rdb.Group:
 
 
 def from_plain(value: rdb.Value) -> object:
-    """A value from `quorate.redis.rdb` as a key holds it."""
+    """Convert a `quorate.redis.rdb` value to its keyspace representation."""
     match value:
         case rdb.List(elements):
             return deque(elements)
@@ -133,7 +133,7 @@ def restore(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def _read(payload: bytes, call: Call) -> rdb.Value:
-    """Only reading shows what a payload costs, so it is charged step by step, also if it turns out to be damaged."""
+    """Decode a DUMP payload. Its cost is not known in advance, so each step is charged, even if it is corrupt."""
     source = open_payload(payload, call.longest_string, KNOWN)
     source.steps = steps = call.work.left // _A_STEP
     try:
@@ -166,7 +166,7 @@ def _value_in(payload: bytes, call: Call) -> object:
 
 
 def _options(arguments: list[bytes]) -> set[bytes]:
-    """The options of RESTORE. How long ago, and how often, a key was used is checked and not kept."""
+    """Parse the options of RESTORE. IDLETIME and FREQ are validated, then ignored."""
     options: set[bytes] = set()
     rest = iter(arguments)
     for argument in rest:

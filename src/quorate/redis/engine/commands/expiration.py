@@ -1,4 +1,4 @@
-"""Commands on the deadlines of keys, and the deadline options of others. Time is the agreed time."""
+"""Key expiry commands, and the expiry options of other commands. All use the agreed time."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ NO_KEY, NO_DEADLINE = -2, -1
 
 
 class TimeFormat(NamedTuple):
-    """How a command writes a time."""
+    """The unit and origin of a command's time argument."""
 
     unit: int
     """In milliseconds."""
     relative: bool
-    """Whether the time is counted from now on. If not, it is counted from 1970."""
+    """Whether the time is relative to now rather than to the Unix epoch."""
 
 
 SECONDS, MILLISECONDS = TimeFormat(1000, True), TimeFormat(1, True)
@@ -30,7 +30,7 @@ DEADLINE_OPTIONS = {b"EX": SECONDS, b"PX": MILLISECONDS, b"EXAT": UNIX_SECONDS, 
 
 
 def deadline_argument(call: Call, text: bytes, time_format: TimeFormat, command: str) -> int:
-    """A deadline in monotonic milliseconds. The argument has to be positive."""
+    """Parse a positive expiry argument into a deadline in monotonic milliseconds."""
     value = integer_argument(text)
     if value <= 0:
         raise _invalid_time(command)
@@ -50,7 +50,7 @@ def _invalid_time(command: str) -> CommandError:
 
 
 def _conditions(arguments: list[bytes]) -> set[bytes]:
-    """The options of EXPIRE and its like."""
+    """Parse the NX, XX, GT and LT options of the EXPIRE family."""
     options = set()
     for argument in arguments:
         if argument.upper() not in (b"NX", b"XX", b"GT", b"LT"):
@@ -64,8 +64,7 @@ def _conditions(arguments: list[bytes]) -> set[bytes]:
 
 
 def _is_wanted(options: set[bytes], present: int, deadline: int) -> bool:
-    """Whether the options allow *deadline*, given the present one. 0 means that there is none, which counts as later
-    than all others."""
+    """Whether the options allow replacing the *present* deadline with *deadline*. A *present* of 0 means never."""
     return not (
         (b"NX" in options and present)
         or (b"XX" in options and not present)

@@ -1,7 +1,6 @@
-"""FUNCTION, FCALL and FCALL_RO: scripts with names, in libraries that the cluster keeps.
+"""FUNCTION, FCALL and FCALL_RO: named scripts, stored in replicated libraries.
 
-Each call runs the code of the library first. So what a library keeps in local variables begins anew with each call, at
-every replica alike.
+Each call first runs the library's code, so its local variables are reset on every call, at every replica.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from quorate.redis.rdb import MalformedData, TooLarge, WrongChecksum, dump_libra
 
 _NAME: Final = re.compile(rb"[A-Za-z0-9_]+\Z").match
 _A_BYTE: Final = 4
-"""The work of reading a library and of finding its compiled code."""
+"""Cost per byte of reading a library and looking up its bytecode."""
 _HELP: Final = (
     b"FUNCTION <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     b"LOAD [REPLACE] <FUNCTION CODE>",
@@ -74,13 +73,13 @@ def _as_script(call: Call, body: bytes, function: bytes) -> Script:
 
 
 def _split_head(call: Call, code: bytes) -> tuple[bytes, bytes]:
-    """The name of a library, which its first line gives, and its code without what is in that line."""
+    """Parse a library's shebang line. Return the library name and the remaining code."""
     if not code.startswith(b"#!"):
         raise CommandError("ERR Missing library metadata")
     head, line_end, body = code.partition(b"\n")
     if not line_end:
         raise CommandError("ERR Invalid library metadata")
-    words = head.split() if call.is_counted else head.split(b" ")  # older formats knew no other space, and no quotes
+    words = head.split() if call.is_counted else head.split(b" ")  # older formats: spaces only, and no quoting
     engine, options = words[0].removeprefix(b"#!"), words[1:]
     if engine.lower() != b"lua":
         raise CommandError(b"ERR Engine '%b' not found" % engine)
@@ -104,7 +103,7 @@ def _split_head(call: Call, code: bytes) -> tuple[bytes, bytes]:
 
 
 def _read_library(call: Call, code: bytes) -> Library:
-    """The library in a piece of code. Raises CommandError if there is none."""
+    """Run a library's code to collect its functions. Raises CommandError if it is invalid."""
     name, body = _split_head(call, code)
     reply = run_script(call, _as_script(call, body, b""), None, may_write=False)
     reader = hiredis.Reader()

@@ -1,4 +1,4 @@
-"""Commands on places, which are the scores of a sorted set (`places`)."""
+"""Geospatial commands. Positions are stored as sorted set scores (see `places`)."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _ALPHABET: Final = b"0123456789bcdefghjkmnpqrstuvwxyz"
 _UNKNOWN_MEMBER: Final = "ERR could not decode requested zset member"
 _A_CANDIDATE: Final = 15_000
 _A_PLACE: Final = 20_000
-"""The work of finding out whether a member is in an area, and of writing its coordinates."""
+"""Costs of testing whether a member is in an area, and of formatting its coordinates."""
 
 
 def _place_argument(longitude: bytes, latitude: bytes) -> Place:
@@ -93,7 +93,7 @@ def geohash(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def _geohash(score: float) -> bytes:
-    """As on geohash.org: eleven letters, of which Redis has no bits for the last one."""
+    """Return the 11-character geohash.org string. Redis has no bits for the last character, so it is always 0."""
     bits = score_of(place_of(score), latitude_max=90.0)
     return bytes(_ALPHABET[bits >> shift & 31] for shift in range(47, -1, -5)) + _ALPHABET[:1]
 
@@ -105,7 +105,7 @@ def geopos(call: Call, arguments: list[bytes]) -> bytes:
 
 
 class _Search:
-    """A search as its options say it, one after the other."""
+    """The parameters of a geospatial search, filled in as its options are parsed."""
 
     def __init__(self, members: SortedSet | None) -> None:
         self.members = members
@@ -124,7 +124,7 @@ class _Search:
     def set_member(self, member: bytes) -> None:
         """Search around a member."""
         if self.members is None:
-            self.centre = Place(0.0, 0.0)  # nothing will be found, but other mistakes are told first
+            self.centre = Place(0.0, 0.0)  # the result is empty, but other argument errors are still reported
             return
         score = self.members.scores.get(member)
         if score is None:
@@ -149,14 +149,14 @@ class _Search:
         self.size = across * self.unit, along * self.unit, False
 
     def set_count(self, text: bytes) -> None:
-        """Return only so many members."""
+        """Set the maximum number of results (COUNT)."""
         self.most = integer_argument(text)
         if self.most <= 0:
             raise CommandError("ERR COUNT must be > 0")
 
 
 def _common_option(search: _Search, name: bytes, values: list[bytes]) -> int | None:
-    """Take in an option that all searches have. Returns how many values it has. None: it is another one."""
+    """Apply an option shared by all searches. Return the number of values consumed, or None if it is unknown."""
     if name in (b"WITHDIST", b"WITHHASH", b"WITHCOORD"):
         search.shown.add(name)
     elif name == b"ANY":
@@ -172,7 +172,7 @@ def _common_option(search: _Search, name: bytes, values: list[bytes]) -> int | N
 
 
 def _own_option(search: _Search, name: bytes, values: list[bytes], may_store_distances: bool) -> int | None:
-    """The same for options of GEOSEARCH and GEOSEARCHSTORE."""
+    """Like `_common_option`, for the options specific to GEOSEARCH and GEOSEARCHSTORE."""
     if name == b"FROMMEMBER" and search.centre is None and values:
         search.set_member(values[0])
         return 1
@@ -207,7 +207,7 @@ def _search(may_store: bool) -> Handler:
                 raise CommandError(SYNTAX)
             place += 1 + taken
         command = arguments[0]
-        if search.target is None or not search.shown:  # the order in which redis-server complains
+        if search.target is None or not search.shown:  # report errors in the same order as redis-server
             if search.centre is None:
                 raise CommandError(b"ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for " + command)
             if search.size is None:

@@ -20,12 +20,12 @@ from quorate.redis.engine.values import Hash, between
 
 
 def _read(call: Call, key: bytes) -> Hash:
-    """The hash to look at, an empty one when the key is absent."""
+    """Return the hash for reading, or an empty one if the key is absent."""
     return call.database.read(key, dict) or {}
 
 
 def _set(call: Call, arguments: list[bytes], command: str) -> int:
-    """Set fields; say how many are new."""
+    """Set fields, and return the number of new ones."""
     if len(arguments) % 2:
         raise wrong_arity(command)
     fields = call.database.change_or_create(arguments[1], dict)

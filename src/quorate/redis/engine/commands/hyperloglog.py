@@ -1,4 +1,4 @@
-"""HyperLogLog: about how many different elements were added, in 12 KiB however many there were.
+"""HyperLogLog: estimates the number of distinct elements in a fixed 12 KiB.
 
 Each element sets one of 16,384 registers to the length of a run of zeros in its hash, if that is longer than before.
 The estimate follows from how many registers have which value (Ertl 2017). Hash and estimate are those of redis-server,
@@ -21,14 +21,14 @@ _REGISTERS: Final = 16384
 _INDEX_BITS: Final = 14
 _LONGEST_RUN: Final = 50
 _HEADER: Final = b"HYLL" + bytes(11) + b"\x80"
-"""The mark, the form (0: all registers), and the place for a remembered estimate, which is marked as outdated."""
+"""The magic, the encoding (0: dense), and the cached cardinality, marked as stale."""
 _SIZE: Final = len(_HEADER) + _REGISTERS * 6 // 8
 _DENSE: Final = b"HYLL\0"
 _SPARSE: Final = b"HYLL\1"
 _CORRUPTED: Final = "INVALIDOBJ Corrupted HLL object detected"
 _A_CONVERSION: Final = 200_000
 _A_RUN: Final = 300
-"""The work of reading a sparse counter."""
+"""Fixed and per-run costs of decoding a sparse counter."""
 _ALPHA: Final = 0.721347520444481703680
 _SEED: Final = 0xADC83B19
 _FACTOR: Final = 0xC6A4A7935BD1E995
@@ -50,7 +50,7 @@ def _hash(element: bytes) -> int:
 
 
 def _register_of(element: bytes) -> tuple[int, int]:
-    """Which register an element sets, and to which value."""
+    """Return the register index and the run length for an element."""
     hashed = _hash(element)
     rest = hashed >> _INDEX_BITS | 1 << _LONGEST_RUN
     return hashed % _REGISTERS, (rest & -rest).bit_length()
@@ -74,13 +74,13 @@ def _is_dense(value: bytes) -> bool:
 
 
 def is_sparse(value: bytes) -> bool:
-    """Whether a string begins as a sparse counter does."""
+    """Whether a string has the header of a sparse counter."""
     return len(value) >= len(_HEADER) and value.startswith(_SPARSE)
 
 
 _runs: Final = re.compile(rb"[\x40-\x7f].|.", re.DOTALL).findall
-"""The sparse form is a row of runs. 00nnnnnn and 01nnnnnn nnnnnnnn: n + 1 registers are 0. 1vvvvvnn: n + 1 registers
-are v + 1."""
+"""Splits the sparse encoding into runs. 00nnnnnn and 01nnnnnn nnnnnnnn: n + 1 registers are 0. 1vvvvvnn: n + 1
+registers are v + 1."""
 _SHORT_RUNS: Final = {
     **{bytes([byte]): bytes(byte + 1) for byte in range(64)},
     **{bytes([byte]): bytes([(byte >> 2 & 31) + 1]) * ((byte & 3) + 1) for byte in range(128, 256)},
@@ -88,7 +88,7 @@ _SHORT_RUNS: Final = {
 
 
 def dense_form(value: bytes) -> bytes | None:
-    """The same counter with all its registers, and no remembered estimate. None: the string is no sound counter."""
+    """Return the counter in dense encoding without a cached cardinality, or None if it is invalid."""
     if _is_dense(value):
         return _HEADER + value[len(_HEADER) :]
     if not is_sparse(value) or len(value) > len(_HEADER) + 2 * _REGISTERS:
@@ -103,8 +103,10 @@ def dense_form(value: bytes) -> bytes | None:
 
 
 def without_wrong_estimate(value: bytes) -> bytes:
-    """The string, as Redis may be given it. Redis believes the estimate that a counter remembers. Before format 3,
-    PFADD did not mark it as outdated."""
+    """Mark a counter's cached cardinality as stale if it is wrong, for export to Redis.
+
+    Redis trusts the cache, and before format 3 PFADD did not invalidate it.
+    """
     if not _is_dense(value) or value[len(_HEADER) - 1] & 0x80:
         return value
     remembered, registers = int.from_bytes(value[8 : len(_HEADER)], "little"), _registers(value)
@@ -123,12 +125,15 @@ _LEFT = {bits: bytes(byte << bits & 255 for byte in range(256)) for bits in (2, 
 
 
 def _either(one: bytes, other: bytes) -> bytes:
-    """Bit by bit."""
+    """Return the bitwise OR of two byte strings."""
     return (int.from_bytes(one) | int.from_bytes(other)).to_bytes(len(one))
 
 
 def _registers(value: bytes) -> bytes:
-    """All registers, a byte each. Four are in three bytes, the lowest bits first. All first ones come first here."""
+    """Unpack the 6-bit registers to one byte each, grouped by index modulo 4.
+
+    The packed form holds four registers in three bytes, lowest bits first.
+    """
     one, two, three = (value[len(_HEADER) + place :: 3] for place in range(3))
     return b"".join(
         (
@@ -141,7 +146,7 @@ def _registers(value: bytes) -> bytes:
 
 
 def _packed(registers: bytes) -> bytes:
-    """The string for these registers."""
+    """Pack the output of `_registers` into a dense counter."""
     quarter = _REGISTERS // 4
     one, two, three, four = (registers[place : place + quarter] for place in range(0, _REGISTERS, quarter))
     contents = bytearray(_SIZE - len(_HEADER))
@@ -152,7 +157,7 @@ def _packed(registers: bytes) -> bytes:
 
 
 def _is_countable(registers: bytes) -> bool:
-    """Whether the estimate is a number of 63 bits. No elements that exist make registers of which it is not."""
+    """Whether the estimate fits in 63 bits. It always does if the registers come from real elements."""
     if 0 in registers:  # as in nearly all counters
         return True
     return min(registers) < _LONGEST_RUN and _estimate(registers) < 1 << 63
@@ -211,7 +216,7 @@ def pfadd(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def _union(call: Call, keys: list[bytes]) -> bytes:
-    """For each register the highest value that it has under these keys."""
+    """Return the maximum of each register over the counters at *keys*."""
     found = [_registers(value) for key in dict.fromkeys(keys) if (value := _read(call, key)) is not None]
     return bytes(map(max, *found)) if len(found) > 1 else found[0] if found else bytes(_REGISTERS)
 

@@ -1,4 +1,4 @@
-"""Commands on keys, whatever they hold."""
+"""Generic commands, which work on keys of any type."""
 
 from __future__ import annotations
 
@@ -27,8 +27,7 @@ from quorate.redis.engine.stream import Stream
 from quorate.redis.engine.values import Entry, MemberSet, kind_of, type_name
 
 _CANDIDATES = 16
-"""RANDOMKEY chooses among so many neighbours, so that keys with large gaps before them are not chosen much more
-often."""
+"""Number of adjacent keys that RANDOMKEY chooses from. This reduces the bias towards keys that follow a large gap."""
 
 
 def delete(call: Call, arguments: list[bytes]) -> bytes:
@@ -92,7 +91,7 @@ def move(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def database_argument(call: Call, text: bytes) -> Database:
-    """The database with this number."""
+    """Parse a database index and return that database."""
     number = range_argument(text, -(1 << 31), (1 << 31) - 1)
     if not 0 <= number < DATABASES:
         raise CommandError(DATABASE_OUT_OF_RANGE)
@@ -167,7 +166,7 @@ def object_(call: Call, arguments: list[bytes]) -> bytes:
         case b"refcount":
             return ONE
         case b"idletime" if not _counts_frequency(call):
-            return ZERO  # when a key was read last is not replicated
+            return ZERO  # access times are not replicated
         case b"freq" if _counts_frequency(call):
             call.keyspace.tracker.read(UNTRACKED)
             frequencies = call.keyspace.memory.frequencies
@@ -190,7 +189,7 @@ _INTSET_ENTRIES = 512
 
 
 def _encoding(entry: Entry) -> bytes:
-    """How redis-server would store a value of such contents if it had just been made."""
+    """Return the encoding that redis-server would choose for a new value with these contents."""
     value = entry.value
     if kind_of(value) is bytes:
         if len(value) <= _SHORT_STRING and parse_integer(value[:]) is not None:

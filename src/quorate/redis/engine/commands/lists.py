@@ -1,4 +1,4 @@
-"""Commands on lists. Both ends are fast, and a place in the middle may take as long as the way to it."""
+"""List commands. Access is constant-time at both ends, and up to linear in the middle."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from quorate.redis.engine.values import List, between
 
 
 def _read(call: Call, key: bytes) -> List:
-    """The list to look at, an empty one when the key is absent."""
+    """Return the list for reading, or an empty one if the key is absent."""
     return call.database.read(key, deque) or deque()
 
 
@@ -67,12 +67,12 @@ def _pop(name: str, from_left: bool) -> Handler:
 
 
 def elements_at_end(values: List, count: int, from_left: bool) -> list[bytes]:
-    """Up to so many elements, those at the end first."""
+    """Return up to *count* elements from one end, outermost first."""
     return list(islice(values if from_left else reversed(values), count))
 
 
 def remove_from_end(call: Call, key: bytes, count: int, from_left: bool) -> None:
-    """Remove so many elements from an end of a list. It has to have as many."""
+    """Remove *count* elements from one end of a list, which must have at least that many."""
     values = call.database.change_or_create(key, deque)
     _shorten(values, count, from_left)
     call.database.delete_if_empty(key, values)
@@ -154,7 +154,7 @@ def _remove_equal(values: List | LargeList, element: bytes, count: int) -> int:
         return values.remove_equal(element, count)
     found = countOf(values, element)
     removed = min(found, abs(count)) if count else found
-    # From the head the first ones go, from the tail the last ones: then the others stay from the head on.
+    # A negative count removes the last matches, so keep the earlier ones.
     kept_before = found - removed if count < 0 else 0
     kept: List = deque()
     seen = 0
@@ -183,7 +183,7 @@ def ltrim(call: Call, arguments: list[bytes]) -> bytes:
         _shorten(values, start, from_left=True)
         call.database.delete_if_empty(key, values)
     elif call.keyspace.clock.watcher is not None:
-        call.keyspace.clock.watcher.add(b"ltrim", call.database, key)  # told even if nothing has changed
+        call.keyspace.clock.watcher.add(b"ltrim", call.database, key)  # notify even if nothing changed
     return OK
 
 
@@ -212,7 +212,7 @@ def lpos(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def _lpos_options(arguments: list[bytes]) -> tuple[int, int | None, int]:
-    """The rank, the count (None: not given), and how many elements are looked at (0: all)."""
+    """Parse the options of LPOS. Return RANK, COUNT (None if absent) and MAXLEN (0 if unlimited)."""
     rank, count, longest = 1, None, 0
     for name, value in zip(arguments[::2], [*arguments[1::2], None], strict=False):
         match name.upper(), value:
@@ -233,7 +233,7 @@ def _lpos_options(arguments: list[bytes]) -> tuple[int, int | None, int]:
 
 
 def move(call: Call, source: bytes, target: bytes, from_left: bool, to_left: bool) -> bytes:
-    """Take an element from an end of one list and put it at an end of another, or of the same."""
+    """Pop an element from *source* and push it onto *target*, which may be the same list."""
     present = call.database.read(source, deque)
     if present is None:
         return call.dialect.null

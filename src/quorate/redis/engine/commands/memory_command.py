@@ -1,4 +1,4 @@
-"""MEMORY: how much the keys take. These are estimates, the same at all replicas (`memory`)."""
+"""MEMORY: reports estimated memory usage, which is the same at all replicas (see `memory`)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Places on the earth as scores of a sorted set, as in Redis.
+"""Encodes geographic positions as sorted set scores, as in Redis.
 
-A score has 26 bits each of the latitude and of the longitude, one by one in turn. So places that are near each other
-mostly have similar scores, and a search looks at a few ranges of scores only.
+A score interleaves 26 bits of latitude with 26 bits of longitude. Nearby positions mostly have similar scores, so a
+search scans only a few score ranges.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ LATITUDE_MAX: Final = 85.05112878
 _STEPS: Final = 26
 _RADIAN: Final = pi / 180.0
 _MARGIN: Final = 1e-6
-"""Degrees that a search looks further, so that rounding leaves nothing out."""
+"""Degrees added around a search area, so that rounding excludes no member."""
 _spread: Final = [sum((number >> bit & 1) << 2 * bit for bit in range(8)) for number in range(256)]
-"""The bits of a byte with a zero before each."""
+"""Lookup table that spreads the bits of a byte over the even bit positions."""
 
 
 class Trigonometry(NamedTuple):
@@ -37,20 +37,20 @@ class Trigonometry(NamedTuple):
 
 
 PORTABLE: Final = Trigonometry(portable_math.sin, lru_cache(4)(portable_math.cos), portable_math.asin)
-"""The same on every machine. A search asks for the cosine at its centre again and again."""
+"""Gives the same results on every machine. `cos` is cached because a search repeats it for its centre."""
 OF_THE_C_LIBRARY: Final = Trigonometry(math.sin, math.cos, math.asin)
-"""What replicas use before format 3 of the state."""
+"""The platform's functions, used before state format 3."""
 
 
 class Place(NamedTuple):
-    """Degrees."""
+    """A geographic position, in degrees."""
 
     longitude: float
     latitude: float
 
 
 def _interleave(even: int, odd: int) -> int:
-    """One number of the bits of two."""
+    """Interleave the bits of two numbers."""
     result = 0
     for byte in range(4):
         pair = _spread[even >> 8 * byte & 255] | _spread[odd >> 8 * byte & 255] << 1
@@ -59,14 +59,14 @@ def _interleave(even: int, odd: int) -> int:
 
 
 def score_of(place: Place, latitude_max: float = LATITUDE_MAX) -> int:
-    """The number that stands for a place."""
+    """Encode a position as a 52-bit geohash score."""
     latitude = (place.latitude + latitude_max) / (2 * latitude_max) * (1 << _STEPS)
     longitude = (place.longitude + LONGITUDE_MAX) / (2 * LONGITUDE_MAX) * (1 << _STEPS)
     return _interleave(int(latitude), int(longitude))
 
 
 def place_of(score: float) -> Place:
-    """The middle of the small area that a number stands for. ZADD can give a member any number, also infinity."""
+    """Decode a score to the centre of its cell. Scores are clamped, because ZADD can set any, even infinity."""
     bits = f"{int(min(max(score, 0), 2**64 - 1)):064b}"
     longitude, latitude = _middle(int(bits[::2], 2), LONGITUDE_MAX), _middle(int(bits[1::2], 2), LATITUDE_MAX)
     return Place(longitude, latitude)
@@ -78,7 +78,7 @@ def _middle(number: int, most: float) -> float:
 
 
 def distance(one: Place, other: Place, trigonometry: Trigonometry = PORTABLE) -> float:
-    """Metres between two places."""
+    """Return the great-circle distance in metres."""
     sin, cos, asin = trigonometry
     across = sin((other.longitude * _RADIAN - one.longitude * _RADIAN) / 2)
     if across == 0.0:
@@ -90,17 +90,17 @@ def distance(one: Place, other: Place, trigonometry: Trigonometry = PORTABLE) ->
 
 
 class Area(NamedTuple):
-    """What a search looks for: a circle, or a rectangle whose sides are as long as a circle's diameter."""
+    """A search area: a circle or a rectangle."""
 
     centre: Place
     width: float
-    """Metres. Of a circle it is the diameter."""
+    """In metres. For a circle, the diameter."""
     height: float
     is_circle: bool
     trigonometry: Trigonometry = PORTABLE
 
     def distance_of(self, place: Place) -> float | None:
-        """How far a place is from the centre. None: it is outside."""
+        """Return the distance from the centre in metres, or None if *place* is outside the area."""
         if self.is_circle:
             metres = distance(self.centre, place, self.trigonometry)
             return metres if metres <= self.width / 2 else None
@@ -115,7 +115,7 @@ class Area(NamedTuple):
         return [range(*(members.count_before((float(end), b"")) for end in ends)) for ends in self._ranges()]
 
     def members(self, members: SortedSet, candidates: list[range]) -> Iterator[tuple[float, bytes, float]]:
-        """The members inside: their scores, their names, and how far they are from the centre."""
+        """Yield the score, name and distance from the centre of each candidate inside the area."""
         for ranks in candidates:
             for score, member in members.ordered[ranks.start : ranks.stop]:
                 metres = self.distance_of(place_of(score))
@@ -123,7 +123,7 @@ class Area(NamedTuple):
                     yield score, member, metres
 
     def _ranges(self) -> list[tuple[int, int]]:
-        """Ranges of scores in which all places of the area are, in order."""
+        """Return sorted, disjoint score ranges that cover the area."""
         sin, cos, asin = self.trigonometry
         high = degrees(self.height / 2 / EARTH_RADIUS) + _MARGIN
         south, north = self.centre.latitude - high, self.centre.latitude + high
@@ -145,7 +145,7 @@ class Area(NamedTuple):
 
 
 def _ranges_between(west: float, east: float, south: float, north: float) -> set[tuple[int, int]]:
-    """The ranges of the cells in which a rectangle lies. As it is not larger than a cell, these are four at most."""
+    """Return the score ranges of the cells that cover a rectangle. The cell size is chosen so that four suffice."""
     west, south, north = max(west, -180.0), max(south, -LATITUDE_MAX), min(north, LATITUDE_MAX)
     steps = _STEPS
     while steps and (360 / (1 << steps) < east - west or 2 * LATITUDE_MAX / (1 << steps) < north - south):

@@ -1,7 +1,7 @@
-"""Commands that take from the first of several keys that holds something.
+"""Commands that pop from the first non-empty key of several.
 
-Some of them wait in redis-server until there is something to take. Here none waits, since an operation that waits would
-stop all others. It answers that there is nothing, and the gateway sends it again when there is something.
+The blocking variants never block here, since that would stall all other operations. They return null, and the gateway
+retries them when there is data.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _BEFORE_LAST = Keys(1, -2, 1)
 
 
 class _Source(NamedTuple):
-    """What elements are taken from: lists or sorted sets."""
+    """The type-specific operations for popping from lists or from sorted sets."""
 
     kind: type[Any]
     ends: dict[bytes, bool]
@@ -31,7 +31,7 @@ class _Source(NamedTuple):
     at_end: Callable[[Any, int, bool], list[Any]]
     remove: Callable[[Call, bytes, int, bool], None]
     one: Callable[[Call, Any], list[bytes]]
-    """The replies for one element. A member of a sorted set has its score too."""
+    """Encodes one element as reply parts, including the score for a sorted set."""
     several: Callable[[Call, list[Any]], bytes]
 
 
@@ -59,7 +59,7 @@ _SORTED_SETS = _Source(
 
 
 def _pop(call: Call, source: _Source, keys: list[bytes], from_first: bool, count: int | None) -> bytes:
-    """Take elements from the first of the keys that holds some. Without a count it is one, in a shorter reply."""
+    """Pop from the first non-empty key. If *count* is None, pop one element and return a flat reply."""
     for key in keys:
         value = call.database.read(key, source.kind)
         if value is None:
@@ -74,13 +74,13 @@ def _pop(call: Call, source: _Source, keys: list[bytes], from_first: bool, count
 
 
 def milliseconds_to_wait(text: bytes) -> int:
-    """How long a command waits. 0: for ever. Here this is only checked, since the gateway waits."""
+    """Parse a timeout in seconds into milliseconds (0: no limit). Replicas only validate it; the gateway waits."""
     seconds = parse_long_double(text)
     if seconds is None:
         raise CommandError("ERR timeout is not a float or out of range")
     milliseconds: int = ceil(seconds * 1000) if -INTEGER_MAX <= seconds <= INTEGER_MAX else -1
     if not 0 <= milliseconds <= INTEGER_MAX:
-        raise CommandError("ERR timeout is negative")  # what is too large, redis-server calls negative too
+        raise CommandError("ERR timeout is negative")  # redis-server reports an overflow this way too
     return milliseconds
 
 
@@ -92,7 +92,7 @@ def _end_argument(text: bytes, ends: dict[bytes, bool]) -> bool:
 
 
 def _keys_end_count(arguments: list[bytes], ends: dict[bytes, bool]) -> tuple[list[bytes], bool, int]:
-    """The keys, the end and the count in `numkeys key [key ...] end [COUNT count]`."""
+    """Parse `numkeys key [key ...] end [COUNT count]` into keys, end and count."""
     number = parse_integer(arguments[0])
     if number is None or number < 1:
         raise CommandError("ERR numkeys should be greater than 0")

@@ -1,4 +1,4 @@
-"""PUBLISH and SPUBLISH: messages to whoever subscribed to their channel."""
+"""PUBLISH and SPUBLISH: send a message to a channel's subscribers."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from quorate.redis.engine.errors import NO_PERMISSION_FOR_CHANNEL, CommandError,
 from quorate.redis.engine.reply import ZERO
 
 _OVERHEAD: Final = 64
-"""More than a message costs in an answer, besides its channel and its text."""
+"""Upper bound on the encoded size of a message, excluding its channel and text."""
 
 
 def _publish(is_sharded: bool) -> Handler:

@@ -27,13 +27,12 @@ _DEFAULT_COUNT = 10
 _GIVEN_WHOLE = 512
 """Hashes and sets up to this size are returned in one step, as Redis does with small ones."""
 _STEPS_OF_A_HASH = 1024
-"""The most steps through a hash. Each step has to pass over what is behind its place, which takes 3 ms for a million
-fields."""
+"""Maximum number of calls needed to scan a hash. Each call skips to its cursor, which takes 3 ms per million fields."""
 _STEPS_OF_A_SORTED_SET = 64
-"""The most steps through a sorted set. Each step looks at all members, which takes 0.1 seconds for a million."""
+"""Maximum number of calls needed to scan a sorted set. Each call visits all members, at 0.1 seconds per million."""
 _CHECKSUMS = 1 << 32
 _STEPS_OVER_EXPIRED_KEYS = 8
-"""If many keys have expired and are not removed yet, one SCAN goes on for up to so many steps to find others."""
+"""Maximum number of extra steps that one SCAN takes to get past keys that have expired but are not yet removed."""
 _LARGEST_CURSOR = (1 << 64) - 1
 _is_number = re.compile(rb"[+-]?[0-9]{1,40}").fullmatch
 
@@ -51,8 +50,7 @@ class _Options(NamedTuple):
 
 
 def _cursor_argument(text: bytes) -> int:
-    """A cursor, read as C's strtoul does: it may have a sign, it is taken modulo 2**64, and text without a number is
-    0."""
+    """Parse a cursor like C's strtoul: a sign is allowed, the value is taken modulo 2**64, and empty text is 0."""
     if not text:
         return 0
     if not _is_number(text) or abs(cursor := int(text)) > _LARGEST_CURSOR:
@@ -116,15 +114,17 @@ def _type_of(database: Database, key: bytes) -> bytes:
 
 
 def _wanted(call: Call, size: int, options: _Options, steps: int) -> int:
-    """How many elements one step returns of a collection in which each step has to look for its place. It is large
-    enough that *steps* of them go through everything. Steps of ten through a million elements would keep every replica
-    busy for hours."""
+    """Return the page size for a collection in which seeking to the cursor takes linear time.
+
+    The size is raised so that *steps* calls cover the collection. Pages of ten through a million elements would keep
+    every replica busy for hours.
+    """
     is_scaled = call.keyspace.clock.state_format >= features.SCALED_SCANS
     return max(options.wanted, size // steps) if is_scaled else options.wanted
 
 
 def _backward(size: int, wanted: int, options: _Options) -> tuple[int, int]:
-    """Where one step from the last element to the first starts and stops. The start is also the next cursor."""
+    """Return the start and stop of the next page of a backward scan. The start is also the next cursor."""
     if size <= _GIVEN_WHOLE:
         return 0, size
     stop = min(options.cursor or size, size)
@@ -173,8 +173,10 @@ def zscan(call: Call, arguments: list[bytes]) -> bytes:
 def _by_checksum(
     members: list[tuple[float, bytes]], wanted: int, options: _Options
 ) -> tuple[int, list[tuple[float, bytes]]]:
-    """The members whose checksums are in the next part of all checksums, and where the part after it begins. If members
-    come and go, or scores change, no other member moves to another part."""
+    """Return the next cursor, and the members whose CRC-32 is in the range that starts at the current cursor.
+
+    A member's checksum is unaffected by insertions, removals and score changes.
+    """
     first = options.cursor
     stop = first + max(_CHECKSUMS * wanted // len(members), 1)
     chosen = [pair for pair in members if first <= crc32(pair[1]) < stop]

@@ -1,4 +1,4 @@
-"""Commands that run Lua scripts. A script is one operation: nothing else is executed in its midst."""
+"""Commands that run Lua scripts. A script runs atomically, within one operation."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from quorate.redis.engine.scripts.script_runs import Script, check_script, run_s
 
 _A_HASHED_BYTE = 2
 _KEEPING = 200_000
-"""The work of finding the digest of a script, and of making room for a new one."""
+"""Costs of hashing one byte of a script, and of adding a script to the cache."""
 _NO_SCRIPT = "NOSCRIPT No matching script. Please use EVAL."
 _FLAGS = {b"allow-cross-slot-keys", b"allow-oom", b"allow-stale", b"no-cluster", b"no-writes"}
 _HELP = (
@@ -68,7 +68,7 @@ def script(call: Call, arguments: list[bytes]) -> bytes:
         case b"flush":
             if len(rest) > 1 or (rest and rest[0].lower() not in (b"async", b"sync")):
                 raise CommandError("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
-            # the scripts are those of all clients
+            # the script cache is shared by all clients
             if call.prefixes and call.keyspace.clock.state_format >= features.SCRIPT_PERMISSIONS:
                 raise no_permission_for("script|flush")
             call.keyspace.scripts.clear()
@@ -124,7 +124,7 @@ def _keep(call: Call, source: bytes, *, is_loaded: bool = False) -> bytes:
 
 
 def keys_and_arguments(arguments: list[bytes], not_a_number: str) -> tuple[list[bytes], list[bytes]]:
-    """What a script gets: the keys, of which there are as many as the argument before them says, and the rest."""
+    """Split a script command's arguments into KEYS and ARGV, according to `numkeys`."""
     count = parse_integer(arguments[2])
     if count is None:
         raise CommandError(not_a_number)
@@ -147,7 +147,7 @@ def check_memory(call: Call, flags: Collection[bytes]) -> None:
 
 
 def split_head(source: bytes) -> tuple[bytes, set[bytes]]:
-    """A script without its first line, if that is `#!lua flags=...`, and the flags."""
+    """Parse an optional `#!lua flags=...` line. Return the rest of the script, and the flags."""
     if not source.startswith(b"#!"):
         return source, set()
     head, line_end, body = source.partition(b"\n")

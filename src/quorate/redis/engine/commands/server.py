@@ -1,5 +1,4 @@
-"""Commands on the server as a whole. Their answers are the same at all replicas, so they say nothing about a
-process."""
+"""Server commands. Replies must match at all replicas, so they contain no per-process information."""
 
 from __future__ import annotations
 
@@ -14,7 +13,7 @@ from quorate.redis.engine.reply import EMPTY_ARRAY, OK, ZERO, array, bulk, bulks
 from quorate.redis.engine.settings import MEMORY, POLICY, parse_settings
 
 REDIS_VERSION = "7.0.15"
-"""The version whose commands, replies and errors these are."""
+"""The Redis version whose commands, replies and errors are emulated."""
 
 _LONGEST_ARGUMENT = b"proto-max-bulk-len"
 _SETTINGS = {
@@ -142,7 +141,7 @@ def _server(call: Call) -> str:
 
 
 def _cluster(call: Call) -> str:
-    # Of Redis Cluster, which clients speak to in another way.
+    # This refers to Redis Cluster, for which clients use a different protocol.
     return _section("Cluster", cluster_enabled=0)
 
 
@@ -165,7 +164,7 @@ def _stats(call: Call) -> str:
 
 
 def readable(size: int) -> str:
-    """A number of bytes as INFO shows it to people."""
+    """Format a byte count like the `*_human` fields of INFO."""
     for power, unit in ((40, "T"), (30, "G"), (20, "M"), (10, "K")):
         if size >> power:
             return f"{size / (1 << power):.2f}{unit}"

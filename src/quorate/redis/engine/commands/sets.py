@@ -17,7 +17,7 @@ _EMPTY = MemberSet()
 
 
 def _read(call: Call, key: bytes) -> MemberSet:
-    """The set to look at, an empty one when the key is absent."""
+    """Return the set for reading, or an empty one if the key is absent."""
     return call.database.read(key, MemberSet) or _EMPTY
 
 

@@ -38,8 +38,10 @@ class _Request(NamedTuple):
     """The limit of ZINTERCARD. 0: there is none."""
 
     def weighted(self) -> list[tuple[Scores, float]]:
-        """The inputs with their weights, the smallest one first: Redis adds scores in this order. Infinity with a
-        weight of 0 is not a number."""
+        """Return (input, weight) pairs, smallest input first, which is the order in which Redis adds scores.
+
+        Callers must handle NaN, which results from an infinite score with weight 0.
+        """
         return sorted(zip(self.inputs, self.weights, strict=True), key=lambda pair: len(pair[0]))
 
 
@@ -88,7 +90,7 @@ _WEIGHING = frozenset({b"WEIGHTS", b"AGGREGATE"})
 
 
 def _parse(call: Call, command: str, arguments: list[bytes], allowed: frozenset[bytes]) -> _Request:
-    """What `numkeys key [key ...]` and the options after it say."""
+    """Parse `numkeys key [key ...]` and the options that follow."""
     number = integer_argument(arguments[0])
     if number < 1:
         raise CommandError(f"ERR at least 1 input key is needed for '{command}' command")

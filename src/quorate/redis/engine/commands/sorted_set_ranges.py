@@ -20,11 +20,11 @@ from quorate.redis.engine.work import A_NEW_BYTE
 _A_STORED_MEMBER: Final = 1000
 
 Find = Callable[[SortedSet], tuple[int, int]]
-"""Finds the places in a sorted set at which a range starts and stops."""
+"""A function that returns the start and stop ranks of a range in a sorted set."""
 
 
 class By(Enum):
-    """What the ends of a range are compared with."""
+    """The kind of bounds that a range has."""
 
     RANK = "rank"
     SCORE = "score"
@@ -32,7 +32,7 @@ class By(Enum):
 
 
 def _score_end(text: bytes) -> tuple[float, bool]:
-    """The score at an end of a range, and whether that score itself is excluded."""
+    """Parse a score bound. Return the score, and whether the bound is exclusive."""
     is_open = text.startswith(b"(")
     score = parse_double_loosely(text[1:] if is_open else text)
     if score is None:
@@ -41,7 +41,7 @@ def _score_end(text: bytes) -> tuple[float, bool]:
 
 
 def score_range(low: bytes, high: bytes) -> Find:
-    """The members with scores from *low* to *high*."""
+    """Return a `Find` for the scores from *low* to *high*."""
     (first, first_open), (last, last_open) = _score_end(low), _score_end(high)
 
     def find(members: SortedSet) -> tuple[int, int]:
@@ -58,8 +58,7 @@ def _count_below(members: SortedSet, score: float, or_equal: bool) -> int:
 
 
 def _member_end(text: bytes) -> tuple[int, bytes, bool]:
-    """An end of a range of members: -1 stands for the lowest, 1 for the highest, and 0 for a member, which may be
-    excluded."""
+    """Parse a lexicographic bound into (side, member, is_exclusive). Side is -1 for `-`, 1 for `+`, and else 0."""
     match text[:1], text[1:]:
         case b"-", b"":
             return -1, b"", False
@@ -73,7 +72,7 @@ def _member_end(text: bytes) -> tuple[int, bytes, bool]:
 
 
 def member_range(low: bytes, high: bytes) -> Find:
-    """The members from *low* to *high*, in a sorted set whose scores are all equal."""
+    """Return a `Find` for the lexicographic range from *low* to *high*. It assumes that all scores are equal."""
     first, last = _member_end(low), _member_end(high)
 
     def find(members: SortedSet) -> tuple[int, int]:
@@ -90,7 +89,7 @@ def member_range(low: bytes, high: bytes) -> Find:
 
 
 def rank_range(low: bytes, high: bytes, reverse: bool = False) -> Find:
-    """The members with ranks from *low* to *high*. If reversed, ranks are counted from the other end."""
+    """Return a `Find` for the ranks from *low* to *high*, counted from the highest score if *reverse* is set."""
     first, last = integer_argument(low), integer_argument(high)
 
     def find(members: SortedSet) -> tuple[int, int]:
@@ -101,7 +100,7 @@ def rank_range(low: bytes, high: bytes, reverse: bool = False) -> Find:
 
 
 class _Range(NamedTuple):
-    """What a range command asks for."""
+    """The parsed arguments of a range command."""
 
     find: Find
     reverse: bool
@@ -132,7 +131,7 @@ _NO_SCORES_BY_MEMBER = "ERR syntax error, WITHSCORES not supported in combinatio
 def _parse(
     call: Call, ends: list[bytes], options: list[bytes], by: By | None, reverse: bool | None, store: bool
 ) -> _Range:
-    """A range from its two ends and the options; *by* and *reverse* may be fixed by the command's name."""
+    """Parse a range's bounds and options. *by* and *reverse* are None unless the command's name implies them."""
     chosen_by, chosen_reverse = by, reverse
     offset, limit, with_scores = 0, -1, False
     rest = iter(range(len(options)))

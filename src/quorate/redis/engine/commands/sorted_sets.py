@@ -1,4 +1,4 @@
-"""Commands on sorted sets. Ranges, and unions and the like, have modules of their own."""
+"""Basic sorted set commands. See also `sorted_set_ranges` and `sorted_set_algebra`."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ _EMPTY = SortedSet()
 
 
 def read(call: Call, key: bytes) -> SortedSet:
-    """The sorted set to look at, an empty one when the key is absent."""
+    """Return the sorted set for reading, or an empty one if the key is absent."""
     return call.database.read(key, SortedSet) or _EMPTY
 
 
 def _new_score(options: frozenset[bytes], present: float | None, score: float) -> float | None:
-    """The new score of a member, as the options of ZADD decide. None: it stays as it is."""
+    """Return a member's new score under the ZADD options, or None if they rule out the update."""
     if not options:
         return score
     if present is None:
@@ -129,7 +129,7 @@ def zrevrank(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def _rank(call: Call, arguments: list[bytes], is_reversed: bool) -> bytes:
-    """The place of a member. With the option WITHSCORE, which redis-server has from version 7.2 on, its score too."""
+    """Reply with a member's rank, and with its score if WITHSCORE (Redis 7.2) is given."""
     has_option = call.keyspace.clock.state_format >= features.EXTENDED_COMMANDS
     with_score = has_option and len(arguments) == 4 and arguments[3].upper() == b"WITHSCORE"
     if len(arguments) > 3 and not with_score:
@@ -166,13 +166,13 @@ def _pop(lowest: bool) -> Handler:
 
 
 def members_at_end(members: SortedSet, count: int, from_lowest: bool) -> list[tuple[float, bytes]]:
-    """Up to so many members with their scores, the lowest or the highest first."""
+    """Return up to *count* (score, member) pairs from one end, outermost first."""
     count = min(count, len(members))
     return members.ordered[:count] if from_lowest else members.ordered[len(members) - count :][::-1]
 
 
 def remove_members_from_end(call: Call, key: bytes, count: int, from_lowest: bool) -> None:
-    """Remove so many members from an end of a sorted set. It has to have as many."""
+    """Remove *count* members from one end of a sorted set, which must have at least that many."""
     members = call.database.change_or_create(key, SortedSet)
     start = 0 if from_lowest else len(members) - count
     members.remove_range(start, start + count)

@@ -1,4 +1,4 @@
-"""SORT: the elements of a list, a set or a sorted set, in the order of their own values or of other keys."""
+"""SORT: sorts a list, set or sorted set by its elements or by external keys."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ from quorate.redis.engine.work import A_NEW_BYTE
 
 _A_LOOK: Final = 600
 _A_SORTED_BYTE: Final = 4
-"""The work that `costs` cannot know beforehand."""
+"""Costs of a pattern lookup and of a sorted byte, which `costs` cannot charge in advance."""
 _MOST_STORED: Final = 512 << 20
 _AN_ELEMENT: Final = 8
-"""The most bytes that STORE makes, and what an element takes besides its own."""
+"""Maximum size of a STORE result, and the overhead per element, in bytes."""
 
 
 class _Request(NamedTuple):
@@ -32,14 +32,14 @@ class _Request(NamedTuple):
     get: list[bytes]
     offset: int
     most: int
-    """How many elements are wanted. Negative: all."""
+    """Maximum number of results. Negative means unlimited."""
     is_descending: bool
     is_text: bool
     target: bytes | None
 
     @property
     def is_sorting(self) -> bool:
-        """Whether there is anything to sort. `BY nosort` is the usual way to say no."""
+        """Whether to sort. A BY pattern without `*`, such as `BY nosort`, disables sorting."""
         return self.by is None or b"*" in self.by
 
 
@@ -76,7 +76,7 @@ def _parse(call: Call, arguments: list[bytes], may_store: bool) -> _Request:
 
 
 def _elements(call: Call, key: bytes) -> tuple[list[bytes], bool]:
-    """The elements of a key, and whether their order means something."""
+    """Return a key's elements, and whether its type is ordered."""
     entry = call.database.find(key)
     match None if entry is None else entry.value:
         case None:
@@ -91,7 +91,7 @@ def _elements(call: Call, key: bytes) -> tuple[list[bytes], bool]:
 
 
 def _look_up(call: Call, pattern: bytes, element: bytes) -> bytes | None:
-    """The value that a pattern of BY or GET names for an element, such as `weight_*` or `user_*->name`."""
+    """Resolve a BY or GET pattern, such as `weight_*` or `user_*->name`, for one element."""
     call.work.spend(_A_LOOK + len(pattern) + len(element))
     if pattern == b"#":
         return element
@@ -110,7 +110,7 @@ def _look_up(call: Call, pattern: bytes, element: bytes) -> bytes | None:
 
 
 def _order(call: Call, request: _Request, elements: list[bytes]) -> Callable[[bytes], Any]:
-    """What the elements are sorted by. Equal numbers are followed by the elements themselves."""
+    """Return the sort key function. Numeric ties are broken by the elements themselves."""
     weights = {each: each if request.by is None else _look_up(call, request.by, each) for each in elements}
     call.work.spend(_A_SORTED_BYTE * sum(len(weights[each] or b"") for each in elements))
     if request.is_text:
@@ -127,7 +127,7 @@ def _score(weight: bytes | None) -> float:
 
 
 def _to_store(call: Call, found: Iterable[bytes | None]) -> deque[bytes]:
-    """GET can name one value again and again, so the list has a limit even where there is no budget."""
+    """Build the list for STORE. GET can repeat a large value, so the size is limited even without a work budget."""
     stored: deque[bytes] = deque()
     size = 0
     for value in (one or b"" for one in found):

@@ -1,4 +1,4 @@
-"""Commands on what a group of consumers has got from a stream: deliver, acknowledge, and claim from each other."""
+"""Consumer group commands that deliver, acknowledge and claim stream entries."""
 
 from __future__ import annotations
 
@@ -31,15 +31,15 @@ from quorate.redis.engine.work import A_NEW_BYTE
 
 _CLAIMED_AT_ONCE: Final = 100
 _LOOKED_AT_FOR_ONE: Final = 10
-"""For each entry that XAUTOCLAIM may claim, it looks at so many."""
+"""Number of pending entries that XAUTOCLAIM scans per entry that it may claim."""
 _MOST_CLAIMED: Final = (2**63 - 1) // 16
 _A_LOOK: Final = 500
 _A_DELIVERY: Final = 4000
-"""The work of looking at a pending entry, and of giving one to a consumer."""
+"""Costs of scanning a pending entry, and of delivering one."""
 
 
 def _delivery_to(consumer: bytes) -> int:
-    """Each pending entry is stored with the name of its consumer."""
+    """Return the cost of one delivery, which includes storing the consumer's name with the pending entry."""
     return _A_DELIVERY + A_NEW_BYTE * len(consumer)
 
 
@@ -77,12 +77,15 @@ class _Delivery(NamedTuple):
     key: bytes
     ids: list[Identity]
     are_new: bool
-    """Whether no consumer of the group has got them yet. If not, this consumer got them before."""
+    """True for a first delivery, False for a redelivery of this consumer's pending entries."""
 
 
 class _Plan:
-    """What a call of XREADGROUP delivers. The replies are written first, and the groups change only if there is room
-    for them: entries that were delivered but never arrived would wait for a consumer that does not know of them."""
+    """The planned deliveries of one XREADGROUP.
+
+    The reply is built first, and the groups change only if it fits the size limit. Otherwise entries would be pending
+    for a consumer that never received them.
+    """
 
     def __init__(self, call: Call, group: bytes, consumer: bytes, reading: Reading) -> None:
         self._call = call
@@ -96,7 +99,7 @@ class _Plan:
         """How many consumers and pending entries it creates."""
 
     def ask(self, key: bytes, stream: Stream, known: Identity | None) -> None:
-        """Entries that nobody has got yet, or those after *known* that the consumer has got before."""
+        """Plan to deliver new entries if *known* is None, or else the consumer's pending entries after that id."""
         group = stream.groups[self._group]
         new = [each for before in self._deliveries if before.key == key and before.are_new for each in before.ids]
         if known is None:
@@ -124,7 +127,7 @@ class _Plan:
         return b"*2\r\n" + bulk(text_of(identity)) + self._call.dialect.null_array
 
     def carry_out(self) -> None:
-        """Note what was delivered."""
+        """Record the planned deliveries in their groups."""
         self._call.work.spend(_delivery_to(self._consumer) * sum(len(each.ids) for each in self._deliveries))
         _count_pending(self._call, self._consumer, self._additions)
         now = now_of(self._call)
@@ -143,7 +146,7 @@ class _Plan:
 
 
 def _advance(stream: Stream, group: Group, identity: Identity) -> None:
-    """The group has read the stream up to this entry."""
+    """Advance the group's last delivered id and its read counter to this entry."""
     if group.read is not None and not stream.has_gap_after(identity):
         group.read += 1
     else:
@@ -228,8 +231,11 @@ def xclaim(call: Call, arguments: list[bytes]) -> bytes:
 def _claims(
     call: Call, stream: Stream, group: Group, consumer: bytes, ids: list[Identity], idle: int, options: _ClaimOptions
 ) -> tuple[dict[Identity, Pending | None], Iterator[bytes]]:
-    """What becomes of the entries that XCLAIM names, and the replies for those that are claimed. None: the entry is
-    deleted, and nobody waits for it any more."""
+    """Compute the effect of XCLAIM without applying it.
+
+    Return the new pending entry for each affected id (None if it was deleted from the stream), and the replies for the
+    claimed entries.
+    """
     claimed: dict[Identity, Pending | None] = {}
     named = []
     for identity in ids:
@@ -250,7 +256,7 @@ def _claims(
 
 
 class _ClaimOptions:
-    """The options behind the ids of XCLAIM."""
+    """The options that follow the ids in XCLAIM."""
 
     def __init__(self, now: int) -> None:
         self.delivered = now
@@ -323,7 +329,7 @@ def xautoclaim(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def _autoclaim_options(options: list[bytes]) -> tuple[int, bool]:
-    """How many entries may be claimed, and whether only their ids are wanted."""
+    """Parse the options of XAUTOCLAIM. Return COUNT, and whether JUSTID is set."""
     count, only_ids = _CLAIMED_AT_ONCE, False
     place = 0
     while place < len(options):

@@ -1,4 +1,4 @@
-"""Commands on the groups of consumers that share a stream."""
+"""XGROUP: manages a stream's consumer groups."""
 
 from __future__ import annotations
 
@@ -53,25 +53,25 @@ def now_of(call: Call) -> int:
 
 
 def counter(call: Call, number: int) -> bytes:
-    """A counter that a client can set, and then raise beyond 63 bits. Redis shows it as a signed number of 64."""
+    """Encode a counter as a signed 64-bit integer, like Redis. A client can set it high enough to overflow."""
     is_wrapped = call.keyspace.clock.state_format >= features.INTEGER_WRAPAROUND
     return integer((number - INTEGER_MIN) % (1 << 64) + INTEGER_MIN if is_wrapped else number)
 
 
 def change_stream(call: Call, key: bytes) -> Stream:
-    """The stream, to be changed in place. If there is none, it is created."""
+    """Return the stream for writing, creating it if needed."""
     return call.database.change_or_create(key, Stream)
 
 
 def see_consumer(call: Call, key: bytes, group: Group, name: bytes) -> None:
-    """The consumer is active now. If there is none of this name, it is created."""
+    """Update a consumer's last-seen time, creating the consumer if needed."""
     if name not in group.consumers and call.keyspace.clock.watcher is not None:
         call.keyspace.clock.watcher.add(b"xgroup-createconsumer", call.database, key)
     group.consumers[name] = now_of(call)
 
 
 def find_group(call: Call, key: bytes, name: bytes) -> tuple[Stream, Group]:
-    """A group, to look at. Raises CommandError if there is none."""
+    """Return a stream and its group for reading. Raises CommandError if either is missing."""
     stream = read_stream(call, key)
     group = None if stream is None else stream.groups.get(name)
     if stream is None or group is None:
@@ -112,7 +112,7 @@ def xgroup(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def _group_options(arguments: list[bytes], subcommand: bytes) -> tuple[bool, int | None]:
-    """Whether the stream may be created, and how many entries the group has read."""
+    """Parse XGROUP options. Return whether MKSTREAM is set, and ENTRIESREAD or None."""
     may_create, read = False, -1
     place = 5
     while place < len(arguments):

@@ -53,7 +53,7 @@ def _map(call: Call, facts: dict[str, bytes]) -> bytes:
 
 
 def _lag(call: Call, stream: Stream, group: Group) -> bytes:
-    """How many entries the group still has to read. Null: that is unknown."""
+    """Encode the number of entries that the group has yet to read, or null if it is unknown."""
     read = group.read
     if not stream.added:
         read = 0

@@ -17,25 +17,24 @@ _LONGEST_ID: Final = 127
 _number: Final = re.compile(rb"[ \t\n\v\f\r]*\+?([0-9]+)\Z").match
 _NUMBER_MAX: Final = LAST[0]
 _TRIMMED_AT_ONCE: Final = 100
-"""With `~`, MAXLEN and MINID remove a multiple of so many entries, or all. In redis-server so many entries are in one
-piece of memory."""
+"""Granularity of approximate (`~`) trimming, unless all entries go. It matches the node size of redis-server."""
 _LIMIT: Final = 100 * _TRIMMED_AT_ONCE
 _UNBALANCED: Final = "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified."
 _ONE_STRATEGY: Final = "ERR syntax error, MAXLEN and MINID options at the same time are not compatible"
 
 
 def read_stream(call: Call, key: bytes) -> Stream | None:
-    """The stream to look at."""
+    """Return the stream for reading, or None if the key is absent."""
     return call.database.read(key, Stream)
 
 
 def unknown_group(key: bytes, name: bytes) -> CommandError:
-    """The stream has no group of this name."""
+    """Return the NOGROUP error for a missing consumer group."""
     return CommandError(b"NOGROUP No such consumer group '%b' for key name '%b'" % (name, key))
 
 
 def id_argument(text: bytes, missing_number: int = 0) -> Identity:
-    """An id as a client writes it: with or without its number."""
+    """Parse a stream id, whose sequence part defaults to *missing_number*. Raises CommandError."""
     identity = parse_id(text, missing_number)
     if identity is None:
         raise CommandError(_INVALID)
@@ -43,7 +42,7 @@ def id_argument(text: bytes, missing_number: int = 0) -> Identity:
 
 
 def parse_id(text: bytes, missing_number: int = 0) -> Identity | None:
-    """The id in a text. None: it is not one."""
+    """Parse a stream id. Return None if it is invalid."""
     first, dash, second = text.partition(b"\0")[0].partition(b"-")
     milliseconds, number = _parse_number(first), _parse_number(second) if dash else missing_number
     return None if len(text) > _LONGEST_ID or milliseconds is None or number is None else (milliseconds, number)
@@ -55,12 +54,12 @@ def _parse_number(text: bytes) -> int | None:
 
 
 def plain_id_argument(text: bytes, missing_number: int = 0) -> Identity:
-    """An id, or `-` for the first and `+` for the last one there can be."""
+    """Parse a stream id, accepting `-` and `+` for the smallest and largest possible ids."""
     return {b"-": ZERO, b"+": LAST}.get(text) or id_argument(text, missing_number)
 
 
 def start_argument(text: bytes) -> Identity:
-    """Where a range begins: an id, `(` and an id, or `-`."""
+    """Parse the start of a range (`id`, `(id` or `-`) into an inclusive bound."""
     if text.startswith(b"(") and len(text) > 1:
         after = following(id_argument(text[1:]))
         if after is None:
@@ -70,7 +69,7 @@ def start_argument(text: bytes) -> Identity:
 
 
 def end_argument(text: bytes) -> Identity:
-    """Where a range ends: an id, `(` and an id, or `+`."""
+    """Parse the end of a range (`id`, `(id` or `+`) into an inclusive bound."""
     if text.startswith(b"(") and len(text) > 1:
         before = preceding(id_argument(text[1:], _NUMBER_MAX))
         if before is None:
@@ -80,17 +79,17 @@ def end_argument(text: bytes) -> Identity:
 
 
 def entry_reply(stream: Stream, identity: Identity) -> bytes:
-    """An entry: its id, and its fields and values."""
+    """Encode a stream entry: its id, then its fields and values."""
     return b"*2\r\n" + bulk(text_of(identity)) + bulks(stream.entries[identity])
 
 
 def entries_reply(stream: Stream, ids: list[Identity]) -> bytes:
-    """Several entries."""
+    """Encode stream entries as an array."""
     return array(entry_reply(stream, identity) for identity in ids)
 
 
 class _Trimming(NamedTuple):
-    """How many old entries MAXLEN or MINID removes."""
+    """A trimming strategy: MAXLEN or MINID."""
 
     longest: int | None = None
     oldest: Identity | None = None
@@ -98,7 +97,7 @@ class _Trimming(NamedTuple):
     limit: int = 0
 
     def count(self, stream: Stream) -> int:
-        """How many entries it removes."""
+        """Return the number of entries to trim from *stream*."""
         if self.longest is not None:
             count = len(stream) - self.longest
         else:
@@ -286,16 +285,16 @@ class Reading(NamedTuple):
     keys: list[bytes]
     ids: list[bytes]
     most: int | None
-    """How many entries of each stream are wanted. None: all."""
+    """Maximum number of entries per stream, or None for all."""
     group: tuple[bytes, bytes] | None
     """The names of the group and of the consumer."""
     needs_no_acknowledgement: bool
     milliseconds: int | None
-    """How long to wait. 0: for ever. None: not at all."""
+    """The BLOCK timeout. 0 blocks indefinitely, and None does not block."""
 
 
 def reading_of(arguments: list[bytes]) -> Reading:
-    """The options of a call of XREAD or XREADGROUP. Raises CommandError if they are wrong."""
+    """Parse the arguments of XREAD or XREADGROUP. Raises CommandError if they are invalid."""
     has_group = arguments[0].lower() == b"xreadgroup"
     count = milliseconds = group = None
     needs_no_acknowledgement = False
@@ -361,7 +360,7 @@ def xread(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def streams_reply(call: Call, streams: list[tuple[bytes, bytes]]) -> bytes:
-    """The entries of several streams, by key. Without any, the null array."""
+    """Encode the entries of several streams by key, or a null array if there are none."""
     if not streams:
         return call.dialect.null_array
     if call.dialect.version == 3:

@@ -1,4 +1,4 @@
-"""Commands on strings: bytes, and the numbers that they may spell."""
+"""String commands, including those that treat a string as a number."""
 
 from __future__ import annotations
 
@@ -44,12 +44,12 @@ def get(call: Call, arguments: list[bytes]) -> bytes:
     if type(value) is not bytes and type(value) is not LargeString:
         raise CommandError(WRONG_TYPE)
     if len(value) > call.room and call.keyspace.clock.state_format >= features.PIECES:
-        raise ReplyTooLarge  # as it would be in the end, but without a copy of a large value
+        raise ReplyTooLarge  # fail early, to avoid copying a large value
     return bulk(value[:])
 
 
 def _get_before_change(call: Call, arguments: list[bytes]) -> bytes:
-    """The reply to GET. If it has no room, the command is refused."""
+    """Return the GET reply for a command that goes on to write. Raises ReplyTooLarge before anything changes."""
     reply = get(call, arguments)
     call.check_room(reply)
     return reply
@@ -81,7 +81,7 @@ _EXCLUSIVE = [{b"NX", b"XX"}, {*DEADLINE_OPTIONS, b"KEEPTTL", b"PERSIST"}]
 
 
 def _options(arguments: list[bytes], allowed: set[bytes]) -> dict[bytes, bytes]:
-    """The options that are given. Those that name a deadline come with its text."""
+    """Parse the options of SET or GETEX. Expiry options map to their argument, and flags to empty bytes."""
     options: dict[bytes, bytes] = {}
     rest = iter(arguments)
     for argument in rest:
@@ -97,7 +97,7 @@ def _options(arguments: list[bytes], allowed: set[bytes]) -> dict[bytes, bytes]:
 
 
 def _deadline_of(call: Call, options: dict[bytes, bytes], command: str) -> int:
-    """The deadline in one of the options. 0: there is none."""
+    """Return the deadline that the options specify, or 0 if there is none."""
     for name, time in options.items():
         if name in DEADLINE_OPTIONS:
             return deadline_argument(call, time, DEADLINE_OPTIONS[name], command)
@@ -155,7 +155,7 @@ def _set_with_deadline(name: str, time_format: TimeFormat) -> Handler:
 def mget(call: Call, arguments: list[bytes]) -> bytes:
     """MGET key [key ...]"""
     keys = arguments[1:]
-    entries = {key: call.database.find(key) for key in dict.fromkeys(keys)}  # each look may copy the value
+    entries = {key: call.database.find(key) for key in dict.fromkeys(keys)}  # each lookup may copy the value
     values = (None if entry is None else entry.value for entry in map(entries.get, keys))
     null = call.dialect.null
     return array(bulk(value[:]) if isinstance(value, Text) else null for value in values)
