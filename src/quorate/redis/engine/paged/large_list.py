@@ -1,4 +1,4 @@
-"""Large lists: a chain of pages. A page that overflows becomes two, and an empty one leaves the chain."""
+"""Large lists, stored as a linked list of pages. A page is split when it overflows, and unlinked when it is empty."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from quorate.redis.engine.paged.pages import Paged
 ELEMENTS_A_PAGE = 32
 _NO_PAGE: Final = 0
 _A_REMOVED_PAGE: Final = 1500
-"""The work of taking a page out of the chain."""
+"""Cost of unlinking a page."""
 
 Page = tuple[bytes, ...]
 
 
 class LargeList(Paged):
-    """It has the methods of a deque that commands use. *at* is the place of a page in the chain."""
+    """A paged list with the `deque` methods that commands use. *at* is always a page's index in the chain."""
 
     kind = deque
 
@@ -27,7 +27,7 @@ class LargeList(Paged):
         self._chain: deque[int] = deque()
         self._pages: dict[int, Page] = {}
         self._following: dict[int, int] = {}
-        """The next page of each. The table has the chain in this form, of which a change concerns only neighbours."""
+        """Each page's successor. The table stores these links, so a change touches only neighbouring pages."""
         self._last_number = last_number
         self._length = 0
         self.element_bytes = None
@@ -54,7 +54,7 @@ class LargeList(Paged):
         return indexOf(self, element)
 
     def between(self, start: int, stop: int) -> list[bytes]:
-        """The elements from number *start* up to, not including, *stop*."""
+        """Return the elements at indexes [start, stop)."""
         if start >= stop:
             return []
         at, offset = self._find(start)
@@ -65,18 +65,18 @@ class LargeList(Paged):
 
     @property
     def page_count(self) -> int:
-        """How many pages there are."""
+        """The number of pages."""
         return len(self._chain)
 
     @property
     def is_dense(self) -> bool:
-        """Whether all pages but the first and the last are full. Then a place is found without a walk."""
+        """Whether all pages but the first and the last are full, so that indexing needs no scan."""
         inner, pages = len(self._chain) - 2, self._pages
         ends = len(pages[self._chain[0]]) + len(pages[self._chain[-1]]) if inner > 0 else 0
         return inner <= 0 or self._length == ends + inner * ELEMENTS_A_PAGE
 
     def _find(self, place: int) -> tuple[int, int]:
-        """Where the page of an element is in the chain, and where the element is on it."""
+        """Convert an element's index to its page's index in the chain and its offset in that page."""
         place += self._length if place < 0 else 0
         first = len(self._pages[self._chain[0]])
         if place < first:
@@ -137,7 +137,7 @@ class LargeList(Paged):
         return page[0]
 
     def remove_from_end(self, count: int, from_left: bool) -> None:
-        """Remove so many elements from an end. There have to be as many."""
+        """Remove *count* elements from one end. The list must have at least that many."""
         self.store.work.owe(_A_REMOVED_PAGE * (count // ELEMENTS_A_PAGE))
         while count > 0:
             at = 0 if from_left else len(self._chain) - 1
@@ -202,7 +202,7 @@ class LargeList(Paged):
             self.dirty.add(self._chain[at - 1])
         self._link(at, self._last_number, page)
 
-    # Changes that note nothing
+    # Changes that bypass the undo log
 
     def _assign(self, number: int, page: Page) -> None:
         self._count(self._pages[number], -1)
@@ -237,7 +237,7 @@ class LargeList(Paged):
     # Pages
 
     def head(self) -> Any:
-        """The first page, the number that was given out last, and the length."""
+        """Return the first page's number, the last allocated page number, and the length."""
         return self._chain[0] if self._chain else _NO_PAGE, self._last_number, self._length
 
     def page_numbers(self) -> Iterable[int]:

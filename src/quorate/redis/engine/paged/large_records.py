@@ -1,7 +1,7 @@
-"""Large hashes, sets and sorted sets. Each is a row of records: names with their contents.
+"""Large hashes, sets and sorted sets, each stored as a paged array of (name, contents) records.
 
-A new record goes to the end, and the last one takes the place of one that is removed. So a change concerns two pages at
-most. What finds a record by its name or by its rank is only in memory.
+New records are appended, and a removed one is replaced by the last, so a change touches at most two pages. The indexes
+by name and by rank exist only in memory.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from quorate.state.compaction import compact
 RECORDS_A_PAGE = 16
 _A_REMOVED_RECORD: Final = 2000
 _A_KEPT_RECORD: Final = 500
-"""The work of removing many records one by one, or else of keeping the others."""
+"""Costs per record of a bulk removal: for removing one individually, and for keeping one in a rebuild."""
 _A_LOOK_BY_RANK: Final = 2000
 
 
 class Records(Paged):
-    """Names with contents. A subclass may keep an index of them."""
+    """A paged array of (name, contents) records. A subclass may add an index."""
 
     names: list[Any]
     positions: dict[Any, int]
@@ -61,7 +61,10 @@ class Records(Paged):
         return True
 
     def _is_quicker_to_refill(self, removed: int) -> bool:
-        """Whether so many records are best removed by starting over with the others. Either way is paid for here."""
+        """Whether rebuilding is cheaper than removing *removed* records individually.
+
+        Charges for the cheaper method. If that is a rebuild, also logs its undo step and marks all pages dirty.
+        """
         one_by_one, at_once = _A_REMOVED_RECORD * removed, _A_KEPT_RECORD * (len(self) - removed)
         self.store.work.owe(min(one_by_one, at_once))
         if at_once < one_by_one:
@@ -69,10 +72,10 @@ class Records(Paged):
             self.dirty.update(self.page_numbers())
         return at_once < one_by_one
 
-    # Changes that note nothing
+    # Changes that bypass the undo log
 
     def _put_in(self, place: int, name: Any, contents: Any) -> None:
-        """The record that has this place goes to the end."""
+        """Insert a record at index *place*, moving the record that was there to the end."""
         names, positions = self.names, self.positions
         names.append(name)
         if (other := names[place]) is not name:
@@ -115,10 +118,10 @@ class Records(Paged):
         self.element_bytes = None
 
     def _add_to_index(self, name: Any, contents: Any) -> None:
-        """A record has come."""
+        """Hook: update the index after a record is added."""
 
     def _remove_from_index(self, name: Any, contents: Any) -> None:
-        """A record has gone."""
+        """Hook: update the index when a record is removed."""
 
     # Pages
 
@@ -131,19 +134,19 @@ class Records(Paged):
         return range(-(-len(self.names) // RECORDS_A_PAGE))
 
     def page(self, number: int) -> Any:
-        """The names, and their contents."""
+        """Return the names and the contents on a page, or None if it does not exist."""
         names = tuple(self.names[number * RECORDS_A_PAGE : (number + 1) * RECORDS_A_PAGE])
         return (names, tuple(map(self.contents.__getitem__, names))) if names else None
 
     def _stored(self, count: int) -> tuple[list[Any], list[Any]]:
-        """All names in the table, and their contents."""
+        """Read the names and the contents of all *count* records from the table."""
         pages = [self.store.row(self.number, page) for page in range(-(-count // RECORDS_A_PAGE))]
         names, contents = (list(chain.from_iterable(page[column] for page in pages)) for column in (0, 1))
         return names, contents
 
 
 class LargeHash(Records):
-    """It has the methods of a dict that commands use."""
+    """A paged hash with the `dict` methods that commands use."""
 
     kind = dict
 
@@ -183,7 +186,7 @@ class LargeHash(Records):
         return zip(self.names, self.values(), strict=True)
 
     def between(self, start: int, stop: int) -> list[bytes]:
-        """The fields from number *start* up to, not including, *stop*."""
+        """Return the fields at indexes [start, stop)."""
         return self.names[start:stop]
 
     def copy(self) -> dict[Any, Any]:
@@ -202,7 +205,7 @@ class LargeHash(Records):
 
 
 class LargeSet(Records, MemberSet):
-    """Its order is that of a `MemberSet` with the same history."""
+    """A paged set. Its members are in the same order as in a `MemberSet` with the same history."""
 
     kind = MemberSet
     members = same_as("names")
@@ -231,7 +234,7 @@ class LargeSet(Records, MemberSet):
 
 
 class LargeSortedSet(Records, SortedSet):
-    """Its order is in a list of short lists, so a member that comes or goes shifts few others."""
+    """A paged sorted set. The index is a `SortedList`, so an insertion or removal shifts few members."""
 
     kind = SortedSet
     scores, ordered = same_as("contents"), same_as("index")

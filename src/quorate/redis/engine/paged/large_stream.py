@@ -14,7 +14,7 @@ from quorate.redis.engine.stream import ZERO, Group, Identity, Pending, Stream
 
 
 class _PendingEntries(LargeHash):
-    """The index has the ids in order: those of each consumer under its name, and all under None."""
+    """A group's pending entries. The index maps each consumer to its sorted ids, and None to all ids."""
 
     def _add_to_index(self, name: Identity, contents: Pending) -> None:
         self.index[None].add(name)
@@ -42,7 +42,7 @@ class _PendingEntries(LargeHash):
 
 
 class LargeGroup(Paged, Group):
-    """A group of a large stream."""
+    """A consumer group of a paged stream."""
 
     last, read = in_head("_last"), in_head("_read_count")
     pending: Any
@@ -67,7 +67,7 @@ class LargeGroup(Paged, Group):
         return iter((self, self.pending, self.consumers))
 
     def head(self) -> Any:
-        """How far it has read, and the numbers of its parts."""
+        """Return the last delivered id, the read counter, and the value numbers of its two tables."""
         return self._last, self._read_count, self.pending.number, self.consumers.number
 
     def copy(self) -> Group:
@@ -87,7 +87,7 @@ class LargeGroup(Paged, Group):
 
 
 class LargeStream(Records, Stream):
-    """Its ids are in a list of short lists, so an entry that goes shifts few others."""
+    """A paged stream. Its ids are in a `SortedList`, so a removal shifts few entries."""
 
     kind = Stream
     ids, entries, groups = same_as("index"), same_as("contents"), same_as("_groups")

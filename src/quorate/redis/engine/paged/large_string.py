@@ -9,11 +9,11 @@ from quorate.redis.engine.paged.pages import Paged
 
 BYTES_A_PAGE = 1024
 _A_REPLACED_BYTE: Final = 4
-"""A script keeps each page that it replaces, so the budget of work has to bound them."""
+"""Cost per byte of a replaced page. A script retains these pages for undo, so the work budget must bound them."""
 
 
 class LargeString(Paged):
-    """All pages but the last are full. A slice of it is bytes."""
+    """A paged string, in which all pages but the last are full. Slicing returns bytes."""
 
     kind = bytes
     _pages: list[bytes]

@@ -1,15 +1,15 @@
-"""Large values are stored in pages, so that a write costs what it changes and not what the key holds.
+"""Paged storage for large values, so that the cost of a write depends on the change and not on the value's size.
 
-A value that is stored whole is copied, hashed and written to disk whole at each checkpoint before which it has changed.
-Since format 3 of the state, a value that has grown large is split at its next change (`splitting`), and stays split.
-Its key then holds only a number. The contents are rows of another table: one head, and pages of a few elements.
+An unpaged value is copied, hashed and written in full at the checkpoint after each change. Since state format 3, a
+value that has grown large is split at its next change (`splitting`), and stays split. Its key then holds only a value
+number. The contents are rows of another table: one head, and pages of a few elements.
 
-Commands change such a value in memory and in place. It notes two things with each change: which page has changed, and
-the reverse of the change. A checkpoint writes the noted pages to the table and forgets the notes. The reverse changes
-take the value back to the newest checkpoint, or to the beginning of a script that is ended.
+Commands modify the value in place, in memory. Each change marks its page dirty and adds a step to an undo log. A
+checkpoint writes the dirty pages to the table and clears the log. The log serves to roll back to the latest checkpoint,
+or to the start of an aborted script.
 
-Which element is on which page follows from the commands alone. It must never depend on when checkpoints are taken, on
-changes that were taken back, or on whether the value was loaded from its pages.
+The page layout must depend only on the commands: never on checkpoint timing, on changes that were rolled back, or on
+whether the value was loaded from its pages.
 """
 
 from __future__ import annotations
@@ -26,21 +26,26 @@ from quorate.redis.engine.work import Work
 from quorate.state import Shape, Table
 
 SHAPE: Final = Shape(bits=6, levels=3)
-"""A leaf is written whole. There are four times as many as for keys, so that a page seldom shares its leaf."""
+"""Tree shape of the page table.
+
+Leaves are written whole, so it has four times as many as the key table, and pages seldom share one.
+"""
 
 MOST_STEPS = 100_000
-"""Beyond so many reverse changes they are forgotten, unless a script or transaction needs them. `revert` then leaves
-the changed values to be loaded anew. No result depends on it."""
+"""Maximum length of the undo log, outside scripts and transactions.
+
+A longer log is discarded, and the changed values must then be reloaded after `revert`. No result depends on this limit.
+"""
 
 _NUMBER_BYTES: Final = 7
 _LAST_NUMBER: Final = b""
-"""The key of the row that says how many numbers were given out."""
+"""Key of the row that holds the last allocated value number."""
 _decode_leaf: Final = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 _decode_key: Final = msgspec.msgpack.Decoder(bytes).decode
 
 
 class PageCodec:
-    """Rows are plain data that never change. They share their elements with the value in memory."""
+    """The identity codec for pages. Rows are immutable, and share their elements with the value in memory."""
 
     def simplify(self, part: Any) -> Any:
         """See `Codec`."""
@@ -56,7 +61,7 @@ class PageCodec:
 
 
 class Pages:
-    """The rows of all large values, and what has changed since the newest checkpoint."""
+    """The page store: the rows of all large values, and their changes since the latest checkpoint."""
 
     def __init__(self, table: Table[Any], work: Work, journal: Journal) -> None:
         self._journal = journal
@@ -65,12 +70,12 @@ class Pages:
         """Changes only at checkpoints."""
         self.work = work
         self.steps: list[Step] = []
-        """What undoes the changes since the newest checkpoint, if it is done from the last to the first."""
+        """The undo log since the latest checkpoint. It is applied in reverse."""
         self.changed: dict[int, Paged] = {}
         self._last_number = 0
 
     def new_number(self, value: Paged) -> int:
-        """The number for a value that has no rows yet."""
+        """Allocate a number for a new value."""
         self.steps.append((self._take_number_back,))
         self._last_number += 1
         self.changed[self._last_number] = value
@@ -81,20 +86,20 @@ class Pages:
         self._last_number -= 1
 
     def undo(self, kept: int) -> None:
-        """Take back all changes but the first *kept* ones."""
+        """Undo all changes but the first *kept*."""
         steps = self.steps
         while len(steps) > kept:
             function, *arguments = steps.pop()
             function(*arguments)
 
     def limit_steps(self) -> None:
-        """Bound the memory that reverse changes take."""
+        """Discard the undo log if it is too long and no script or transaction needs it."""
         if len(self.steps) > MOST_STEPS and self._journal.level is None:
             self.steps.clear()
             self._has_all_steps = False
 
     def revert(self) -> set[int]:
-        """Go back to the newest checkpoint. Returns the numbers of the values that have to be loaded anew for that."""
+        """Roll back to the latest checkpoint. Return the numbers of the values that the caller must reload."""
         if self._has_all_steps:
             self.undo(0)
         outdated = set() if self._has_all_steps else set(self.changed)
@@ -104,7 +109,7 @@ class Pages:
         return outdated
 
     def write(self) -> None:
-        """Put what has changed into the table. It cannot be taken back any more."""
+        """Flush all changes to the table, and clear the undo log."""
         put, delete = self.table.put, self.table.delete
         for number, value in self.changed.items():
             name = number.to_bytes(_NUMBER_BYTES)
@@ -131,14 +136,17 @@ class Pages:
         self._has_all_steps = True
 
     def installed(self, leaves: Mapping[Path, bytes], prefix: int) -> set[int]:
-        """Take over a table in which *leaves* were installed, those whose path begins with *prefix*. Returns the
-        numbers of the values that have rows in them. A value that has lost a page has another head too."""
+        """Resynchronize after state transfer has installed *leaves*, of which those under *prefix* are this table's.
+
+        Return the numbers of the values with rows in them. This includes values that lost a page, as their heads
+        changed.
+        """
         self._last_number = self.table.get(_LAST_NUMBER) or 0
         own = (_decode_leaf(leaf) for path, leaf in leaves.items() if leaf and path[:1] == (prefix,))
         return {int.from_bytes(_decode_key(key)[:_NUMBER_BYTES]) for leaf in own for key in leaf[::2]}
 
     def row(self, number: int, page: int | None = None) -> Any:
-        """A page of a value, or its head, as it was at the newest checkpoint."""
+        """Return a value's page, or its head if *page* is None, as of the latest checkpoint."""
         row = self.table.get(number.to_bytes(_NUMBER_BYTES) + (b"" if page is None else page.to_bytes(_NUMBER_BYTES)))
         if row is None:
             raise KeyError(f"the large value {number} lacks its {'head' if page is None else f'page {page}'}")
@@ -146,26 +154,27 @@ class Pages:
 
 
 class Paged:
-    """A value that is stored in pages, or a part of one that has pages of its own.
+    """Base class of paged values, and of their components that have pages of their own.
 
-    Whatever changes it has to call `_note`. The reverse change notes nothing."""
+    Every change must call `_note`, except for undo steps.
+    """
 
     kind: ClassVar[type]
-    """The class of such values while they are stored whole."""
+    """The corresponding unpaged type."""
     element_bytes: int | None = None
-    """The bytes of all its elements, which each change keeps up to date once `memory` has counted them."""
+    """Total size of the elements. None until `memory` first counts it, then updated with each change."""
 
     def __init__(self, store: Pages, number: int = 0) -> None:
         self.store = store
         self.number = number or store.new_number(self)
         self.dirty: set[int] = set()
-        """The pages that have changed since the newest checkpoint. They may be gone."""
+        """The pages changed or deleted since the latest checkpoint."""
         self.is_kept = True
         """Whether a key holds the value. If not, the next checkpoint removes its rows."""
 
     @classmethod
     def split(cls, store: Pages, whole: Any) -> Self:
-        """A new value with the contents of *whole*, which stays as it is."""
+        """Create a paged value from the unpaged *whole*, which is not modified."""
         value = cls(store)
         value._take_over(whole)
         value.dirty.update(value.page_numbers())
@@ -173,19 +182,19 @@ class Paged:
 
     @classmethod
     def load(cls, store: Pages, number: int) -> Self:
-        """The value that has this number in the table."""
+        """Load the value with this number from the table."""
         value = cls(store, number)
         value._read(store.row(number))
         return value
 
     def keep(self, is_kept: bool) -> None:
-        """Say whether a key holds the value."""
+        """Set whether a key references this value and its parts."""
         for part in self.parts():
             part._note((setattr, part, "is_kept", part.is_kept))
             part.is_kept = is_kept
 
     def _note(self, reverse: Step, page: int | None = None) -> None:
-        """The head is about to change, and this page."""
+        """Log the undo step *reverse* before a change, and mark the head and *page* dirty."""
         store = self.store
         store.steps.append(reverse)
         store.changed[self.number] = self
@@ -203,19 +212,19 @@ class Paged:
         return [part.number for part in self.parts()]
 
     def head(self) -> Any:
-        """What is needed to find the pages, as plain data that never change."""
+        """Return the head row: the metadata needed to load the pages, as immutable plain data."""
         raise NotImplementedError
 
     def page_numbers(self) -> Iterable[int]:
-        """The pages that there are."""
+        """Return the numbers of all existing pages."""
         return ()
 
     def page(self, number: int) -> Any:
-        """A page as plain data that never change. None: there is no such page."""
+        """Return a page as immutable plain data, or None if it does not exist."""
         return None
 
     def copy(self) -> Any:
-        """The contents as a value of the class `kind`."""
+        """Return an unpaged copy, of type `kind`."""
         raise NotImplementedError
 
     def _take_over(self, whole: Any) -> None:
@@ -226,7 +235,7 @@ class Paged:
 
 
 def in_head(name: str) -> Any:
-    """An attribute of a `Paged` that commands assign to. It is kept in the attribute *name*."""
+    """Return a property, backed by the attribute *name* of a `Paged`, whose setter logs an undo step."""
 
     def assign(value: Paged, contents: object) -> None:
         value._note((setattr, value, name, getattr(value, name)))
@@ -236,5 +245,5 @@ def in_head(name: str) -> Any:
 
 
 def same_as(name: str) -> Any:
-    """Another name for an attribute, under which commands read it."""
+    """Return a read-only property that is an alias of the attribute *name*."""
     return property(attrgetter(name))
