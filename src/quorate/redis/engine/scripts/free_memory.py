@@ -1,4 +1,4 @@
-"""Tells a machine that is short of memory from a script that has reached its limit. Lua reports both alike."""
+"""Distinguishes a host that is out of memory from a script that has hit its limit. Lua reports both alike."""
 
 from __future__ import annotations
 
@@ -6,8 +6,11 @@ import mmap
 
 
 def require_free_memory(size: int) -> None:
-    """Raise MemoryError unless the process could get so many more bytes. That is the trouble of one replica, which
-    tries again later (GUARD-2), and never a result. The memory is not touched, so this takes microseconds."""
+    """Raise MemoryError unless the process can allocate *size* more bytes.
+
+    This is a local failure, after which the replica retries (GUARD-2); it never becomes a result. The memory is not
+    touched, so the check takes microseconds.
+    """
     try:
         mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE).close()
     except OSError as error:

@@ -1,4 +1,4 @@
-"""Puts guards into what Lua has compiled, so that no way of writing a script gets around them.
+"""Inserts guards into Lua bytecode, where no trick in a script's source can bypass them.
 
 A guard is a function of the sandbox (`lua/guards.lua`) that is called before an instruction, with its operands:
 
@@ -19,7 +19,7 @@ from typing import Final
 
 
 class Op(IntEnum):
-    """The instructions that matter here."""
+    """The Lua 5.1 opcodes that the rewriter uses."""
 
     MOVE, LOADK, GETGLOBAL, GETTABLE, SETTABLE, NEWTABLE = 0, 1, 5, 6, 9, 10
     ADD, SUB, MUL, DIV, MOD, POW, UNM = range(12, 19)
@@ -37,15 +37,17 @@ _INT: Final = struct.Struct("=i")
 _SIZE: Final = struct.Struct("N")
 _BOOLEAN, _NUMBER, _STRING = 1, 3, 4
 _CONSTANT: Final = 256
-"""An operand from this number on names a constant, and no register."""
+"""Operands from this value up refer to constants instead of registers."""
 _REGISTERS_MAX: Final = 250
 _WIDE_MAX: Final = (1 << 18) - 1
 _NO_JUMP: Final = _WIDE_MAX >> 1
 _JOINED_MAX: Final = 4
-"""So many operands the quick guard of `..` takes."""
+"""Maximum number of operands for the fast guard of `..`."""
 _NAMED_MAX: Final = 3
-"""How many named parameters may stand before `...`. Lua 5.1 reserves no room for those that a caller leaves out, and
-writes beyond its stack if there are more than its few spare places."""
+"""Maximum number of named parameters before `...`.
+
+Lua 5.1 reserves no stack for omitted arguments, and overruns its stack if they exceed its few spare slots.
+"""
 
 
 class Unsafe(Exception):
@@ -53,7 +55,7 @@ class Unsafe(Exception):
 
 
 def guarded(bytecode: bytes, is_trusted: bool = False, padding: Padding = ()) -> bytes:
-    """The code with guards. Quorate's own modules are trusted, and only pay for `..`. Raises Unsafe."""
+    """Return *bytecode* with guards inserted. Trusted (built-in) code is guarded only at `..`. Raises Unsafe."""
     copier = _Copier(bytecode, _TRUSTED if is_trusted else _GUARDS, dict(padding))
     return copier.take(_HEADER_BYTES) + copier.function(is_main=True)
 
@@ -69,18 +71,18 @@ def _wide(op: int, a: int, operand: int) -> int:
 
 
 class _Function:
-    """A function while its code is rewritten. Each guard gives the instructions that replace one."""
+    """A Lua function being rewritten. Each public method returns the instructions that replace *word*."""
 
     def __init__(self, registers: int, constants: list[bytes], is_main: bool) -> None:
         self.constants = constants
-        """As they are in the bytecode."""
+        """The constants in their bytecode encoding."""
         self.registers = registers
         self._free = registers
         """The first register that the function itself never uses."""
         self._is_main = is_main
         self._names: dict[bytes, int] = {}
         self._raising: set[int] = set()
-        """The registers that were given `error`, or a field `call` or `pcall`, and were not called since."""
+        """Registers that hold `error`, or a field named `call` or `pcall`, and have not been called yet."""
 
     def _call(self, guard: bytes, operands: list[int], at: int | None = None, results: int = 0) -> Iterator[int]:
         at = self._free if at is None else at
@@ -103,57 +105,59 @@ class _Function:
         return operand >= _CONSTANT and self.constants[operand - _CONSTANT][0] == _NUMBER
 
     def key(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """t[k] = v"""
+        """Guard the key in `t[k] = v`, unless it is a constant."""
         return [word] if b >= _CONSTANT else [*self._call(b"key", [b]), word]
 
     def arithmetic(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """Strings are converted to numbers."""
+        """Guard arithmetic operands, which Lua may convert from strings."""
         operands = [b] if word & 63 == Op.UNM else [each for each in (b, c) if not self._is_number(each)]
         return [*self._call(b"numbers", operands), word]
 
     def loop(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """So are the bounds of a loop."""
+        """Guard the bounds and step of a numeric `for`, which Lua may convert from strings."""
         return [*self._call(b"numbers", [a, a + 1]), *self._call(b"numbers", [a + 2]), word]
 
     def comparison(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """a < b"""
+        """Guard `a < b` and `a <= b`, unless an operand is a numeric constant."""
         return [word] if self._is_number(b) or self._is_number(c) else [*self._call(b"compare", [b, c]), word]
 
     def concatenation(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """The operands of `..` are in the highest registers that are in use."""
+        """Guard `..`. Its operands are in the highest live registers, so the guard uses those above them."""
         operands = list(range(b, c + 1))
         return [*self._call(b"join" if len(operands) <= _JOINED_MAX else b"join many", operands, c + 1), word]
 
     def new_string(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """`..` in a script, which may also have made a string that is slow to find."""
+        """Guard `..` in a client's script, and also charge for hash collisions when its result is interned."""
         return [*self.concatenation(word, a, b, c), *self._call(b"made", [a])]
 
     def power(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """a ^ b"""
+        """Replace `a ^ b` with a call to the portable implementation."""
         return [*self._call(b"power", [b, c], results=1), _instruction(Op.MOVE, a, self._free)]
 
     def varargs(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """`...` copies all its values, if *b* does not say how many."""
+        """Guard `...` if it copies all its values, which is when *b* is 0."""
         if b:
             return [word]
         count = _instruction(Op.VARARG, self._free + 1), _instruction(Op.CALL, self._free, 0, 1)
         return [self._load(b"values", self._free, 1), *count, word]
 
     def field(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """t.call"""
+        """Track a register that is loaded with `t.call` or `t.pcall`."""
         if c >= _CONSTANT and self.constants[c - _CONSTANT] in _COMMAND_NAMES:
             self._raising.add(a)
         return [word]
 
     def variable(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """A global variable."""
+        """Track a register that is loaded with the global `error`."""
         if self.constants[word >> 14] == _ERROR:
             self._raising.add(a)
         return [word]
 
     def call(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """`return redis.call(...)` and `return error(...)` are no tail calls here. Lua would forget the line, which an
-        error has to name."""
+        """Turn tail calls such as `return redis.call(...)` and `return error(...)` into ordinary calls.
+
+        A tail call would lose the line number that error messages need.
+        """
         keeps_line = word & 63 == Op.TAILCALL and (self._is_main or a in self._raising)
         self._raising.discard(a)
         return [_instruction(Op.CALL, a, b) if keeps_line else word]
@@ -184,7 +188,7 @@ _GUARDS: Final[_Guards] = {
 def _rewritten(
     code: array[int], function: _Function, guards: _Guards, padding: dict[int, int]
 ) -> tuple[array[int], list[int]]:
-    """The new code, and for each old instruction, and for the end, where it begins there."""
+    """Insert guards and fix up jumps. Return the new code, and the new offset of each instruction and of the end."""
     new, starts, jumps, is_data = array("I"), [], [], False
     for number, word in enumerate(code):
         starts.append(len(new))
@@ -197,7 +201,7 @@ def _rewritten(
             new.append(word)
         if op in _JUMPS:
             jumps.append((len(new) - 1, number + 1 + (word >> 14) - _NO_JUMP))
-        is_data = op == Op.SETLIST and not word >> 14 & 511  # a large number stands in the next word
+        is_data = op == Op.SETLIST and not word >> 14 & 511  # the next word is an operand, not an instruction
     starts.append(len(new))
     for place, target in jumps:
         new[place] = _wide(new[place] & 63, new[place] >> 6 & 255, starts[target] - place - 1 + _NO_JUMP)
@@ -205,7 +209,7 @@ def _rewritten(
 
 
 class _Copier:
-    """Reads bytecode, and gives it back with guards."""
+    """Copies bytecode while inserting guards."""
 
     def __init__(self, bytecode: bytes, guards: _Guards, padding: dict[int, int]) -> None:
         self._bytecode = bytecode
@@ -214,7 +218,7 @@ class _Copier:
         self._place = 0
 
     def take(self, size: int) -> bytes:
-        """The next bytes."""
+        """Consume and return the next *size* bytes."""
         self._place += size
         return self._bytecode[self._place - size : self._place]
 
@@ -234,7 +238,7 @@ class _Copier:
         return kind + (self._text() if kind[0] == _STRING else self.take({_BOOLEAN: 1, _NUMBER: 8}.get(kind[0], 0)))
 
     def function(self, is_main: bool = False) -> bytes:
-        """The next function, with those inside it."""
+        """Consume the next function, including nested ones, and return it with guards."""
         head = self._text() + self.take(2 * _INT.size + 1)  # its source, its lines, and how many upvalues it has
         named, has_varargs, registers = self.take(3)
         if has_varargs and named > _NAMED_MAX:

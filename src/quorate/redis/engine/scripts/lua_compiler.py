@@ -1,4 +1,4 @@
-"""Compiles scripts, and keeps the results. What that costs is charged alike whether a result was kept or not."""
+"""Compiles scripts and caches their bytecode. A cache hit is charged the same as a miss."""
 
 from __future__ import annotations
 
@@ -19,21 +19,21 @@ _KEPT_BYTES_MAX: Final = 32 << 20
 _AROUND_A_RESULT: Final = 300
 
 _JUMPING: Final = (b"and", b"or", b"break", b"elseif")
-"""Lua needs time with the square of the number of these, if they are in one statement."""
+"""Keywords whose compilation time is quadratic in their number within one statement."""
 _DUMP: Final = b"local chunk, problem = loadstring(...) return chunk and string.dump(chunk) or '', problem or ''"
 
 
 class Compiled(NamedTuple):
-    """A script that is ready to run."""
+    """The result of compiling a script."""
 
     bytecode: bytes
-    """Empty: it cannot be compiled."""
+    """Empty if compilation failed."""
     problem: bytes
     work: int
 
 
 def new_state(memory_max: int | None = None) -> Any:
-    """A Lua state that has no way into Python but the functions that it is given."""
+    """Create a Lua state that can reach Python only through the functions passed to it."""
     return lua51.LuaRuntime(
         encoding=None,
         register_eval=False,
@@ -49,7 +49,7 @@ def _refuse(owner: object, name: object, is_setting: bool) -> object:
 
 
 def _dump(source: bytes, name: bytes) -> tuple[bytes, bytes]:
-    """The bytecode, or what is wrong. A new state has the same room for nested expressions every time."""
+    """Compile *source* to (bytecode, error message). A fresh Lua state makes the nesting limit deterministic."""
     require_free_memory((1 << 20) + 16 * len(source))
     bytecode, problem = new_state().execute(_DUMP, source, name)
     if problem == b"not enough memory":  # `loadstring` has no status code. A syntax error begins with its position
@@ -66,7 +66,7 @@ def _as_released(source: bytes) -> bytes:
 
 @cache
 def own_file(name: str, pays_for_strings: bool, prices: Prices = FORMAT_3) -> bytes:
-    """A file of the folder `lua`, as bytecode."""
+    """Return the bytecode of a bundled file from the `lua` folder."""
     source = (files("quorate.redis.engine") / "lua" / f"{name}.lua").read_bytes()
     if prices == FORMAT_3:
         source = _as_released(source)
@@ -76,13 +76,13 @@ def own_file(name: str, pays_for_strings: bool, prices: Prices = FORMAT_3) -> by
 
 
 def compile_script(source: bytes, name: bytes, prices: Prices, spend: Callable[[int], None]) -> Compiled:
-    """Compile a client's script, which error messages call *name*. *spend* is told of work before it is done."""
+    """Compile a client's script, which error messages call *name*. *spend* is charged before each phase."""
     is_lexed = b"^" in source or b"\0" in source
     work = prices.compilation + len(name) + len(source) * (prices.lexed_byte if is_lexed else prices.source_byte)
     work += 2 * sum(map(source.count, _JUMPING)) ** 2
     spend(work)
     if source.startswith(b"\x1b"):
-        source = b"\\" + source[1:]  # no bytecode: it could do anything. This is a syntax error
+        source = b"\\" + source[1:]  # force a syntax error, because raw bytecode could escape the sandbox
     bytecode, problem = _dump(source, name)
     if bytecode and b"^" in source:
         bytecode, problem = _dump(without_constant_powers(source), name)
@@ -97,7 +97,7 @@ def compile_script(source: bytes, name: bytes, prices: Prices, spend: Callable[[
 
 
 class CompiledScripts:
-    """The newest results, by a digest of their sources."""
+    """A size-limited cache of compiled scripts, keyed by source digest."""
 
     def __init__(self) -> None:
         self._kept: dict[bytes, Compiled] = {}
@@ -105,7 +105,7 @@ class CompiledScripts:
         self.get = self._kept.get
 
     def keep(self, digest: bytes, compiled: Compiled) -> None:
-        """Keep a result, and forget the oldest if there are too many."""
+        """Add a script, evicting the oldest ones if the cache is full."""
         self._kept[digest] = compiled
         self._bytes += _size_of(compiled)
         while self._bytes > _KEPT_BYTES_MAX:

@@ -1,4 +1,4 @@
-"""What Lua 5.1 cannot compute itself, for lack of integers: random numbers, bits, and numbers as bytes."""
+"""Integer operations that Lua 5.1 lacks: random numbers, bitwise operations and binary packing."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def _signed(number: int) -> int:
 
 
 def operate(name: bytes, given: Iterable[float]) -> object:
-    """An operation of the module `bit`."""
+    """Apply the function *name* of Lua's `bit` module to the arguments *given*."""
     numbers = [_to_32_bits(number) for number in given]
     first, second = numbers[0], numbers[1] if len(numbers) > 1 else 0
     bits, shift = first & 0xFFFFFFFF, second & 31
@@ -67,7 +67,7 @@ _FLOATS: Final = {b"f": "f", b"d": "d"}
 
 
 def pack(option: bytes, size: float, is_big: bool, value: float) -> bytes:
-    """A number as bytes, for the modules `struct` and `cmsgpack`."""
+    """Encode a number for the Lua modules `struct` and `cmsgpack`."""
     if option in _FLOATS:
         try:
             return struct.pack((">" if is_big else "<") + _FLOATS[option], value)
@@ -78,7 +78,7 @@ def pack(option: bytes, size: float, is_big: bool, value: float) -> bytes:
 
 
 def unpack(option: bytes, size: float, is_big: bool, data: bytes) -> float:
-    """The number in these bytes."""
+    """Decode a number encoded by `pack`."""
     if option in _FLOATS:
         number: float = struct.unpack((">" if is_big else "<") + _FLOATS[option], data)[0]
         return number

@@ -1,4 +1,4 @@
-"""What Lua code is charged in each state format, in the units of `work`. `benchmarks.lua_prices` measures the fit.
+"""The cost of Lua operations in each state format, in units of `work`. `benchmarks.lua_prices` measures the fit.
 
 The Lua files get the prices as the table `PRICE`.
 """
@@ -110,5 +110,5 @@ FORMAT_4: Final = Prices(
 
 
 def prices_in(state_format: int) -> Prices:
-    """The prices of a format that counts work."""
+    """Return the prices for a state format that meters work (3 or later)."""
     return FORMAT_4 if state_format >= features.MEASURED_LUA_PRICES else FORMAT_3

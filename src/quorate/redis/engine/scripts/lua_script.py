@@ -1,11 +1,11 @@
-"""Runs the Lua scripts that clients send, with the same result at every replica.
+"""Runs clients' Lua scripts deterministically.
 
-Scripts share a Lua state, which `lua/sandbox.lua` prepares and which they cannot change. Its garbage collector stands
-still, since it would change the order of `pairs`. The state is replaced when it holds too much garbage.
+Scripts share a Lua state, which `lua/sandbox.lua` prepares and which they cannot modify. Its garbage collector is
+stopped, since it would change the order of `pairs`. The state is replaced when it holds too much garbage.
 
-What a script may use is counted, never timed. Its work does not depend on earlier scripts, but its memory does: Lua
-keeps equal strings once. So only a new state may decide that a script needs too much. A script that needs half of that
-in the shared state is undone, and runs again in a new one.
+Resources are metered, never timed. A script's work is independent of earlier scripts, but its memory use is not,
+because Lua interns strings. The memory limit is therefore enforced only in a fresh state. A script that reaches half
+the limit in the shared state is rolled back and rerun in a fresh one.
 """
 
 from __future__ import annotations
@@ -27,40 +27,43 @@ from quorate.redis.engine.work import OutOfMemory, OutOfWork, Work
 
 _GARBAGE_MAX: Final = 8 << 20
 _LONG: Final = 64 << 10
-"""The binding cannot recover if it finds no memory for a string. So that is checked before it gets one this long."""
+"""String length above which free memory is checked first, as the Lua binding cannot survive a failed allocation."""
 _START: Final = 20_000
 _AN_ARGUMENT: Final = 200
 _A_BYTE: Final = 4
-"""The work of starting a script."""
+"""Costs of starting a script: fixed, per argument and per byte."""
 _LISTED_MAX: Final = 32
 _HASHED_BYTES: Final = 32
 _EARLY: Final = 64
 _A_COMPARISON: Final = 8
 """The work of comparing two strings that differ in their first `_EARLY` bytes."""
 _SERIES: Final = {b"acos": 2, b"asin": 2, b"atan2": 2, b"tan": 2, b"power": 3}
-"""The time of a function of `portable_math` in power series, if it is not one."""
+"""Number of power series charged for each `portable_math` function. The default is 1."""
 _MODULES: Final = ("bit", "cjson", "cmsgpack", "library", "patterns", "struct")
 _OUT_OF_WORK, _OUT_OF_MEMORY = 1, 2
-"""Why the sandbox has ended a script."""
+"""Status codes with which the sandbox aborts a script."""
 
 
 class Surroundings(Protocol):
-    """What a script may do."""
+    """The host operations available to a script."""
 
     work: Work
 
     def execute(self, protocol: int, words: list[bytes]) -> bytes:
-        """The reply to a command of the script, which speaks this version of the protocol."""
+        """Execute a command for the script, and return its reply in RESP version *protocol*."""
 
     def is_allowed(self, words: list[bytes]) -> bool | None:
-        """Whether the client may run a command; None: there is none of this name."""
+        """Whether the client may run a command, or None if the command is unknown."""
 
     def seed(self) -> int:
         """A random number that all replicas agree on."""
 
 
 class _Host:
-    """Answers the sandbox. Only text and numbers pass, and no exception: it ends the script, and is raised later."""
+    """The Python callbacks of the sandbox.
+
+    Only strings and numbers cross into Lua. An exception aborts the script, and is raised again afterwards.
+    """
 
     def __init__(self, prices: Prices) -> None:
         self._prices = prices
@@ -69,7 +72,7 @@ class _Host:
         self.random: Random | None = None
 
     def command(self, left: int, protocol: int, *words: Any) -> tuple[bytes, int] | None:
-        """The reply to a command, and the work that is left then. Many words come in a table."""
+        """Execute a command. Return its reply and the remaining work budget. Long commands arrive as a Lua table."""
         try:
             work = self.surroundings.work
             listed = [*words] if len(words) > 1 else _listed(words)
@@ -85,7 +88,7 @@ class _Host:
             return None
 
     def answer(self, left: int, question: bytes, *values: Any) -> tuple[object, int] | None:
-        """The same for all other questions."""
+        """Run the callback that *question* names. Return its result and the remaining work budget."""
         try:
             work = self.surroundings.work
             work.left = left
@@ -99,7 +102,7 @@ class _Host:
         return 0 if is_allowed is None else 1 if is_allowed else 2
 
     def _compile(self, source: bytes, name: bytes) -> bytes:
-        """Bytecode begins with the escape character. Anything else is the problem."""
+        """Compile *source*. Return bytecode, which starts with ESC, or else a space and the error message."""
         compiled = compile_script(source, name, self._prices, self.surroundings.work.spend)
         return compiled.bytecode or b" " + compiled.problem
 
@@ -174,10 +177,10 @@ class Sandbox:
         self._state: Any = None
         self._main: Any = None
         self._loaded: set[bytes] = set()
-        """The scripts that the state has."""
+        """Digests of the scripts loaded into the current Lua state."""
 
     def compile(self, source: bytes, digest: bytes, is_library: bool, work: Work) -> tuple[bytes, bytes]:
-        """The bytecode for `run`, or else the error reply. An operation pays once for each script."""
+        """Compile a script to (bytecode, error reply), one of them empty. Each is charged once per operation."""
         compiled = self._compiled.get(digest)
         is_paid = digest in work.paid_for
         if compiled is None:
@@ -200,10 +203,12 @@ class Sandbox:
         protocol: int,
         is_alone: bool,
     ) -> bytes:
-        """The reply of a script: its digest, its bytecode, and the name of the function if it is a library. *given* are
-        its keys and arguments. Without them a library is only loaded, and the reply lists its functions.
+        """Run a script and return its reply. Raises OutOfWork and OutOfMemory.
 
-        *is_alone* gives it a new state and all the memory. Raises OutOfWork and OutOfMemory."""
+        *script* is the digest, the bytecode and, for a library, the function name. *given* is the keys and arguments;
+        if it is None, the library is only loaded and the reply lists its functions. *is_alone* selects a fresh Lua
+        state and the full memory limit.
+        """
         host, work, (digest, bytecode, function) = self._host, surroundings.work, script
         keys, arguments = given or ((), ())
         size = sum(map(len, keys)) + sum(map(len, arguments))
@@ -243,7 +248,7 @@ class Sandbox:
         self._loaded.clear()
         require_free_memory(2 * SCRIPT_MEMORY)
         state = new_state()
-        if self.prices != FORMAT_3:  # which has them in its bytecode
+        if self.prices != FORMAT_3:  # format 3 has its prices inlined in the bytecode
             numbers = {
                 name.encode(): price for name, price in self.prices._asdict().items() if type(price) is not tuple
             }

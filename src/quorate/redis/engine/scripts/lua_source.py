@@ -1,4 +1,4 @@
-"""A lexer for the source of scripts, and what is changed with it before Lua reads them.
+"""A Lua lexer, and the source transformations applied before compilation.
 
 While the state has format 2, `translate` makes a script safe. From format 3 on, `lua_bytecode` does.
 """
@@ -40,8 +40,11 @@ _next_in_string: Final = {
 
 
 def replace_tokens(source: bytes, replace: Callable[[bytes], bytes]) -> bytes:
-    """The lexer. It gives *replace* each comment, string, bracket, parenthesis and `^`, a constant key as a whole, and
-    `return redis.call(`. A string or comment that is not closed is one token too. Lua refuses it later."""
+    """Return *source* with each token of interest passed through *replace*.
+
+    These are comments, strings, brackets, parentheses, `^`, whole constant keys, and `return redis.call(`. An
+    unterminated string or comment is one token, which Lua rejects later.
+    """
     result, place = bytearray(), 0
     while token := _next_token(source, place):
         end = _end_of_string(source, token[0], token.end()) if token[0] in _next_in_string else token.end()
@@ -52,7 +55,7 @@ def replace_tokens(source: bytes, replace: Callable[[bytes], bytes]) -> bytes:
 
 
 def _end_of_string(source: bytes, quote: bytes, place: int) -> int:
-    """One expression for the whole string would need a hundred bytes of memory for each of its own."""
+    """Return the end offset of a quoted string. A single regex would need 100 bytes of memory per byte matched."""
     while found := _next_in_string[quote](source, place):
         if len(found[0]) == 1:
             return found.end() if found[0] == quote else found.start()
@@ -61,13 +64,15 @@ def _end_of_string(source: bytes, quote: bytes, place: int) -> int:
 
 
 def has_misread_zero(source: bytes) -> bool:
-    """Whether Lua would take a zero byte for something else. At the very end it hides nothing."""
+    """Whether *source* has a NUL byte that Lua would misparse. A trailing one is harmless."""
     return b"\0" in source and b"\0" in _code_of(source).removesuffix(b"\0")
 
 
 def without_constant_powers(source: bytes) -> bytes:
-    """Lua would compute `2^0.5` while it compiles, with the C library. It leaves `2^"guard power"^0.5` to the guard of
-    `^`, which passes over that string."""
+    """Rewrite `2^0.5` as `2^"guard power"^0.5`, so that Lua does not constant-fold it with the C library.
+
+    The guard of `^` ignores the inserted string.
+    """
     return replace_tokens(source, lambda token: b'^"guard power"^' if token == b"^" else token)
 
 

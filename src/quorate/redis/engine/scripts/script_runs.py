@@ -1,7 +1,7 @@
-"""Runs a script or a function within an operation, in the way that the format of the state asks for.
+"""Runs a script or function within an operation, using the Lua runtime of the current state format.
 
-From format 3 on, a script that Quorate ends changes nothing. One that raises an error keeps its changes, as in Redis.
-Only who runs scripts pays for the import of Lua.
+Since format 3, a script that Quorate aborts is rolled back. One that raises an error keeps its changes, as in Redis.
+Lua is imported on first use.
 """
 
 from __future__ import annotations
@@ -41,16 +41,16 @@ Given = tuple[list[bytes], list[bytes]]
 
 
 class Script(NamedTuple):
-    """Something to run."""
+    """A script, or a function of a library."""
 
     source: bytes
     digest: bytes
     function: bytes | None = None
-    """Of a library: the function that is called."""
+    """The function to call, if the source is a library."""
 
 
 def check_script(call: Call, script: Script) -> bytes:
-    """The error reply to a source that is no Lua; empty if there is nothing wrong with it."""
+    """Compile a script. Return the error reply, or empty bytes if it is valid."""
     if not call.is_counted:
         return _run_old(call, False, lambda lua: lua.check(script.source))
     call.keyspace.denied_scripts.check(call.client)
@@ -59,8 +59,10 @@ def check_script(call: Call, script: Script) -> bytes:
 
 
 def run_script(call: Call, script: Script, given: Given | None, may_write: bool) -> bytes:
-    """The reply of a script or function. If nothing is *given*, a library is only loaded, and the reply is an array of
-    its functions: name, description or null, flags. Raises CommandError and OutOfWork."""
+    """Run a script or function and return its reply. Raises CommandError and OutOfWork.
+
+    If *given* is None, a library is only loaded, and the reply lists its functions: name, description or null, flags.
+    """
     source, digest, function = script
     protocol, work = 2 if given is None else call.dialect.version, call.work
     if not call.is_counted:
@@ -75,14 +77,14 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
     if problem:
         return problem
     call.scripts += 1
-    call.keyspace.memory.settle()  # that is charged, and a second attempt would not pay for it
+    call.keyspace.memory.settle()  # charge for this before saving the budget, as a retry would not repeat it
     before = work.left, work.largest_split
 
     def run(is_alone: bool) -> bytes:
         inside = _Inside(call.for_script(call.scripts), may_write, sandbox.prices)
         reply = sandbox.run(inside, (digest, bytecode, function), given, protocol, is_alone)
         if given is not None and len(reply) > LONGEST_NUMBER:
-            call.check_room(reply)  # else what it has taken would reach nobody
+            call.check_room(reply)  # roll back, or data that the script popped would be lost
         if reply in _RESERVED_REPLIES and call.keyspace.clock.state_format >= features.TYPED_REFUSALS:
             return reply[:-2] + b" (returned by the script)\r\n"
         return reply
@@ -115,18 +117,18 @@ def _run_old(call: Call, may_write: bool, run: Callable[[OldLuaScript], bytes]) 
 
 
 class _Inside:
-    """What a script may do. Satisfies `lua_script.Surroundings`."""
+    """Executes the commands that a script issues. Satisfies `lua_script.Surroundings`."""
 
     def __init__(self, call: Call, may_write: bool, prices: Prices = FORMAT_3) -> None:
         self._call = call
         self._may_write = may_write
         self._prices = prices
         self._checked: dict[tuple[bytes, int], tuple[Command, bool]] = {}
-        """What `_find` has returned, by the name and the number of words."""
+        """Cached results of `_find`, by command name and argument count."""
         self.work = call.work
 
     def execute(self, protocol: int, words: list[bytes]) -> bytes:
-        """The reply to a command of the script."""
+        """Execute a command for the script, and return its reply."""
         call, is_write = self._call, False
         call.dialect = RESP3 if protocol == 3 else RESP2
         try:
@@ -147,11 +149,11 @@ class _Inside:
                 return reply
         watcher = call.keyspace.clock.watcher
         if watcher is not None and is_write and call.is_counted:
-            watcher.is_full = False  # as in Redis, `maxmemory` ends no script that has begun to write
+            watcher.is_full = False  # as in Redis, `maxmemory` does not abort a script after its first write
         return reply
 
     def is_allowed(self, words: list[bytes]) -> bool | None:
-        """Whether the client may run a command; None: there is none of this name."""
+        """Whether the client may run a command, or None if the command is unknown."""
         command = self._call.interpreter.find(words[0])
         if command is None:
             return None
