@@ -1,29 +1,27 @@
-"""The Redis gateway: any Redis client, RESP2 or RESP3, uses the replicated Redis service.
+"""The Redis gateway: gives any RESP2 or RESP3 client access to the replicated Redis service.
 
-A command goes to the cluster as the bytes that came, and its reply comes back as bytes that enough replicas vouch for.
-A pipeline that only reads is not ordered, where that is not needed (`read_only_path`, RO-1 to RO-8).
-PING too: a PONG means that the cluster answers. What concerns the connection alone is answered here and known nowhere
-else: AUTH, CLIENT, DISCARD, HELLO, MULTI, PUBSUB, QUIT, RESET, SELECT, UNWATCH, who subscribed to what, who waits for a
-key, and the queue between MULTI and EXEC.
+Commands are forwarded as raw bytes, and a reply is returned once enough replicas agree on it. Read-only pipelines skip
+ordering where possible (`read_only_path`, RO-1 to RO-8). PING is forwarded too, so a PONG means that the cluster
+responds. Connection state exists only in the gateway: AUTH, CLIENT, DISCARD, HELLO, MULTI, PUBSUB, QUIT, RESET, SELECT,
+UNWATCH, subscriptions, blocked clients, and the queue between MULTI and EXEC.
 
-Where it differs from redis-server 7.0.15, besides the commands that the service does not have:
+Differences from redis-server 7.0.15, apart from unsupported commands:
 
-- When the cluster does not answer, a command gets `-TIMEOUT outcome unknown: ...`: it may have been executed, or may
-  yet be, once. Any other failure is `-ERR quorate: ...`. A pipeline that was shipped as one operation fails as one:
-  each of its commands gets the error. After a WATCH that failed, EXEC is refused.
-- AUTH chooses as which client of the cluster commands are executed. What such a
-  client may not do is refused when it is executed, with NOPERM, not when MULTI queues it. ACL SETUSER makes users with
-  rules of this gateway.
-- CLIENT: SETINFO and NO-TOUCH of Redis 7.2 are known. It concerns this gateway's clients, and LIST leaves out what
-  a gateway does not measure. Who tracks keys may be told of the same change twice.
-- What is asked about the server (`tools`) is answered for this gateway. The user `default` is the administrator.
-- SUBSCRIBE and UNSUBSCRIBE are refused inside of MULTI. PUBLISH and PUBSUB count the subscribers of this gateway.
-- A HELLO inside of MULTI changes the protocol behind the reply to EXEC, not in the middle of it.
-- An argument may have 64 MB by default, where Redis has 512 MB. Commands and replies that are too large for one message
-  travel in pieces (`redis.gateway.large`).
-- After CLIENT REPLY OFF, QUIT and a protocol error close the connection at once; an empty line does not use up a
+- If the cluster does not respond, a command gets `-TIMEOUT outcome unknown: ...`: it may have been executed, or may
+  still be, at most once. Any other failure is `-ERR quorate: ...`. If a pipeline was sent as one operation, all its
+  commands get the error. EXEC is refused after a failed WATCH.
+- AUTH selects the cluster client that executes the commands. Its permissions are checked at execution (NOPERM), not
+  when MULTI queues a command. ACL SETUSER creates users that are local to this gateway.
+- CLIENT also accepts SETINFO and NO-TOUCH of Redis 7.2. It covers only this gateway's clients, and LIST omits the
+  fields that a gateway does not measure. A tracking client may get the same invalidation twice.
+- Introspection commands (`tools`) describe this gateway. The user `default` is the administrator.
+- SUBSCRIBE and UNSUBSCRIBE are refused inside MULTI. PUBLISH and PUBSUB count only this gateway's subscribers.
+- A HELLO inside MULTI changes the protocol after the reply to EXEC, not in the middle of it.
+- Arguments are limited to 64 MB by default, instead of 512 MB. Commands and replies that are too large for one message
+  are sent in pieces (`redis.gateway.large`).
+- After CLIENT REPLY OFF, QUIT and a protocol error close the connection at once. An empty line does not consume a
   CLIENT REPLY SKIP.
-- A client that ends its side of the connection still gets the replies to what it sent.
+- A client that half-closes the connection still gets its outstanding replies.
 """
 
 from quorate.redis.gateway.limits import GatewayLimits, ScanLimits

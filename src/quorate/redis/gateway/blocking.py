@@ -1,7 +1,7 @@
-"""Commands that wait until there is something for them: BLPOP, XREAD with BLOCK, and their kin.
+"""Blocking commands, such as BLPOP and XREAD with BLOCK.
 
-The service never waits. It answers that there is nothing. Then the gateway waits until one of the keys holds something
-(`waiting_room`), and sends the command again. The replicas have no work with a client that waits.
+The service never blocks: it returns null. The gateway then waits until one of the keys has data (`waiting_room`), and
+retries the command. A blocked client causes no work for the replicas.
 """
 
 from __future__ import annotations
@@ -28,33 +28,32 @@ _TIMEOUT_PLACES: Final = {
 }
 BLOCKING: Final = frozenset(_TIMEOUT_PLACES) | _READING
 _WORDS_AT_ONCE: Final = 2000
-"""So many go back with one command, which has to fit the budget of work and the stack of Lua."""
+"""Maximum number of arguments that one undo command restores. It must fit the work budget and Lua's stack."""
 _BYTES_AT_ONCE: Final = 512 << 10
-"""Nor more bytes, unless one element has them. So it fits the lowest proto-max-bulk-len."""
+"""Maximum size of an undo command, unless a single element is larger. It fits the lowest proto-max-bulk-len."""
 
 
 class Place(NamedTuple):
-    """What a client waits for. Clients that wait for the same stand in the same line."""
+    """The condition that a blocked client waits for. Clients with equal conditions share a wait queue."""
 
     question: bytes
-    """The operation that asks whether there is something."""
+    """The read-only operation that checks the condition."""
     group: bytes = b""
-    """The group of XREADGROUP, whose consumers share what there is."""
+    """The consumer group, for XREADGROUP."""
     is_for_all: bool = False
-    """Whether everybody in the line gets the same, since nothing is taken."""
+    """Whether to wake all waiters at once, because the command consumes nothing."""
     database: int = 0
     keys: tuple[bytes, ...] = ()
-    """What something is taken from. Empty: nothing is taken, and there may be something whenever the answer has
-    changed."""
+    """The keys to pop from. Empty for stream reads, which are retried whenever the answer to `question` changes."""
     are_sorted: bool = False
     """Whether the keys are those of sorted sets, and not of lists."""
 
     def promises(self, answer: bytes, tried: bytes | None) -> bool:
-        """Whether it is worth trying after this answer. *tried* is the answer after which there was nothing."""
+        """Whether *answer* justifies a retry. *tried* is the answer that preceded the last unsuccessful retry."""
         return answer == Turn.NOW if self.keys else answer != tried
 
     def ask(self, line: bytes, since: int) -> bytes:
-        """The question of the first client in a line, who waits since then."""
+        """Return the query for the wait queue *line*, whose first client has been blocked since *since*."""
         return _ask_for_turn(self.keys, line, since, self.database, self.are_sorted) if self.keys else self.question
 
 
@@ -63,35 +62,35 @@ def _ask_for_turn(keys: tuple[bytes, ...], line: bytes, since: int, database: in
 
 
 class Taking(NamedTuple):
-    """A command that waits until there is something for it."""
+    """A parsed blocking command."""
 
     name: bytes
     arguments: list[bytes]
 
     @property
     def seconds(self) -> float:
-        """How long it waits. 0: for ever. Ask only after the service has accepted the command."""
+        """The timeout, or 0 for none. Valid only after the service has accepted the command."""
         if self.name in _READING:
             return (reading_of(self.arguments).milliseconds or 0) / 1000
         return milliseconds_to_wait(self.arguments[_TIMEOUT_PLACES[self.name]]) / 1000
 
     @property
     def new_entries_of(self) -> list[bytes]:
-        """The streams of which it wants only entries that are added after the command: those with the id `$`."""
+        """The streams that XREAD reads with the id `$`, meaning new entries only."""
         if self.name != b"xread":
             return []
         reading = reading_of(self.arguments)
         return [key for key, text in zip(reading.keys, reading.ids, strict=True) if text == b"$"]
 
     def after(self, ids: list[bytes]) -> Taking:
-        """The same command with these newest ids in place of `$`."""
+        """Return a copy of the command with each `$` replaced by the corresponding id."""
         remaining = iter(ids)
         start = len(self.arguments) - len(reading_of(self.arguments).ids)
         texts = [next(remaining) if text == b"$" else text for text in self.arguments[start:]]
         return Taking(self.name, self.arguments[:start] + texts)
 
     def place(self, database: int) -> Place:
-        """What it waits for."""
+        """Return the condition that the command waits for."""
         if self.name in _READING:
             reading = reading_of(self.arguments)
             question = encode_question_for_tails(database, reading.keys)
@@ -103,15 +102,15 @@ class Taking(NamedTuple):
 
     @property
     def is_pop(self) -> bool:
-        """Whether it takes an element, which nobody else gets then."""
+        """Whether the command removes the elements that it returns."""
         return self.name not in _READING
 
     def taken_from(self) -> list[bytes]:
-        """The keys that it takes something from."""
+        """Return the keys that the command pops from."""
         return self.arguments[1:2] if self.name in _MOVING else keys_of(COMMANDS[self.name.decode()], self.arguments)
 
     def giving_back(self, reply: bytes) -> list[list[bytes]]:
-        """The commands that put back what was taken, at the same place. Empty: nothing was taken."""
+        """Return the commands, if any, that restore the elements popped in *reply* to their original position."""
         parts = replies.split_array(reply) if reply.startswith(b"*") else None
         if parts is None or self.name in _MOVING | _READING:
             return []
@@ -133,7 +132,7 @@ class Taking(NamedTuple):
 
 
 def _in_commands(head: list[bytes], elements: Iterable[tuple[bytes, ...]]) -> list[list[bytes]]:
-    """Commands that begin with *head* and have the words of all elements between them."""
+    """Spread *elements* over size-limited commands that each start with *head*."""
     commands: list[list[bytes]] = []
     room = 0
     for words in elements:
@@ -147,7 +146,7 @@ def _in_commands(head: list[bytes], elements: Iterable[tuple[bytes, ...]]) -> li
 
 
 def taking_of(command: Command) -> Taking | None:
-    """A command of `BLOCKING`. None: it does not wait, or it is wrong, and the service will say so."""
+    """Parse a `BLOCKING` command. Return None if it does not block, or is invalid, which the service will report."""
     taking = Taking(command.name, command.arguments())
     try:
         command_for(taking.arguments)
@@ -158,5 +157,5 @@ def taking_of(command: Command) -> Taking | None:
 
 
 def is_nothing(reply: bytes) -> bool:
-    """Whether a reply says that there was nothing to take."""
+    """Whether a reply is null, meaning that no data was available."""
     return reply in (b"*-1\r\n", b"$-1\r\n", b"_\r\n")

@@ -1,4 +1,4 @@
-"""Sends one try of a blocking command, and waits for its reply however large or late that is."""
+"""Sends one attempt of a blocking command, and waits for its reply however large or late it is."""
 
 from __future__ import annotations
 
@@ -11,11 +11,14 @@ from quorate.redis.gateway.replies import code_of
 
 
 class BlockingInvoker:
-    """Sends a blocking command through *invoker*, and again through *large* if its reply had no room. Both share one
-    future: otherwise the waiting room would send the command between them, and it would pop twice.
+    """An `Invoker` that sends a blocking command through *invoker*, and again through *large* if the reply is too big.
 
-    With *when_late* the command has no time-out, because it could still pop afterwards, and nobody would give that
-    back. *when_late* is called instead. Satisfies `Invoker`."""
+    Both attempts share one future. Otherwise the waiting room could retry between them, and the command would pop
+    twice.
+
+    With *when_late*, a timeout calls that function instead of failing the future, because the command could still pop
+    afterwards and the element would be lost.
+    """
 
     def __init__(self, invoker: Invoker, large: Invoker, when_late: Callable[[], None] | None) -> None:
         self._invoker = invoker

@@ -1,4 +1,4 @@
-"""The socket of one Redis client. `Connection` decides everything. Here bytes are read and written, and time passes."""
+"""Socket I/O and timers for one Redis client. The protocol logic is in `Connection`."""
 
 from __future__ import annotations
 
@@ -34,19 +34,19 @@ from quorate.redis.gateway.users import User
 from quorate.redis.gateway.waiting_room import WaitingRoom
 
 HALF_CLOSED_SECONDS: Final = 0.2
-"""How long a client whose input has ended waits for a reply before it counts as gone, so that nothing is popped for
-it. Behind a proxy, a script that still reads looks the same as a worker that has given up while the cluster paused."""
+"""How long a half-closed client may wait for a pop before it is treated as disconnected.
+
+Behind a proxy, a script that still reads looks the same as a worker that gave up while the cluster paused.
+"""
 BUFFERED_BYTES_MAX: Final = 512 * 1024
-"""How much a client may send while an operation of it is in progress. After that, nothing more is read until the
-operation is answered."""
+"""Maximum input buffered while a client's operation is in progress. Beyond it, reading pauses until the reply."""
 PUSHED_BYTES_MAX: Final = 32 << 20
-"""How many bytes of messages may wait for a subscriber that does not read. After that it is closed, as redis-server
-does."""
+"""Maximum unsent output for a subscriber. Beyond it, the connection is closed, as in redis-server."""
 _TOO_MANY_CLIENTS: Final = replies.error(b"ERR max number of clients reached")
 
 
 class Server(Protocol):
-    """What a client needs of the server that accepted it."""
+    """The server interface that `Client` uses."""
 
     giving_back: GivingBack
     limits: GatewayLimits
@@ -61,26 +61,26 @@ class Server(Protocol):
         """How many clients are connected."""
 
     def has_room(self, address: str) -> bool:
-        """Whether another client may come."""
+        """Whether another connection can be accepted."""
 
     def admit(self, client: Client, session: Session) -> None:
-        """A client has come."""
+        """Register a new client."""
 
     def dismiss(self, session: Session) -> None:
-        """A client is gone."""
+        """Unregister a disconnected client."""
 
     def carrier_of(self, invoker: Invoker, operation: bytes, *, is_generous: bool) -> Invoker:
-        """What has an operation executed, in pieces if it is large."""
+        """Return the invoker to use for *operation*, depending on its size and that of its reply."""
 
     def express(self, user: User) -> Express | None:
-        """What serves the usual traffic of a user; None: nothing does."""
+        """Return the user's native fast path, or None if it is unavailable."""
 
     def feed(self, user: User) -> None:
-        """Begin to fetch messages and changes for the clients of a user."""
+        """Start fetching published messages and key changes for a user's clients."""
 
 
 class Client(asyncio.Protocol):
-    """The socket of one Redis client. It writes at most once in a turn of the event loop."""
+    """The asyncio protocol for one Redis client. It writes at most once per event loop iteration."""
 
     __slots__ = (
         "_after_reply",
@@ -115,23 +115,23 @@ class Client(asyncio.Protocol):
         self._ended_at: float | None = None
         """When the client closed its sending side. Each reply within `HALF_CLOSED_SECONDS` moves this forward."""
         self._answer: asyncio.Future[bytes] | None = None
-        """The result of the operation in progress, unless the express has sent it."""
+        """The result of the operation in progress, unless the fast path submitted it."""
         self._is_handing_over = False
         """Whether the reply to a pop is held back until it is known that the client still reads."""
         self._is_read_paused = False
         self._is_write_paused = False
         self._on_answer = self._receive_answer
         self._place: tuple[Invoker, Place] | None = None
-        """What the client waits for, and as which user, while it stands in the waiting room."""
+        """The client's invoker and wait condition, while it is blocked."""
         self._is_trying = False
-        """Whether the waiting command was sent again and is not answered yet."""
+        """Whether a retry of the blocking command is in flight."""
         self._timer: asyncio.TimerHandle | None = None
         self._after_reply: list[Callable[[], None]] = []
-        """What to do when the reply in progress was sent."""
+        """Callbacks to run after the pending reply is sent."""
         self._express: Express | None = None
-        """What reads the socket and answers in the place of this object; None: nothing does."""
+        """The native fast path, while it serves this socket."""
         self._plain_answers = 0
-        """How many operations with nothing but plain commands were answered one after the other."""
+        """Number of operations answered since the last attempt to enter the fast path."""
         self.weight = Weight()
         self._sent_bytes = self._script_weight = 0
 
@@ -154,7 +154,7 @@ class Client(asyncio.Protocol):
 
     @property
     def address(self) -> str:
-        """Where the client is."""
+        """The client's address, as `host:port`."""
         return _address(self._transport, "peername")
 
     def data_received(self, data: bytes) -> None:
@@ -169,7 +169,7 @@ class Client(asyncio.Protocol):
     def eof_received(self) -> bool:
         self._ended_at = self._server.roster.clock()
         if self._place is not None:
-            self._transport.abort()  # it waits for something to take, and is not there to take it
+            self._transport.abort()  # a blocked client has disconnected
             return True
         self._advance()
         # Stay open for the replies that are still to come: `_settle` closes. TLS cannot be half open.
@@ -207,7 +207,7 @@ class Client(asyncio.Protocol):
 
     @property
     def is_blocked(self) -> bool:
-        """Whether the client waits until there is something for its command."""
+        """Whether the client is waiting in a blocking command."""
         return self._place is not None
 
     @property
@@ -218,29 +218,28 @@ class Client(asyncio.Protocol):
 
     @property
     def active_at(self) -> float:
-        """When it sent something last."""
+        """When data was last received from the client."""
         return self.session.active_at
 
     def unblock(self, reply: bytes) -> bool:
-        """End the waiting of a blocked client with this reply. Returns whether it was blocked."""
+        """Unblock the client with *reply*. Return whether it was blocked."""
         if self._place is None:
             return False
         self._connection.is_time_up = True
         if not self._is_trying:
-            self.session.asked_at = perf_counter()  # it was not the cluster that took so long
+            self.session.asked_at = perf_counter()  # time spent blocked is not cluster latency
             self._connection.receive_result(reply)
             self._leave()
             self._advance()
         return True
 
     def apply_rules(self) -> None:
-        """The rules of the user have changed. End the waiting of a command that they do not allow."""
+        """Unblock the client with an error if changed ACL rules no longer allow its command."""
         if self._place is not None and (refusal := self._connection.refusal_by_now()):
             self.unblock(refusal)
 
     def after_reply(self, action: Callable[[], None]) -> None:
-        """Do something when the reply in progress was sent, or now if there is none. Who waits for something to take
-        has no reply in progress."""
+        """Call *action* after the pending reply is sent, or now if there is none or the client is blocked."""
         self.leave_express()
         if self._connection.is_waiting and self._place is None:
             self._after_reply.append(action)
@@ -249,7 +248,7 @@ class Client(asyncio.Protocol):
 
     @property
     def waits_since(self) -> int:
-        """Since when its command waits, in microseconds since 1970."""
+        """When the client blocked, in Unix microseconds."""
         return self._connection.waits_since
 
     def try_again(self) -> asyncio.Future[bytes] | None:
@@ -284,11 +283,11 @@ class Client(asyncio.Protocol):
 
     @property
     def is_aboard(self) -> bool:
-        """Whether the express serves the client."""
+        """Whether the native fast path is serving this client."""
         return self._express is not None
 
     def leave_express(self, read: bytes = b"", unwritten: bytes = b"") -> None:
-        """Serve the client here again. The express has *read* these bytes, and left some of a reply *unwritten*."""
+        """Take the client back from the fast path, with its unprocessed input *read* and unsent output *unwritten*."""
         if self._express is not None:
             express, self._express, self._plain_answers = self._express, None, 0
             if in_progress := express.dismiss(self):
@@ -300,13 +299,13 @@ class Client(asyncio.Protocol):
             self.data_received(read)
 
     def receive_from_express(self, result: bytes | None, failure: RequestFailed | None) -> None:
-        """The result or the failure of an operation that the express has sent."""
+        """Handle the result or failure of an operation that the fast path submitted."""
         self.leave_express()
         if self._connection.is_waiting:
             self._conclude(result, failure)
 
     def _board_express(self) -> None:
-        """Let compiled code serve the client while it wants nothing special."""
+        """Hand the socket to the native fast path, if the connection is idle and has no special state."""
         self._plain_answers = 0
         is_busy = self._has_ended or self._is_read_paused or self._is_write_paused or self._transport.is_closing()
         if is_busy or self._is_heavy or self._transport.get_write_buffer_size() or not self._connection.is_ordinary:
@@ -318,7 +317,7 @@ class Client(asyncio.Protocol):
                 self._express = express
 
     def _receive_answer(self, answer: asyncio.Future[bytes]) -> None:
-        """The operation in progress has a result, or has failed."""
+        """Handle the result or failure of the operation in progress."""
         self._answer, failure = None, _failure_of(answer)
         if failure is None:
             self.weight.note(self._sent_bytes, len(answer.result()) + self._script_weight)
@@ -331,7 +330,7 @@ class Client(asyncio.Protocol):
         self._is_trying = False
         may_be_gone = self._has_ended or self._transport.is_closing()
         undoing = self._connection.giving_back(result) if may_be_gone and result is not None else []
-        if self._transport.is_closing():  # nobody is left to be told
+        if self._transport.is_closing():  # the client has disconnected
             if undoing:
                 self._server.giving_back.begin(undoing, self._send_back)
             return
@@ -361,8 +360,10 @@ class Client(asyncio.Protocol):
         self._advance()
 
     async def _hand_over(self, undoing: list[list[bytes]]) -> None:
-        """Write the reply to a pop if the client acknowledges its first byte. Otherwise give back what was popped: the
-        client cannot have got it."""
+        """Deliver a pop's reply if the client acknowledges its first byte.
+
+        Otherwise the client cannot have received the reply, so undo the pop.
+        """
         output = self._connection.take_output()
         if not self._transport.is_closing():
             self._transport.write(output[:1])
@@ -375,15 +376,15 @@ class Client(asyncio.Protocol):
             self._server.giving_back.begin(undoing, self._send_back)
 
     def _send_back(self, command: list[bytes]) -> asyncio.Future[bytes]:
-        """Submit a command that gives something back. No rule of the user forbids that."""
+        """Submit a command that undoes a pop, bypassing the user's ACL rules."""
         operation = encode_pipeline(self.session, encode_command(command))
         carrier = self._server.carrier_of(self.session.user.invoker, operation, is_generous=False)
         return self._server.pause.submit(carrier, operation, None, False, lambda: True)
 
     def _wait(self, place: Place) -> None:
-        """The service had nothing to take. Wait until there is something, but not longer than the client wants."""
+        """Block the client until there is data or its timeout expires."""
         if self._place is not None:
-            return  # it was another client's turn in the meantime
+            return  # still blocked: another client got the data first
         if self._has_ended or self._server.is_stopping:
             self._transport.abort()
             return
@@ -396,7 +397,7 @@ class Client(asyncio.Protocol):
         self.unblock(replies.null_array(2))
 
     def _leave(self, *, is_served: bool = False) -> None:
-        """The command does not wait any more."""
+        """Remove the client from its wait queue, and cancel its timeout."""
         if self._place is not None:
             self._server.waiting_room.leave(self, *self._place, is_served=is_served)
             self._place = None
@@ -421,7 +422,7 @@ class Client(asyncio.Protocol):
         self._settle()
 
     def _submit(self, operation: bytes) -> asyncio.Future[bytes] | None:
-        """Submit *operation*. None: it failed at once, and the client was told."""
+        """Submit *operation*. If that fails at once, queue the error reply and return None."""
         self.session.asked_at = perf_counter()
         self._sent_bytes, self._script_weight = len(operation), script_weight(operation)
         only_reads, invoker = self._connection.is_reading, self._carrier_of(operation)
@@ -439,7 +440,7 @@ class Client(asyncio.Protocol):
 
     @property
     def _is_heavy(self) -> bool:
-        """Weight matters only beside other clients, of this gateway or of the replicas."""
+        """Whether this client is heavy and competes with others, at this gateway or at the replicas."""
         return self.weight.is_heavy and (self._server.client_count > 1 or is_throttled(self._invoker))
 
     @property
@@ -461,14 +462,14 @@ class Client(asyncio.Protocol):
         return BlockingInvoker(carrier, large, self._give_up if self._connection.is_popping else None)
 
     def _give_up(self) -> None:
-        """The cluster has not answered a pop in time. Close, so that what it may still pop goes back."""
+        """Close the connection after a pop has timed out, so that a late result is undone."""
         if not self._transport.is_closing():
             late = RequestTimeout("the cluster did not answer in time; `quorate status` says more")
             self._transport.write(self.session.audible(describe_failure(late)))
             self._transport.close()
 
     def _settle(self) -> None:
-        """Close if the client can get nothing more. Read on if there is room again."""
+        """Close the connection if it is finished, or resume reading if the buffers have drained."""
         connection = self._connection
         if connection.complaint:
             self._server.refusals.count(connection.complaint, self.session.address)
@@ -485,7 +486,10 @@ class Client(asyncio.Protocol):
             self._transport.resume_reading()
 
     def _is_far_ahead(self) -> bool:
-        """A blocked client may send as much as the longest command: its close is seen only behind what it has sent."""
+        """Whether too much input is buffered.
+
+        A blocked client may buffer a maximum-size command, because its disconnect is seen only after all its input.
+        """
         more = self._server.limits.scan.command_bytes if self._connection.is_blocking else 0
         return self._connection.buffered_bytes > max(BUFFERED_BYTES_MAX, more)
 
@@ -501,7 +505,7 @@ class Client(asyncio.Protocol):
 
 
 def _failure_of(answer: asyncio.Future[bytes]) -> RequestFailed | None:
-    """Why there is no result. After an error that is no `RequestFailed`, the outcome is unknown."""
+    """Return the future's failure, or None. An unexpected error becomes RequestTimeout, as the outcome is unknown."""
     if answer.cancelled():
         return RequestTimeout("the gateway stopped waiting; it may still be executed, once")
     error = answer.exception()
@@ -511,6 +515,6 @@ def _failure_of(answer: asyncio.Future[bytes]) -> RequestFailed | None:
 
 
 def _address(transport: asyncio.BaseTransport, which: str) -> str:
-    """One end of the connection, as Redis writes it. It is unknown if the client is gone already."""
+    """Format the peer or local address like Redis. It is `?:0` if the client has already disconnected."""
     host, port = (transport.get_extra_info(which) or ("?", 0))[:2]
     return str(Address(host, port))

@@ -1,4 +1,4 @@
-"""CLIENT and its subcommands: what a connection says about itself, and which others there are."""
+"""CLIENT and its subcommands, which describe and configure connections."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _SYNTAX_ERROR: Final = replies.error(b"ERR syntax error")
 
 class _Subcommand(NamedTuple):
     arity: int
-    """The number of arguments, CLIENT and the subcommand included. Negative: at least so many."""
+    """The number of arguments, including CLIENT and the subcommand. -N means at least N."""
     answer: Callable[[Session, Roster, list[bytes]], bytes]
     help: tuple[bytes, ...] = ()
 
@@ -42,7 +42,7 @@ def answer_client(session: Session, roster: Roster, arguments: list[bytes]) -> b
 
 
 def check_client(arguments: list[bytes]) -> bytes | None:
-    """The error for an unknown subcommand or a wrong number of arguments, known before it is executed."""
+    """Return the error reply for an unknown subcommand or a wrong argument count, or None."""
     subcommand = _SUBCOMMANDS.get(arguments[1].lower())
     if subcommand is None:
         return unknown_subcommand("client", arguments[1]).reply
@@ -52,7 +52,7 @@ def check_client(arguments: list[bytes]) -> bytes | None:
 
 
 def check_name(what: bytes, name: bytes) -> bytes | None:
-    """The error for a name that would break the lines of CLIENT LIST."""
+    """Return an error reply if *name* has characters that would corrupt CLIENT LIST, or None."""
     if all(ord("!") <= byte <= ord("~") for byte in name):
         return None
     return replies.error(b"ERR %b cannot contain spaces, newlines or special characters." % what)
@@ -109,7 +109,7 @@ def _answer_list(session: Session, roster: Roster, arguments: list[bytes]) -> by
 
 
 def _describe(sessions: Iterable[Session], roster: Roster) -> bytes:
-    """A line for each session, in the order and with the names of Redis. What a gateway does not know is left out."""
+    """Format sessions like CLIENT LIST in Redis, omitting the fields that a gateway does not track."""
     now = roster.clock()
     lines = []
     for session in sessions:

@@ -1,4 +1,4 @@
-"""CLIENT KILL, PAUSE, UNPAUSE and UNBLOCK: what a client may do to others of this gateway."""
+"""CLIENT KILL, PAUSE, UNPAUSE and UNBLOCK: commands that control other clients of this gateway."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def answer_kill(session: Session, roster: Roster, arguments: list[bytes]) -> byt
 
 
 def end_sessions(sessions: list[Session], killer: Session, roster: Roster) -> None:
-    """Close connections. The one that asked for it still gets the reply."""
+    """Close the connections of *sessions*. If *killer* is among them, it gets its reply first."""
     for session in sessions:
         peer = roster.peers[session.number]
         if session is killer:
@@ -44,7 +44,7 @@ def end_sessions(sessions: list[Session], killer: Session, roster: Roster) -> No
 
 
 def _tests_in(words: list[bytes], now: float) -> tuple[list[_Test], bool]:
-    """The conditions, and whether the client that asks is left out."""
+    """Parse the filters of CLIENT KILL. Return the predicates, and whether to skip the caller."""
     if len(words) % 2:
         raise CommandError(SYNTAX)
     tests, skips_itself = [], True
@@ -81,7 +81,7 @@ def _test_of(option: bytes, value: bytes, now: float) -> _Test:
 
 
 def type_test(value: bytes) -> _Test:
-    """Whether a session is of this type. A client of a gateway is of type pubsub if it subscribed, else normal."""
+    """Return a predicate for a TYPE filter. A session is `pubsub` if it has subscriptions, and otherwise `normal`."""
     if value.lower() not in CLIENT_TYPES:
         raise CommandError(b"ERR Unknown client type '%b'" % value)
     wanted = {b"normal": False, b"pubsub": True}.get(value.lower())

@@ -27,7 +27,7 @@ _NO_PASSWORD: Final = replies.error(
     b"Are you sure your configuration is correct?"
 )
 _USER_TRACKS: Final = replies.error(b"ERR quorate: send CLIENT TRACKING OFF before you change the user")
-"""The replicas tell each user of changes to those keys only that it may use."""
+"""Tracking is tied to the user, because replicas report changes only for keys that the user may access."""
 NOT_AUTHENTICATED: Final = replies.error(b"NOAUTH Authentication required.")
 _HELLO_WITHOUT_AUTH: Final = replies.error(
     b"NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> "
@@ -50,14 +50,14 @@ class SessionCommand(NamedTuple):
     """A command that concerns only the session, so that its reply needs no cluster."""
 
     arity: int
-    """The number of arguments, the name included. Negative: at least so many."""
+    """The number of arguments, including the name. -N means at least N."""
     answer: Answer
     is_queued: bool = True
-    """Whether it waits for EXEC inside of MULTI."""
+    """Whether MULTI queues the command."""
 
 
 def _answer_auth(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    """AUTH [user] password. A user without a password may come with any."""
+    """AUTH [user] password. Any password is accepted for a user that has none."""
     if len(arguments) > 3:
         return _SYNTAX_ERROR
     if len(arguments) == 2 and roster.users.is_open:

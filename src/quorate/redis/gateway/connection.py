@@ -1,4 +1,4 @@
-"""One client's connection, without its socket: bytes in, operations for the cluster and bytes to write out.
+"""The sans-I/O state machine of a client connection: turns input into cluster operations and output.
 
     receive_data ----> scanner ----> next_operation ----> (submitted by the server)
                                           |                        |
@@ -80,11 +80,12 @@ from quorate.redis.gateway.transaction import (
 )
 
 PIPELINE_BYTES_MAX: Final = 32 * 1024
-"""How much of a connection's pipeline becomes one operation: some hundreds of commands. A longer pipeline becomes
-several operations. So one client does not keep the others waiting, and the replies to one operation stay below the
-cluster's `reply_bytes_max`."""
+"""Maximum size of the pipelined commands sent as one operation, typically a few hundred.
+
+This keeps one client from delaying others, and an operation's replies below the cluster's `reply_bytes_max`.
+"""
 OUTPUT_BYTES_MAX: Final = 1 << 20
-"""How much the gateway answers by itself before it waits until the client reads."""
+"""Maximum output that the gateway generates locally before it waits for the client to read."""
 
 _TOO_OLD: Final = replies.error(
     b"ERR quorate: the replicated state has an old format, in which this is not possible: run `quorate upgrade`"
@@ -93,7 +94,7 @@ _RULES_CHANGED: Final = replies.error(b"NOPERM the rules of this user have chang
 
 
 class Connection:
-    """The state of one connection, and what follows from it. The server calls its methods. It calls nobody."""
+    """The protocol state of one connection. It does no I/O: the server drives it by calling its methods."""
 
     __slots__ = (
         "_denied",
@@ -129,19 +130,19 @@ class Connection:
         self._transaction = b""
         """The raw commands between MULTI and EXEC, while EXEC is in progress."""
         self._denied: list[str] = []
-        """What the scripts of the operation in progress may not call."""
+        """The commands that scripts in the current operation may not call."""
         self._singly: deque[bytes] = deque()
         """Commands of a pipeline that are sent again one by one."""
         self._finish: Callable[[bytes], bytes] | None = None
-        """Turns the result of the operation into what the client gets. None: the result is the replies."""
+        """Converts the operation's result to the client's reply, or None if the result is forwarded as it is."""
         self._taking: Taking | None = None
-        """The command in progress, if it waits until there is something for it."""
+        """The blocking command in progress, if any."""
         self.waits_since = 0
-        """Since when the client waits, in microseconds since 1970."""
+        """When the client blocked, in Unix microseconds."""
         self.waits_for: Place | None = None
-        """What the command in progress waits for, once the service had nothing for it."""
+        """The condition to wait for, set once the blocking command has returned null."""
         self.is_time_up = False
-        """Whether it has waited long enough."""
+        """Whether the blocking command has timed out or been unblocked."""
         self.is_reading = False
         """Whether the operation in progress only reads."""
         self.is_generous = False
@@ -149,7 +150,7 @@ class Connection:
         self.is_closing = False
         """Whether nothing more is read. The connection is closed when the output is written."""
         self.complaint = ""
-        """If the connection is closed because the client did not speak the Redis protocol: what it sent."""
+        """The protocol violation for which the connection is being closed, if any."""
 
     @property
     def is_waiting(self) -> bool:
@@ -158,35 +159,35 @@ class Connection:
 
     @property
     def is_blocking(self) -> bool:
-        """Whether the command in progress waits until there is something for it."""
+        """Whether a blocking command is in progress."""
         return self._taking is not None
 
     @property
     def is_popping(self) -> bool:
-        """Whether it also takes what it gets."""
+        """Whether a blocking pop or move is in progress."""
         return self._taking is not None and self._taking.is_pop
 
     @property
     def is_ordinary(self) -> bool:
-        """Whether nothing is in progress, and plain commands need only the session's database and protocol."""
+        """Whether the connection is idle and eligible for the native fast path."""
         is_busy = self._unanswered or self._singly or self._output or self._taking or self._scanner.buffered_bytes
         return not (is_busy or self.is_closing) and self.session.is_ordinary
 
     def adopt(self, commands: bytes, only_reads: bool) -> None:
-        """Go on with an operation that was sent for this client elsewhere."""
+        """Take over an operation that the native fast path submitted."""
         self._unanswered, self.is_reading = commands, only_reads
 
     @property
     def buffered_bytes(self) -> int:
-        """How many bytes have arrived and are not used yet."""
+        """The number of input bytes not yet processed."""
         return self._scanner.buffered_bytes
 
     def receive_data(self, data: bytes) -> None:
-        """Bytes have arrived from the client."""
+        """Buffer input from the client."""
         self._scanner.feed(data)
 
     def receive_result(self, result: bytes) -> None:
-        """The operation in progress was executed."""
+        """Handle the result of the operation in progress: queue its reply, or set `waits_for` if it must block."""
         if (self._taking is not None or self._denied) and replies.code_of(result) is Code.UNKNOWN_OPERATION:
             result = _TOO_OLD
         if self._taking is not None and is_nothing(result):
@@ -210,7 +211,7 @@ class Connection:
             self._roster.announce_written(self.session, transaction or commands)
 
     def refusal_by_now(self) -> bytes | None:
-        """Why the rules of the user no longer allow the operation in progress. None: they still do."""
+        """Return an error reply if the user's current ACL rules forbid the operation in progress, or None."""
         if self.session.user.rules is None:
             return None
         sent = self._transaction or self._unanswered
@@ -220,9 +221,11 @@ class Connection:
         return next(filter(None, (self._roster.refusal(self.session, words) for words in commands)), None)
 
     def go_on(self, result: bytes) -> bytes | None:
-        """A pipeline may use up its budget of work, or have a reply too large for one message. From that command on,
-        nothing was executed. Returns the operation that executes the rest, with room for large replies if that was
-        lacking. None: all was executed, or that would not help."""
+        """Return an operation for the rest of a partly executed pipeline, and queue the replies so far.
+
+        A pipeline stops when it exhausts its work budget, or when a reply is too large for one message; in that case
+        the new operation allows large replies. Return None if everything was executed, or a retry would not help.
+        """
         if (code := replies.last_code(result)) not in (Code.REPLY_TOO_LARGE, Code.POSTPONED):
             return None
         lacks_room = code is Code.REPLY_TOO_LARGE
@@ -244,31 +247,32 @@ class Connection:
 
     @property
     def seconds_to_wait(self) -> float:
-        """How long the command in progress waits until there is something for it. 0: for ever."""
+        """The timeout of the blocking command, or 0 for none."""
         return 0.0 if self._taking is None else self._taking.seconds
 
     def repeat(self, following: int) -> bytes:
-        """The operation of the waiting command, to be sent again. *following* tells since when the next client waits
-        for the same. 0: there is none."""
+        """Return the operation that retries the blocking command.
+
+        *following* is when the next client in its wait queue blocked, or 0 if there is none.
+        """
         if self._taking is None or not self._taking.is_pop:
             return encode_pipeline(self.session, self._unanswered)
         return self._in_turn(self._line_of(self._taking), following)
 
     def _line_of(self, taking: Taking) -> bytes:
-        """The line of those who wait for the same at this gateway."""
+        """Return the name of this gateway's wait queue for the command."""
         return self._roster.line_of(taking.place(self.session.database).question)
 
     def _in_turn(self, line: bytes, following: int | None) -> bytes:
-        """The operation of a command that may have to wait until others were served."""
+        """Encode a blocking pop so that the replicas serve earlier waiters first."""
         return self._sourced(encode_waiting(self.session, self._unanswered, line, self.waits_since, following))
 
     def giving_back(self, result: bytes) -> list[list[bytes]]:
-        """The commands that put back what a command has taken for a client that is gone."""
+        """Return the commands that undo the pop in *result*, for a client that has disconnected."""
         return [] if self._taking is None else self._taking.giving_back(result)
 
     def receive_failure(self, failure: RequestFailed) -> None:
-        """The operation in progress has failed. Each of its commands gets an error, so that the client can tell which
-        reply belongs to which command."""
+        """Handle the failure of the current operation. Each command gets an error, to keep the replies aligned."""
         commands = [self._unanswered] if self._finish else split_commands(self._unanswered)
         transaction, self._transaction = self._transaction, b""
         self._finish = self._taking = self.waits_for = None
@@ -280,37 +284,37 @@ class Connection:
             name = first_that_writes(transaction) or name_of_command(commands[0])
             reply = no_permission_for(name).reply
         else:
-            # The client may only read, or was revoked. None of the commands was executed, although some may only read.
+            # The client is read-only or revoked, so nothing was executed. Retry singly, as the reads may succeed.
             self._singly.extend(commands)
             return
         self._note(b"".join(commands), transaction, reply)
         self._reply(reply)
 
     def _note(self, commands: bytes, transaction: bytes, answer: bytes) -> None:
-        """Take note of commands that were answered, or of an EXEC and the commands in it."""
+        """Record answered commands, or an EXEC and its commands, in the journal."""
         if transaction:
             self._roster.journal.note_transaction(self.session, transaction, answer)
         else:
             self._roster.journal.note(self.session, commands, answer)
 
     def abandon(self) -> None:
-        """The client is gone. Forget what it has sent and what it was to get."""
+        """Discard all buffered input and output after a disconnect."""
         self.is_closing = True
         self._singly.clear()
         self._scanner.clear()
         self._output.clear()
 
     def push(self, output: bytes) -> None:
-        """Send something that is no reply, after the replies that wait to be written."""
+        """Queue a push message after the buffered replies."""
         self._send(output)
 
     @property
     def output_bytes(self) -> int:
-        """How many bytes wait to be written."""
+        """The number of output bytes not yet written."""
         return self._output_bytes
 
     def take_output(self) -> bytes:
-        """What has to be written now."""
+        """Return and clear the buffered output."""
         output = self._output
         if not output:
             return b""
@@ -320,9 +324,9 @@ class Connection:
         return joined
 
     def next_operation(self, pipeline_bytes: int = PIPELINE_BYTES_MAX) -> bytes | None:
-        """Answer what the gateway answers itself, up to the next operation. None: there is none now.
+        """Process input, answering local commands, and return the next cluster operation or None.
 
-        It also returns None after many answers. Then write them, and call it again.
+        It also returns None when the output buffer is full. Write the output, then call it again.
         """
         session, scanner = self.session, self._scanner
         while not (self._unanswered or self.is_closing or self._output_bytes > OUTPUT_BYTES_MAX):
@@ -393,7 +397,7 @@ class Connection:
         return None
 
     def _refuse(self, command: Command) -> bytes | None:
-        """The error for a command whose form or size is wrong. It also makes a transaction fail."""
+        """Return the error reply to an invalid or forbidden command, or None. An error also fails an open MULTI."""
         queue = self.session.queue
         is_shipped_now = queue is None and self.session.is_authenticated and not self.session.is_listening
         error = replies.error(command.refusal) if command.refusal else check_form(command, is_shipped_now)
@@ -428,12 +432,12 @@ class Connection:
         return self._restricted(encode_pipeline(self.session, commands), commands)
 
     def _restricted(self, operation: bytes, commands: bytes) -> bytes:
-        """The operation, so that the replicas hold the scripts among its commands to the rules of the user."""
+        """Wrap *operation*, if needed, so that the replicas enforce the user's ACL rules inside its scripts."""
         self._denied = self._roster.denied_to_scripts(self.session, commands)
         return encode_operation(Restricted(self._denied, operation)) if self._denied else operation
 
     def _sourced(self, operation: bytes) -> bytes:
-        """The operation, so that a client with NOLOOP can recognise its own changes."""
+        """Tag a write with its source, so that a client with NOLOOP can recognize its own changes."""
         tracking = self.session.tracking
         if self.is_reading or tracking is None or not tracking.source:
             return operation
@@ -498,7 +502,7 @@ class Connection:
         return self.session.audible(replies.OK)
 
     def _take(self, command: Command) -> bytes:
-        """BLPOP and its kin. If XREAD asks for what comes after it, its streams' newest ids are asked for first."""
+        """Start a blocking command. For XREAD with `$`, first query the streams' last ids."""
         taking = taking_of(command)
         self.is_time_up = False
         if taking is None or not (keys := taking.new_entries_of):
@@ -511,7 +515,7 @@ class Connection:
         return encode_question_for_tails(self.session.database, keys)
 
     def _begin_to_wait(self, taking: Taking) -> bytes:
-        """The first try of a command that takes something. Who waits at this gateway already comes first."""
+        """Return the first attempt of a blocking pop. Clients already blocked at this gateway take priority."""
         self.waits_since = time.time_ns() // 1000
         line = self._line_of(taking)
         return self._in_turn(line, None if line in self._roster.lines else 0)
@@ -537,7 +541,7 @@ class Connection:
         return self._start_pipeline(completion.shipped)
 
     def _track(self, command: Command) -> bytes | None:
-        """CLIENT TRACKING ON: ask the replicas to note changes. The client hears of those that come after that."""
+        """CLIENT TRACKING ON: ask the replicas to record key changes, and report those from now on."""
         try:
             tracking = read_tracking(self.session, self._roster, command.arguments()[3:])
         except CommandError as error:
@@ -555,7 +559,7 @@ class Connection:
         return self.session.audible(replies.OK)
 
     def _subscribe(self, command: Command) -> bytes | None:
-        """SUBSCRIBE and its kin: ask for the number of the newest message. The client hears what comes after it."""
+        """Start a subscription by querying the latest message number. The client receives all later messages."""
         if self.session.queue is not None:
             self._reply(NOT_INSIDE_MULTI)
             return None
@@ -573,8 +577,7 @@ class Connection:
         return subscribe(self.session, audience, command.name, command.arguments()[1:], decode_heard(result).position)
 
     def _answer(self, command: Command, reply: bytes) -> None:
-        """The reply to a command that the gateway answers alone. As in Redis, CLIENT REPLY does not silence the
-        confirmations that a subscriber gets."""
+        """Send and record a local reply. As in Redis, CLIENT REPLY does not suppress unsubscribe confirmations."""
         is_confirmation = command.name in UNSUBSCRIBING and not reply.startswith(b"-")
         self._send(reply if is_confirmation else self.session.audible(reply))
         self._roster.journal.note_own(self.session, command.raw, reply)

@@ -1,11 +1,10 @@
-"""The usual traffic of Redis clients, which compiled code reads and answers.
+"""The native fast path ("express") for clients that send only plain commands.
 
-A client that has sent nothing but plain commands for a while comes aboard. Its socket is then read by
-`quorate_native.PlainTraffic`, for all such clients in one turn. It leaves with the first bytes that are anything else,
-and `Client` goes on as if it had never been away.
+After a few answered operations, an eligible client's socket is handed to `quorate_native.PlainTraffic`, which reads all
+such sockets in one pass. At the first input that is not a plain command, `Client` transparently takes over again.
 
-Nobody is aboard while somebody wants to know what all clients do, or changes it: MONITOR, CLIENT LIST, CLIENT PAUSE,
-CONFIG SET. `Express.stop` ends every journey, and the next ones begin a little later. Subscribers and INFO do not.
+Commands that inspect or affect all clients (MONITOR, CLIENT LIST, CLIENT PAUSE, CONFIG SET) call `Express.stop`, which
+returns every client to Python and briefly suspends the fast path. Subscriptions and INFO do not.
 """
 
 from __future__ import annotations
@@ -36,13 +35,13 @@ if TYPE_CHECKING:
     from quorate_native import Answer, PlainTraffic
 
 CLIENTS_MAX: Final = 1000
-"""So many clients are aboard at most. Each needs a second file descriptor."""
+"""Maximum number of clients on the fast path. Each needs a second file descriptor."""
 PLAIN_ANSWERS: Final = 8
-"""After so many answers to plain commands, one after the other, a client comes aboard."""
+"""Number of answered operations after which a client tries to enter the fast path."""
 _END_OF_TOO_LARGE: Final = f"{RESEND_SUFFIX}\r\n".encode()
-"""Compiled code hands a result that ends like this over before it has written anything of it."""
+"""The native code passes a result with this suffix to Python without writing any of it."""
 _PAUSE_SECONDS: Final = 1.0
-"""For so long nobody comes aboard after a command that concerns all clients."""
+"""How long the fast path is suspended after a command that concerns all clients."""
 _NOT_PLAIN: Final = SPECIAL_NAMES | {b"publish", b"spublish"}
 """The reply to PUBLISH counts the subscribers at this gateway."""
 
@@ -52,24 +51,24 @@ class Carrier(Protocol):
     """An Invoker that takes many operations at once."""
 
     def submit_all(self, operations: Iterable[tuple[bytes, bool, Answer]], timeout: float | None = None) -> None:
-        """Start operations, each with whether it only reads and what gets its result."""
+        """Submit a batch of (operation, only_reads, result receiver) tuples."""
 
 
 class Passenger(Protocol):
-    """What the express needs of a client."""
+    """The client interface that the fast path uses."""
 
     session: Session
     weight: Weight
 
     @property
     def is_aboard(self) -> bool:
-        """Whether the express serves the client."""
+        """Whether the fast path is serving this client."""
 
     def leave_express(self, read: bytes = b"", unwritten: bytes = b"") -> None:
-        """Be served in Python again. The express has *read* these bytes, and left some of a reply *unwritten*."""
+        """Take the client back from the fast path, with its unprocessed input *read* and unsent output *unwritten*."""
 
     def receive_from_express(self, result: bytes | None, failure: RequestFailed | None) -> None:
-        """Take the result or the failure of an operation that the express has sent."""
+        """Handle the result or failure of an operation that the fast path submitted."""
 
 
 def plain_traffic(
@@ -77,7 +76,7 @@ def plain_traffic(
     on_answer: Callable[[int, bytes | None, RequestFailed | None], None],
     on_remarkable: Callable[[int, bytes, bytes, float], None],
 ) -> PlainTraffic:
-    """What reads the sockets. It knows the commands of the service that no connection handles itself."""
+    """Create the native socket handler, with the list of commands that it may forward directly."""
     from quorate_native import PlainTraffic
 
     names = [(name, name in QUERIES) for name in map(str.encode, COMMANDS) if name not in _NOT_PLAIN]
@@ -86,7 +85,7 @@ def plain_traffic(
 
 
 class Express:
-    """The clients of one user that are aboard."""
+    """The native fast path for one user's clients."""
 
     def __init__(
         self,
@@ -106,7 +105,7 @@ class Express:
         self._loop.add_reader(self._traffic.fileno(), self._turn)
 
     def admit(self, client: Passenger, descriptor: int) -> bool:
-        """Take a client aboard, if it is time for that."""
+        """Move a client onto the fast path, unless that is suspended or full. Return whether it was moved."""
         journal = self._roster.journal
         if self._roster.clock() < self._opens_at or self._traffic.client_count >= CLIENTS_MAX:
             return False
@@ -124,7 +123,7 @@ class Express:
         return True
 
     def dismiss(self, client: Passenger) -> tuple[bytes, bool] | None:
-        """Let a client go. Returns the commands that it has in progress, and whether they only read."""
+        """Remove a client. Return its commands in flight and whether they are read-only, or None if it has none."""
         left = self._traffic.dismiss(client.session.number)
         if left is None:
             return None
@@ -138,21 +137,21 @@ class Express:
         return commands, only_reads
 
     def stop(self) -> None:
-        """Let all clients go, and note what they did. For a while nobody comes aboard."""
+        """Return all clients to Python, collect their statistics, and briefly suspend the fast path."""
         self._opens_at = self._roster.clock() + _PAUSE_SECONDS
         for number in self._traffic.clients():
             self._clients[number].leave_express()
         self.count()
 
     def count(self) -> None:
-        """Add what the clients aboard have done to the statistics."""
+        """Add the fast path's counters to the gateway's statistics."""
         self._roster.journal.statistics.add(self._traffic.take_usage())
 
     def close(self) -> None:
-        """End for good."""
+        """Shut down the fast path permanently."""
         self.stop()
         self._loop.remove_reader(self._traffic.fileno())
-        del self._traffic  # it knows this object, so neither would ever be freed
+        del self._traffic  # break the reference cycle through the native object
 
     @property
     def _has_contention(self) -> bool:
@@ -166,10 +165,10 @@ class Express:
         for number, data in left:
             self._clients[number].leave_express(read=data)
 
-    # The invoker calls these while it hands out results. So what may submit something new comes later.
+    # The invoker calls these while it delivers results, so anything that may submit an operation is deferred.
 
     def _note_later(self, number: int, commands: bytes, result: bytes, seconds: float) -> None:
-        """An operation was slow or large, or has failed in part."""
+        """Schedule the recording of an operation that was slow or large, or partly failed."""
         self._loop.call_soon(self._note, self._clients[number], commands, result, seconds)
 
     def _note(self, client: Passenger, commands: bytes, result: bytes, seconds: float) -> None:
@@ -182,14 +181,16 @@ class Express:
             client.leave_express()
 
     def _hand_back(self, number: int, result: bytes | None, failure: RequestFailed | None) -> None:
-        """A client that is aboard does not read its replies, and *result* is the rest of one; or its operation has
-        failed, or has replies that are too large for one message. Or it has left, and this is what its operation came
-        to."""
+        """Pass an outcome that the native code cannot handle to the Python client.
+
+        Either the socket is full and *result* is the unsent rest of a reply, or the operation failed, or a reply is too
+        large for one message, or the client left the fast path while its operation was in flight.
+        """
         client = self._clients.get(number)
         if client is None:
             return
         if client.is_aboard and result is not None and not result.endswith(_END_OF_TOO_LARGE):
-            client.leave_express(unwritten=result)  # now, before more is read of it
+            client.leave_express(unwritten=result)  # now, before more input is read
         else:
             self._loop.call_soon(client.receive_from_express, result, failure)
 
@@ -197,8 +198,7 @@ class Express:
 def express_for(
     invoker: Invoker, clients: Mapping[int, Passenger], roster: Roster, limits: ScanLimits, answer_seconds: float | None
 ) -> Express | None:
-    """The express for the clients of one user. None: the compiled parts are not there, or *invoker* takes operations
-    only one by one."""
+    """Create a user's fast path. Return None without the native extension, or if *invoker* lacks `submit_all`."""
     if native.is_used and isinstance(invoker, Carrier):
         return Express(invoker, clients, roster, limits, answer_seconds)
     return None

@@ -1,4 +1,4 @@
-"""What a Redis client is told when an operation failed between the gateway and the cluster."""
+"""Converts failed cluster requests to Redis error replies."""
 
 from __future__ import annotations
 
@@ -12,11 +12,10 @@ _address: Final = re.compile(r"(replica \d+) at \S*:\d+")
 
 
 def describe_failure(failure: RequestFailed) -> bytes:
-    """The error reply for each command of the operation that failed.
+    """Return the error reply for each command of a failed operation.
 
-    Only after a timeout it is unknown whether the command was executed. This error has a code of its own, since such a
-    command must not simply be repeated if it may not be executed twice. The addresses of replicas are left out, since
-    they do not concern every Redis user.
+    Only a timeout leaves the outcome unknown. It has its own error code, because a non-idempotent command must not be
+    retried blindly. Replica addresses are removed, since not every Redis user should see them.
     """
     text = _address.sub(r"\1", str(failure)).encode()
     if isinstance(failure, RequestTimeout):

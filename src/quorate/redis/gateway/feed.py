@@ -1,4 +1,4 @@
-"""Brings published messages from the cluster to the clients of the gateway that subscribed (`listening`)."""
+"""Delivers published messages from the cluster to the gateway's subscribers (`listening`)."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from quorate.redis.gateway.listening import Audience
 from quorate.redis.gateway.operations import encode_question_for_messages
 
 _PAUSE: Final = 1.0
-"""How long to wait after a question that failed: the cluster does not answer."""
+"""Seconds to wait before retrying a failed query."""
 _GATHERED_BYTES: Final = 4 << 20
 
 
 class Feed:
-    """The messages for the subscribers of one user, in the order in which the cluster executed PUBLISH."""
+    """Fetches messages for one user's subscribers, in the order in which the cluster executed PUBLISH."""
 
     def __init__(
         self,
@@ -38,16 +38,16 @@ class Feed:
         self._lose = lose
         """Closes the connection of the client with this number, because it has missed messages."""
         self._carrier = carrier
-        """Gives what asks a question whose answer is too large for one reply."""
+        """Returns the invoker for a query whose answer is too large for one reply."""
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        """Begin to fetch messages, if that is not done yet. It ends by itself when nobody subscribes any more."""
+        """Start the fetch task unless it is running. It exits when there are no subscribers left."""
         if self._audience and (self._task is None or self._task.done()):
             self._task = asyncio.create_task(self._run())
 
     def stop(self) -> None:
-        """Fetch no more."""
+        """Cancel the fetch task."""
         if self._task is not None:
             self._task.cancel()
 
@@ -60,13 +60,13 @@ class Feed:
                 answer = await self._ask(question)
                 heard = decode_heard(answer)
             except (RequestFailed, MalformedMessage) as failure:
-                if isinstance(failure, PermissionDenied | ClusterReplaced):  # the client hears nothing any more
+                if isinstance(failure, PermissionDenied | ClusterReplaced):  # no further messages can arrive
                     for number in self._audience.sessions():
                         self._lose(number)
                 await asyncio.sleep(_PAUSE)
                 continue
             for number in self._who_missed(heard, position):
-                self._lose(number)  # it connects again, and knows. redis-server closes slow subscribers too
+                self._lose(number)  # the disconnect signals the gap; redis-server drops slow subscribers too
             self._pass_on(heard)
             if heard.position == position:
                 await until_changed(self._invoker, question, answer)
@@ -83,13 +83,13 @@ class Feed:
     def _who_missed(self, heard: Heard, position: int) -> set[int]:
         if not heard.are_missing:
             return set()
-        if heard.position < position:  # the cluster went back to a backup, and the numbers mean something else
+        if heard.position < position:  # the cluster was restored from a backup, which invalidates positions
             return set(self._audience.sessions())
         anything = [Forgotten(b"", False, heard.position)]
         return self._audience.who_missed(anything if heard.forgotten is None else heard.forgotten)
 
     def _pass_on(self, heard: Heard) -> None:
-        """Each client gets its messages in few writes."""
+        """Deliver messages to their subscribers, coalescing the writes to each client."""
         outputs: defaultdict[int, list[bytes]] = defaultdict(list)
         size = 0
         for message in heard.messages:

@@ -1,5 +1,4 @@
-"""Errors that are known from the form of a command alone, before anything is executed. So MULTI can refuse such
-commands."""
+"""Validates command names and argument counts before execution, so that MULTI can reject invalid commands."""
 
 from __future__ import annotations
 
@@ -26,14 +25,14 @@ _ARITIES: Final = {
 UNQUEUED: Final = frozenset({b"exec", b"watch", *SUBSCRIBING}) | {
     name for name, command in SESSION_COMMANDS.items() if not command.is_queued
 }
-"""The commands that do not wait for EXEC."""
+"""The commands that MULTI does not queue."""
 ATTACKS: Final = frozenset({b"host:", b"post"})
-"""Lines of HTTP: a web page has made its reader's browser connect here. The connection is closed, as in Redis."""
+"""HTTP keywords, which indicate a cross-protocol attack from a browser. The connection is closed, as in Redis."""
 SPECIAL_NAMES: Final = frozenset(_ARITIES) | ATTACKS | BLOCKING
 """The commands that the connection handles itself. All others are passed on as they are."""
 
 COUNTING: Final = frozenset({b"info", b"latency"})
-"""The commands that tell how often clients have used each command."""
+"""The commands that report command statistics."""
 _LEAVING_OTHERS_ALONE: Final = BLOCKING | {
     *(b"auth", b"discard", b"echo", b"exec", b"hello", b"multi", b"ping", b"quit", b"select", b"unwatch", b"watch"),
     *(b"command", b"client|getname", b"client|id", b"client|setinfo", b"client|setname"),
@@ -51,7 +50,7 @@ def concerns_others(command: Command) -> bool:
 
 
 def check_form(command: Command, is_shipped_now: bool) -> bytes | None:
-    """The error reply to a command that cannot be executed, whatever the data are. None: it can.
+    """Return the error reply to an unknown command or a wrong argument count, or None.
 
     Commands of the service are checked here only if they are not sent at once. Otherwise the service itself replies
     with the error.

@@ -1,4 +1,4 @@
-"""Puts back what a blocking command has popped for a client that is gone. The gateway has the only copy."""
+"""Undoes blocking pops whose clients have disconnected. The gateway holds the only copy of such an element."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ _SHOWN_BYTES: Final = 200
 
 
 class GivingBack:
-    """All that a gateway has to give back."""
+    """Tracks a gateway's pending undos of pops."""
 
     def __init__(self) -> None:
         self._open: set[asyncio.Future[Any]] = set()
-        """The pops that are on their way for clients that are gone, and the tasks that undo them."""
+        """Pops in flight for disconnected clients, and the tasks that undo them."""
 
     def expect(self, pop: asyncio.Future[Any]) -> None:
         """Let `finish` wait for a pop whose client is gone, or may be."""
@@ -32,15 +32,17 @@ class GivingBack:
         pop.add_done_callback(self._open.discard)
 
     def begin(self, commands: list[list[bytes]], send: Send) -> None:
-        """Have the commands of `Taking.giving_back` executed, in order and in the background. The first is sent at
-        once, so that it comes before what other clients send next."""
+        """Execute undo commands in order, in the background.
+
+        The first is sent at once, so that it precedes other clients' next commands.
+        """
         first = None
         with suppress(RequestFailed):  # it was not sent, so the task does that
             first = send(commands[0])
         self.expect(asyncio.create_task(_give_back(deque(commands), send, first)))
 
     async def finish(self, seconds: float) -> None:
-        """Wait until everything is back. After so many seconds the rest is given up."""
+        """Wait up to *seconds* for all pending undos, then cancel the rest."""
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 while self._open:
@@ -64,8 +66,10 @@ async def _give_back(commands: deque[list[bytes]], send: Send, first: Awaitable[
 
 
 async def _insist(command: list[bytes], send: Send, sent: Awaitable[bytes] | None) -> str:
-    """Repeat a command while it is certain that it was not executed. Otherwise a repetition could make two jobs of one.
-    Returns why it has failed. Empty: it has not."""
+    """Send a command, and return the reason for its failure, or "" on success.
+
+    It is retried only while it has certainly not been executed, since a retry could otherwise duplicate an element.
+    """
     why = ""
     for attempt in range(_ATTEMPTS):
         if attempt == 1:
@@ -84,7 +88,7 @@ async def _insist(command: list[bytes], send: Send, sent: Awaitable[bytes] | Non
 
 
 async def _refusal_of(command: list[bytes], send: Send, sent: Awaitable[bytes] | None) -> str:
-    """The error with which the replicas answer a command. Empty: they have executed it."""
+    """Send an undo command, bypassing `maxmemory` if needed. Return the error text, or "" on success."""
     name, key, *words = command
     reply = await (sent or send(command))
     if reply.startswith(b"-OOM"):

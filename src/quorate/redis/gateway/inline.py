@@ -12,7 +12,7 @@ _ESCAPES: Final = {ord("n"): b"\n", ord("r"): b"\r", ord("t"): b"\t", ord("b"): 
 
 
 def split_inline(line: bytes) -> list[bytes] | None:
-    """The words of *line*. None: a quote is not closed."""
+    """Split *line* into words. Return None if its quotes are unbalanced."""
     words: list[bytes] = []
     position = 0
     while True:
@@ -28,8 +28,7 @@ def split_inline(line: bytes) -> list[bytes] | None:
 
 
 def _read_word(line: bytes, position: int) -> tuple[bytes, int] | None:
-    """The word that begins at *position*, and where it ends. A quote may begin anywhere in a word, and its end also
-    ends the word."""
+    """Return the word at *position* and its end offset. A quote may open mid-word, but closing it ends the word."""
     word = bytearray()
     while position < len(line) and line[position] not in _WORD_ENDS:
         if line[position] == ord('"'):

@@ -1,4 +1,4 @@
-"""Operations and replies that are too large for one message travel in pieces (`redis.engine.pieces`)."""
+"""Transfers operations and replies that are too large for one message in pieces (`redis.engine.pieces`)."""
 
 from __future__ import annotations
 
@@ -29,15 +29,15 @@ from quorate.redis.engine.pieces import (
 )
 
 AROUND_A_PIECE: Final = 128
-"""More than a piece needs besides its bytes."""
+"""Upper bound on the encoding overhead of a piece, in bytes."""
 ALWAYS_FITS: Final = 48 << 10
 """An operation of this size fits into one message however far `request_bytes_max` is lowered."""
 _AT_ONCE: Final = 2
-"""So many large operations are in progress at a time. The replicas keep the pieces of a few."""
+"""Maximum number of concurrent large operations. The replicas store the pieces of only a few."""
 _IN_FLIGHT: Final = 4
 _ATTEMPTS: Final = 12
 _PAUSE_SECONDS: Final = 0.5
-"""Each pause between attempts is so much longer than the last, which makes half a minute in all."""
+"""Step of the linear backoff between attempts, which total about half a minute."""
 RENEW_SECONDS: Final = 15.0
 """The replicas drop a reply a minute after the last ordered fetch. On a slow link one fetch is ordered this often."""
 _REPLY_LOST: Final = "the command was executed, but its large reply could not be fetched"
@@ -45,12 +45,12 @@ _NOT_EXECUTED: Final = tuple(f"-{text}\r\n".encode() for text in (GONE, NO_ROOM)
 
 
 class LargeInvoker:
-    """Has operations of any size executed, with replies of any size. Satisfies `Invoker`."""
+    """An `Invoker` for operations and replies of any size."""
 
     def __init__(self, invoker: Invoker, message_bytes: int) -> None:
         self._invoker = invoker
         self._message_bytes = message_bytes
-        """The largest operation that travels in one message."""
+        """Maximum size of an operation sent in one message."""
         self._turns = asyncio.Semaphore(_AT_ONCE)
 
     def submit(
@@ -75,7 +75,7 @@ class LargeInvoker:
             return CommandError(NO_ROOM).reply if kept else result
 
     async def _fetch(self, kept: Kept, timeout: float | None) -> bytes:
-        """A reply that waits in pieces. Empty: the replicas have dropped it."""
+        """Fetch and join the pieces of a stored reply. Return empty bytes if the replicas have dropped it."""
         try:
             pieces = [piece async for piece in _results_of(self._fetches(kept, timeout))]
         except RequestFailed as error:
@@ -92,7 +92,7 @@ class LargeInvoker:
             yield self._send(Fetch(kept.name, number), timeout, only_reads=not renews)
 
     async def _execute(self, operation: bytes, timeout: float | None) -> bytes:
-        """The result. If `request_bytes_max` is lowered meanwhile, the operation is cut anew."""
+        """Execute *operation*, splitting it again if `request_bytes_max` is lowered meanwhile."""
         message_bytes = self._message_bytes
         while True:
             try:
@@ -103,7 +103,7 @@ class LargeInvoker:
                 message_bytes = error.bytes_max
 
     async def _execute_in(self, room: int, operation: bytes, timeout: float | None) -> bytes:
-        """The result, by messages that have *room* for so many bytes of the operation."""
+        """Execute *operation*, sending at most *room* bytes of it per message."""
         if len(operation) <= room:
             return await self._send(Generous(operation), timeout)
         name, size = secrets.token_bytes(12), min(PIECE_BYTES, room)
@@ -150,7 +150,7 @@ def _cut(name: bytes, operation: bytes, size: int) -> Iterator[Piece]:
 
 
 async def _results_of(answers: Iterator[asyncio.Future[bytes]]) -> AsyncIterator[bytes]:
-    """The results, in order. *answers* sends a message at each step, and a few are on their way at a time."""
+    """Yield results in order, with at most `_IN_FLIGHT` pending. Advancing *answers* sends the next message."""
     waiting: deque[asyncio.Future[bytes]] = deque()
     try:
         for answer in answers:

@@ -1,5 +1,8 @@
-"""How much memory one client may use at the gateway. A command that is too large is read to its end without being kept,
-and answered with an error. If its end cannot be known or is too far away, that is a protocol error."""
+"""Limits on a client's memory use at the gateway.
+
+An oversized command is skipped and answered with an error. If its end is unknown or too far away, that is a protocol
+error.
+"""
 
 from __future__ import annotations
 
@@ -10,35 +13,34 @@ from quorate.errors import ConfigurationError
 from quorate.redis.engine.limits import AROUND_A_STRING, LONGEST_STRING
 
 LINE_BYTES_MAX: Final = 65_536
-"""The longest inline command, and the longest line that announces a number (Redis: PROTO_INLINE_MAX_SIZE)."""
+"""Maximum length of an inline command or a length header (Redis: PROTO_INLINE_MAX_SIZE)."""
 HOPELESS_BYTES: Final = 512 << 20
-"""An argument that is said to be longer is not read to its end (Redis: the default of proto-max-bulk-len)."""
+"""Maximum length of an argument that is skipped rather than a protocol error (Redis: default proto-max-bulk-len)."""
 ARGUMENTS_BEFORE_AUTH: Final = 10
-"""How many arguments a command may have before its client has given its password (as in Redis)."""
+"""Maximum number of arguments before authentication, as in Redis."""
 ARGUMENT_BYTES_BEFORE_AUTH: Final = 16_384
-"""How long each of these arguments may be. So a client without a password can use 160 KiB of memory, and no more."""
+"""Maximum argument length before authentication, which limits an unauthenticated client to 160 KiB."""
 SHORT_ARGUMENTS: Final = 8
 SHORT_ARGUMENT_BYTES: Final = 255
-"""A short command has at most so many arguments, each of at most so many bytes. It is accepted without further
-checks."""
+"""Maximum argument count and argument length of a "short" command, which needs no further size checks."""
 SHORT_COMMAND_BYTES: Final = 4096
-"""More than any short command has."""
+"""Upper bound on the size of a short command."""
 
 
 @dataclass(slots=True)
 class ScanLimits:
-    """The limits that may differ between gateways. All connections of a gateway share them."""
+    """Limits on command size, shared by all connections of a gateway. Raises ConfigurationError if they are too low."""
 
     command_bytes: int = 2 << 20
-    """The longest command, and the longest transaction."""
+    """Maximum size of a command or a transaction."""
     argument_bytes: int = LONGEST_STRING
-    """The longest argument (Redis: proto-max-bulk-len)."""
+    """Maximum size of an argument (Redis: proto-max-bulk-len)."""
     arguments: int = 256 * 1024
     are_pieces_known: bool = False
-    """Whether the cluster takes operations, and gives replies, that are too large for one message."""
+    """Whether the cluster supports transferring large operations and replies in pieces."""
 
     def allow(self, longest_string: int) -> None:
-        """The setting proto-max-bulk-len of the cluster has this value. It exists since format 2 of the state."""
+        """Adopt *longest_string*, the cluster's proto-max-bulk-len, and enable pieces. Requires state format 2."""
         self.argument_bytes = longest_string
         self.command_bytes = longest_string + AROUND_A_STRING
         self.are_pieces_known = True
@@ -54,14 +56,14 @@ class ScanLimits:
 
 @dataclass(frozen=True, slots=True)
 class GatewayLimits:
-    """How much a gateway accepts."""
+    """The connection limit, timeouts and size limits of a gateway."""
 
     clients: int = 10_000
-    """The most clients. There are fewer if the system does not give enough file descriptors."""
+    """Maximum number of clients. It is reduced if the system allows too few file descriptors."""
     answer_seconds: float | None = 30.0
     """How long a command may wait for the cluster before its client is told that the outcome is unknown."""
     drain_seconds: float = 3.0
-    """How long a stop waits for outstanding replies."""
+    """How long shutdown waits for outstanding replies."""
     scan: ScanLimits = field(default_factory=ScanLimits)
     message_bytes: int = 1 << 20
-    """The largest operation that travels in one message. Larger ones travel in pieces, if the cluster knows these."""
+    """Maximum size of an operation sent in one message. Larger ones are sent in pieces, if the cluster supports it."""

@@ -1,4 +1,4 @@
-"""Who has subscribed to which channel: SUBSCRIBE and its kin, and what subscribers get.
+"""Pub/sub subscriptions: the SUBSCRIBE family of commands, and message delivery.
 
 The replicas do not know who subscribes. They keep the newest messages, and `feed` fetches these for each user of the
 gateway.
@@ -43,7 +43,7 @@ _HELP: Final = (
 
 
 class Topic(NamedTuple):
-    """What a client has subscribed to."""
+    """A channel, pattern or shard channel to subscribe to."""
 
     kind: bytes
     """CHANNEL, PATTERN or SHARDED. The names of the messages begin with it, for example `pmessage`."""
@@ -55,13 +55,13 @@ class Topic(NamedTuple):
         return [self.kind + b"subscribe", self.name]
 
     def may_begin_with(self, start: bytes) -> bool:
-        """Whether one of its channels may begin like this."""
+        """Whether the topic can match a channel with the prefix *start*."""
         literal, *rest = _wildcard.split(self.name, 1) if self.kind == PATTERN else [self.name]
         return literal.startswith(start) or (bool(rest) and start.startswith(literal))
 
 
 class Subscriber(Protocol):
-    """What subscriptions need of a session."""
+    """The session interface that subscriptions use."""
 
     number: int
     topics: dict[Topic, Audience]
@@ -72,12 +72,11 @@ class Subscriber(Protocol):
 
 
 class Audience:
-    """The subscribers among the connections of one user."""
+    """The subscriptions of one user's connections."""
 
     def __init__(self) -> None:
         self._listeners: dict[Topic, dict[int, tuple[Subscriber, int]]] = {}
-        """For each topic its subscribers by number: the session, and the number of the last message before it
-        subscribed."""
+        """Maps topic and session number to the session and the number of the last message before it subscribed."""
         self._patterns: dict[bytes, Callable[[bytes], object]] = {}
         """The patterns among the topics, as functions that match a channel."""
 
@@ -86,18 +85,18 @@ class Audience:
 
     @property
     def topics(self) -> list[Topic]:
-        """Everything that somebody has subscribed to."""
+        """All topics that have subscribers."""
         return list(self._listeners)
 
     def add(self, topic: Topic, session: Subscriber, position: int) -> None:
-        """The session gets all messages after the one with the number *position*."""
+        """Subscribe a session to the topic's messages after number *position*."""
         self._listeners.setdefault(topic, {}).setdefault(session.number, (session, position))
         session.topics.setdefault(topic, self)
         if topic.kind == PATTERN:
             self._patterns[topic.name] = matcher(topic.name)
 
     def remove(self, topic: Topic, session: Subscriber) -> None:
-        """The session does not get messages of this topic any more."""
+        """Unsubscribe a session from a topic."""
         session.topics.pop(topic, None)
         listeners = self._listeners.get(topic, {})
         listeners.pop(session.number, None)
@@ -105,7 +104,7 @@ class Audience:
             del self._patterns[topic.name]
 
     def position(self) -> int:
-        """The number of the last message that no subscriber needs."""
+        """Return the earliest start position of any subscription."""
         return min(position for listeners in self._listeners.values() for _, position in listeners.values())
 
     def sessions(self) -> dict[int, Subscriber]:
@@ -113,7 +112,7 @@ class Audience:
         return {number: session for each in self._listeners.values() for number, (session, _) in each.items()}
 
     def who_missed(self, forgotten: Iterable[Forgotten]) -> set[int]:
-        """The numbers of the sessions that should have got one of these messages."""
+        """Return the numbers of the sessions that may have missed one of the *forgotten* messages."""
         found: set[int] = set()
         for each in forgotten:
             if each.is_whole:
@@ -125,15 +124,15 @@ class Audience:
         return found
 
     def count(self, topic: Topic) -> int:
-        """How many have subscribed to a topic."""
+        """Return the number of subscribers to a topic."""
         return len(self._listeners.get(topic, ()))
 
     def receivers(self, is_sharded: bool, channel: bytes) -> int:
-        """How many messages are sent if one is published on a channel."""
+        """Return the number of subscriptions that match a channel."""
         return sum(map(self.count, self._topics_of(is_sharded, channel)))
 
     def deliveries(self, message: Message) -> Iterator[tuple[int, bytes]]:
-        """What each session gets for a message, by the number of the session."""
+        """Yield (session number, encoded push) for each subscription that receives *message*."""
         for topic in self._topics_of(message.is_sharded, message.channel):
             name = topic.kind + b"message"
             pattern = [topic.name] if topic.kind == PATTERN else []
@@ -143,7 +142,7 @@ class Audience:
                     yield number, replies.push(words, session.protocol)
 
     def _topics_of(self, is_sharded: bool, channel: bytes) -> list[Topic]:
-        """The topics with subscribers that a channel belongs to."""
+        """Return the subscribed topics that match a channel."""
         topic = Topic(SHARDED if is_sharded else CHANNEL, channel)
         topics = [topic] if topic in self._listeners else []
         if is_sharded:
@@ -152,7 +151,7 @@ class Audience:
 
 
 def subscribe(session: Subscriber, audience: Audience, name: bytes, topics: Iterable[bytes], position: int) -> bytes:
-    """Subscribe to topics. Each has a confirmation of its own."""
+    """Subscribe to *topics*, and return one confirmation for each."""
     confirmations = []
     for topic in topics:
         audience.add(Topic(SUBSCRIBING[name], topic), session, position)
@@ -161,7 +160,7 @@ def subscribe(session: Subscriber, audience: Audience, name: bytes, topics: Iter
 
 
 def unsubscribe(session: Subscriber, name: bytes, topics: list[bytes]) -> bytes:
-    """End the subscriptions to these topics. Without any, to all topics of this kind."""
+    """Unsubscribe from *topics*, or from all of this kind if none are given. Return the confirmations."""
     kind = UNSUBSCRIBING[name]
     chosen = topics or [topic.name for topic in session.topics if topic.kind == kind]
     confirmations = []
@@ -209,7 +208,7 @@ def answer_pubsub(audiences: list[Audience], arguments: list[bytes]) -> bytes:
 
 
 def with_receivers(commands: bytes, result: bytes, audiences: list[Audience]) -> bytes:
-    """The replies to commands, where PUBLISH says how many clients of this gateway receive the message."""
+    """Return *result* with each PUBLISH reply replaced by the number of receivers at this gateway."""
     if b"publish" not in commands.lower():
         return result
     pieces = []
@@ -222,7 +221,7 @@ def with_receivers(commands: bytes, result: bytes, audiences: list[Audience]) ->
 
 
 def with_receiver_count(command: bytes, reply: bytes, audiences: list[Audience]) -> bytes:
-    """The reply to a command. Of PUBLISH and SPUBLISH it is how many clients of this gateway receive the message."""
+    """Return the number of receivers at this gateway for PUBLISH or SPUBLISH, and otherwise *reply* unchanged."""
     name = name_of_command(command)
     if name not in ("publish", "spublish") or not reply.startswith(b":"):
         return reply
@@ -231,7 +230,7 @@ def with_receiver_count(command: bytes, reply: bytes, audiences: list[Audience])
 
 
 def pong(arguments: list[bytes]) -> bytes:
-    """The reply to PING for a subscriber, who can tell it from a message."""
+    """Return the PING reply for RESP2 subscriber mode."""
     if len(arguments) > 2:
         return wrong_arity("ping").reply
     return replies.array([replies.bulk(b"pong"), replies.bulk(b"".join(arguments[1:]))])

@@ -1,4 +1,4 @@
-"""The operations that the gateway sends. Only this module knows how the Redis service wants them."""
+"""Encodes the operations that the gateway sends to the Redis service."""
 
 from __future__ import annotations
 
@@ -20,28 +20,28 @@ from quorate.redis.gateway.session import Session, WatchedKey
 
 
 def encode_pipeline(session: Session, commands: bytes) -> bytes:
-    """Execute *commands* one after the other. The result is all their replies, one behind the other."""
+    """Encode a pipeline of *commands*. Its result is the concatenation of their replies."""
     return encode_operation(Pipeline(session.database, session.protocol, commands))
 
 
 def encode_waiting(session: Session, commands: bytes, line: bytes, since: int, following: int | None) -> bytes:
-    """Execute a command that waits, if it is the turn of its client."""
+    """Encode a blocking command that executes only if it is its client's turn."""
     return encode_operation(Waiting(line, since, following, Pipeline(session.database, session.protocol, commands)))
 
 
 def encode_transaction(session: Session, commands: bytes, watched: Mapping[WatchedKey, int]) -> bytes:
-    """Execute *commands* if every watched key still has its version. The result is one array reply, or a null."""
+    """Encode a transaction that runs only if the *watched* versions are unchanged. Its result is an array or null."""
     keys = [Watched(database, key, version) for (database, key), version in watched.items()]
     return encode_operation(Transaction(session.database, session.protocol, commands, keys))
 
 
 def encode_versions(keys: Sequence[WatchedKey]) -> bytes:
-    """Ask for the versions of *keys*."""
+    """Encode a query for the versions of *keys*."""
     return encode_operation(Versions(list(keys)))
 
 
 def decode_versions(result: bytes, count: int) -> list[int] | None:
-    """The *count* versions in the result of `encode_versions`. None: the result is something else."""
+    """Decode the result of a versions query. Return None unless it has exactly *count* versions."""
     try:
         versions = operation.decode_versions(result)
     except MalformedMessage:
@@ -50,10 +50,10 @@ def decode_versions(result: bytes, count: int) -> list[int] | None:
 
 
 def encode_question_for_messages(after: int | None) -> bytes:
-    """Ask for the published messages after this one. None: ask only for the number of the newest one."""
+    """Encode a query for the messages after number *after*, or for just the latest number if that is None."""
     return encode_operation(Messages(after))
 
 
 def encode_question_for_tails(database: int, keys: Sequence[bytes]) -> bytes:
-    """Ask for the newest ids of streams."""
+    """Encode a query for the last ids of streams."""
     return encode_operation(Tails([(database, key) for key in keys]))

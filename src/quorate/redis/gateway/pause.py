@@ -19,15 +19,17 @@ class Pause:
         self._is_over = asyncio.Event()
 
     def begin(self, seconds: float, is_for_reads: bool) -> None:
-        """Hold operations for so long, also those that only read if *is_for_reads*. If there is a pause already, the
-        later end and the stricter rule count."""
+        """Pause writes for *seconds*, and reads too if *is_for_reads*.
+
+        Overlapping pauses take the later end and the stricter mode.
+        """
         now = self._clock()
         self._is_for_reads = is_for_reads or (self._is_for_reads and self._ends_at > now)
         self._ends_at = max(self._ends_at, now + seconds)
         self._is_over.clear()
 
     def end(self) -> None:
-        """Let everything go on."""
+        """End the pause, and release the held operations."""
         self._ends_at = 0.0
         self._is_over.set()
 

@@ -1,4 +1,4 @@
-"""The scanner's fast path: the end of a run of whole, plain commands, found in one go and without memory.
+"""The scanner's fast path: finds the end of a run of complete plain commands in one stateless pass.
 
 A command of RESP is an array of length-prefixed strings, which a regular expression cannot describe for every
 length; for each single length it can. So a pattern spells the short lengths out, as a tree of digits:
@@ -22,8 +22,7 @@ from quorate.redis.gateway.limits import SHORT_ARGUMENT_BYTES, SHORT_ARGUMENTS, 
 
 NAME_BYTES_MAX: Final = 20
 PIPELINE_BYTES: Final = 512
-"""From this size on, a buffer is worth a pattern. Compiling one takes a tenth of a second, and a gateway whose clients
-send one command at a time never needs it."""
+"""Minimum buffer size for using the regex. Compiling it takes 0.1 seconds, which is wasted if no client pipelines."""
 
 _HEAD: Final = re.compile(rb"\*([1-9][0-9]{0,5})\r\n\$(0|[1-9][0-9]?)\r\n")
 _BULK_HEADER: Final = re.compile(rb"\$(0|[1-9][0-9]{0,8})\r\n")
@@ -32,7 +31,7 @@ _CRLF: Final = rb"\r\n"
 
 
 def end_of_run(buffer: bytes | bytearray, special_names: frozenset[bytes], limits: ScanLimits, bytes_max: int) -> int:
-    """Where the plain commands at the front of *buffer* end. It stops soon after *bytes_max*."""
+    """Return the end offset of the plain commands at the front of *buffer*, stopping soon after *bytes_max*."""
     position, stop = 0, min(bytes_max, len(buffer))
     match_short = compile_plain_run(special_names).match if stop >= PIPELINE_BYTES else None
     while position < stop:
@@ -48,7 +47,7 @@ def end_of_run(buffer: bytes | bytearray, special_names: frozenset[bytes], limit
 
 
 def _end_of_command(buffer: bytes | bytearray, special_names: frozenset[bytes], limits: ScanLimits, start: int) -> int:
-    """Where the plain command at *start* ends. *start*: there is no complete one."""
+    """Return the end offset of the plain command at *start*, or *start* if there is no complete one."""
     head = _HEAD.match(buffer, start)
     if head is None:
         return start
@@ -68,15 +67,13 @@ def _end_of_command(buffer: bytes | bytearray, special_names: frozenset[bytes], 
 
 @cache
 def compile_plain_run(special_names: frozenset[bytes]) -> re.Pattern[bytes]:
-    """A pattern that matches as many complete plain commands as possible. Those with one of the *special_names* are not
-    plain."""
+    """Compile a regex that matches a run of complete short commands, excluding those in *special_names*."""
     return _compile_run(lambda size: _other_name(size, special_names))
 
 
 @cache
 def compile_run_of(names: frozenset[bytes]) -> re.Pattern[bytes]:
-    """A pattern that matches as many complete short commands as possible with one of these *names*, which are in small
-    letters."""
+    """Compile a regex that matches a run of complete short commands with one of the lowercase *names*."""
     return _compile_run(lambda size: _one_of(size, names))
 
 
@@ -95,13 +92,12 @@ def _body(size: int) -> bytes:
 
 
 def _other_name(size: int, names: frozenset[bytes]) -> bytes:
-    """The name of a command with *size* bytes that is none of *names*, in small or capital letters."""
+    """Return a regex for any command name of *size* bytes except *names*, ignoring case."""
     return b"(?!" + _one_of(size, names) + b")" + _body(size)
 
 
 def _one_of(size: int, names: frozenset[bytes]) -> bytes:
-    """A line with one of the *names* that have *size* bytes, in small or capital letters. Without any it matches
-    nothing."""
+    """Return a regex for those *names* that have *size* bytes, ignoring case. If there are none, it never matches."""
     fitting = sorted(re.escape(name) for name in names if len(name) == size)
     return b"(?i:" + b"|".join(fitting) + b")" + _CRLF if fitting else b"(?!)"
 

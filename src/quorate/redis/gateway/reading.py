@@ -1,7 +1,7 @@
-"""Which pipelines only read. If it can, the cluster answers them without ordering them (RO-1 to RO-8).
+"""Detects read-only pipelines, which the cluster can answer without ordering them (RO-1 to RO-8).
 
-All commands of a pipeline take the same way. A connection has one operation in progress at a time, so its reads never
-overtake its writes, or the other way round. The replicas check again, so a mistake here only costs time.
+A pipeline is classified as a whole. A connection has only one operation in progress, so its reads and writes are never
+reordered. The replicas check again, so a mistake here only costs time.
 """
 
 from __future__ import annotations

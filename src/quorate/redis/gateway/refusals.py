@@ -1,4 +1,4 @@
-"""Counts what came to the gateway's port and was no Redis protocol, and logs it now and then."""
+"""Counts rejected and dropped connections, with rate-limited logging."""
 
 from __future__ import annotations
 
@@ -13,8 +13,7 @@ _REPEAT_SECONDS: Final = 10.0
 
 
 class Refusals:
-    """Counts the clients that were refused, by reason. After a number of different reasons the others are counted
-    together."""
+    """Counts refused clients by reason. Reasons beyond the first `_REASONS_MAX` share one counter."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self.counts: Final[Counter[str]] = Counter()
@@ -22,7 +21,7 @@ class Refusals:
         self._told_at: dict[str, float] = {}
 
     def count(self, reason: str, peer: str) -> None:
-        """Count it; log it, unless the same was logged in the last ten seconds."""
+        """Count a refusal, and log it unless the same reason was logged in the last ten seconds."""
         if reason not in self.counts and len(self.counts) >= _REASONS_MAX:
             reason = _OTHERS
         self.counts[reason] += 1

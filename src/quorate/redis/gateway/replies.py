@@ -1,4 +1,4 @@
-"""The replies that the gateway itself gives, in the form of RESP2 or RESP3, and where one reply ends."""
+"""Encodes and splits RESP2 and RESP3 replies."""
 
 from __future__ import annotations
 
@@ -14,43 +14,43 @@ QUEUED: Final = b"+QUEUED\r\n"
 RESET: Final = b"+RESET\r\n"
 
 _NESTED: Final = {ord("*"): 1, ord("~"): 1, ord(">"): 1, ord("%"): 2}
-"""For each type of aggregate how many replies follow for one that its header announces."""
+"""Number of replies per counted element, for each aggregate type."""
 _SIZED: Final = frozenset(b"$=!")
 _LAST_ERROR_BYTES: Final = 128
 
 
 def error(text: bytes) -> bytes:
-    """An error. *text* begins with its code (`ERR`, `EXECABORT`...). As in Redis, line ends become spaces."""
+    """Encode an error. *text* starts with its code, such as `ERR`. As in Redis, line breaks become spaces."""
     return b"-%b\r\n" % text.strip(b"\r\n").replace(b"\r", b" ").replace(b"\n", b" ")
 
 
 def integer(value: int) -> bytes:
-    """An integer."""
+    """Encode an integer."""
     return b":%d\r\n" % value
 
 
 def bulk(value: bytes) -> bytes:
-    """A string of any bytes."""
+    """Encode a bulk string."""
     return b"$%d\r\n%b\r\n" % (len(value), value)
 
 
 def verbatim(value: bytes, protocol: int) -> bytes:
-    """Text for people. RESP3 has a type for it, in RESP2 it is a string."""
+    """Encode a verbatim string, or a bulk string in RESP2."""
     return b"=%d\r\ntxt:%b\r\n" % (len(value) + 4, value) if protocol == 3 else bulk(value)
 
 
 def null(protocol: int) -> bytes:
-    """No value."""
+    """Encode a null, or a null bulk string in RESP2."""
     return b"_\r\n" if protocol == 3 else b"$-1\r\n"
 
 
 def null_array(protocol: int) -> bytes:
-    """No array."""
+    """Encode a null, or a null array in RESP2."""
     return b"_\r\n" if protocol == 3 else b"*-1\r\n"
 
 
 def array_header(count: int) -> bytes:
-    """What stands before the *count* replies of an array."""
+    """Encode the header of an array of *count* replies."""
     return b"*%d\r\n" % count
 
 
@@ -60,7 +60,7 @@ def array(items: Sequence[bytes]) -> bytes:
 
 
 def push(items: Sequence[bytes], protocol: int) -> bytes:
-    """Encoded replies that nobody has asked for. In RESP2 they are an array."""
+    """Combine encoded replies into a push message, or an array in RESP2."""
     return b"%b%d\r\n" % (b">" if protocol == 3 else b"*", len(items)) + b"".join(items)
 
 
@@ -91,7 +91,7 @@ def text_of(reply: bytes) -> bytes:
 
 
 def split_array(reply: bytes) -> list[bytes] | None:
-    """The encoded elements of one array reply. None: it is a null, or no array."""
+    """Split an array reply into its encoded elements. Return None for a null or any other type."""
     header_end = reply.index(b"\r\n") + 2
     if reply[0] != ord("*") or reply.startswith(b"*-"):
         return None
@@ -114,7 +114,7 @@ def _elements(reply: bytes, start: int, count: int) -> list[bytes]:
 
 
 def end_of_reply(replies: bytes, position: int) -> int:
-    """Where the reply that begins at *position* ends. Replies come from the service, so they are complete."""
+    """Return the end offset of the reply at *position*. Replies come from the service, so they are complete."""
     missing = 1
     while missing:
         kind = replies[position]

@@ -23,13 +23,13 @@ from quorate.redis.gateway.users import DEFAULT, User, Users
 
 
 class ClusterFacts(NamedTuple):
-    """What a gateway can tell of its cluster."""
+    """The properties of the cluster that a gateway reports in INFO and WAIT."""
 
     replicas: int = 1
     faults: int = 0
-    """How many replicas may fail or lie."""
+    """Number of Byzantine replicas tolerated (f)."""
     quorum: int = 1
-    """How many replicas have an operation that was answered."""
+    """Quorum size: the minimum number of replicas that hold an acknowledged operation."""
     durability: str = "memory"
 
     @property
@@ -39,33 +39,33 @@ class ClusterFacts(NamedTuple):
 
 
 class Peer(Interface):
-    """The socket of a session."""
+    """The interface to a session's socket."""
 
     @property
     def is_blocked(self) -> bool:
-        """Whether the client waits until there is something for its command."""
+        """Whether the client is waiting in a blocking command."""
 
     def push(self, output: bytes) -> None:
-        """Send something that is no reply."""
+        """Send a push message."""
 
     def close_after_reply(self) -> None:
         """Close when the reply to the present command is written."""
 
     def unblock(self, reply: bytes) -> bool:
-        """End the waiting of a blocked client with this reply. Returns whether it was blocked."""
+        """Unblock the client with *reply*. Return whether it was blocked."""
 
     def apply_rules(self) -> None:
-        """The rules of the user have changed. End the waiting of a command that they do not allow."""
+        """Unblock the client with an error if changed ACL rules no longer allow its command."""
 
     def after_reply(self, action: Callable[[], None]) -> None:
-        """Do something when the reply in progress was sent, or now if there is none."""
+        """Call *action* after the pending reply is sent, or now if there is none."""
 
     def abort(self) -> None:
         """Close now."""
 
 
 class Roster:
-    """The open sessions of one gateway, and what they share."""
+    """The registry of a gateway's open sessions, and their shared state."""
 
     def __init__(
         self,
@@ -84,26 +84,26 @@ class Roster:
         self.opened_at = clock()
         self._started_at = int(time.time())
         self.peers: Mapping[int, Peer] = {}
-        """By number the sockets of the sessions."""
+        """Sockets by session number."""
         self.sessions: dict[int, Session] = {}
         self.audiences: dict[bytes, Audience] = {}
-        """By name of a user its connections that subscribed to something."""
+        """Subscriptions by user name."""
         self.trackers: dict[bytes, Tracker] = {}
-        """By name of a user its connections that track keys."""
+        """Key tracking state by user name."""
         self.run_id = secrets.token_bytes(8)
-        """Another one for each start of a gateway."""
+        """A random id for this run of the gateway."""
         self.lines: set[bytes] = set()
-        """The lines in which clients of this gateway wait (`waiting_room`)."""
+        """The names of this gateway's non-empty wait queues (`waiting_room`)."""
         self.memory_peak = 0
         """The highest `used_memory` that INFO has shown at this gateway. The replicas keep no such number."""
         self._last_number = 0
         self.stop_express: Callable[[], None] = lambda: None
-        """Has all clients served here (`express`)."""
+        """Returns all clients from the native fast path (`express`) to Python."""
         self.count_express: Callable[[], None] = lambda: None
-        """Adds what the express has served to the statistics."""
+        """Adds the fast path's counters to the statistics."""
 
     def open(self, address: str = "", local_address: str = "") -> Session:
-        """A new session with a number of its own."""
+        """Create and register a session with a unique number."""
         self._last_number += 1
         now = self.clock()
         session = Session(
@@ -113,27 +113,31 @@ class Roster:
         return session
 
     def is_administrator(self, session: Session) -> bool:
-        """Whether the client may change the gateway, and see what others do: only the user `default` may, and those
-        that it has made, if their rules allow the command."""
+        """Whether the session may configure the gateway and inspect other clients.
+
+        This holds for the user `default`, and for users created by ACL SETUSER, whose rules are checked separately.
+        """
         return session.user.name == DEFAULT or session.user.rules is not None
 
     def refusal(self, session: Session, words: list[bytes]) -> bytes | None:
-        """Why the rules of the user do not allow a command. None: they do, or there are none."""
+        """Return an error reply if the user's ACL rules forbid the command, or None."""
         if session.user.rules is None:
             return None
         refusal = self._rules_of(session.user.name).refusal(words)
         return None if refusal is None else refusal.reply
 
     def denied_to_scripts(self, session: Session, commands: bytes) -> list[str]:
-        """What the scripts among these commands may not call, by the rules of the user."""
+        """Return the commands that the user's ACL rules forbid inside scripts, if *commands* includes a script."""
         if session.user.rules is None:
             return []
         has_script = any(name_of_command(each) in SCRIPTS for each in split_commands(commands))
         return self._rules_of(session.user.name).denied_to_scripts() if has_script else []
 
     def trespassers(self, name: bytes) -> list[Session]:
-        """The sessions that listen to more than the present rules of this user allow: its own ones, and those that
-        subscribed as this user and have sent AUTH since."""
+        """Return the sessions with a subscription or MONITOR that this user's current rules forbid.
+
+        This includes sessions that subscribed as this user and have since switched to another.
+        """
         rules, audience = self._rules_of(name), self.audiences.get(name)
         found = []
         for session in self.sessions.values():
@@ -150,8 +154,7 @@ class Roster:
         return Rules() if user is None or user.rules is None else user.rules  # it may have been removed just now
 
     def last_save(self) -> int:
-        """When the data were stored last, in seconds since 1970. Whatever was answered is stored, unless the cluster
-        keeps its data in memory."""
+        """Return the Unix time for LASTSAVE: now if the cluster is durable, and otherwise the gateway's start time."""
         return int(time.time()) if self.cluster.is_stored else self._started_at
 
     def visible_to(self, viewer: Session) -> list[Session]:
@@ -165,7 +168,7 @@ class Roster:
         return self.audiences.setdefault(user.name, Audience())
 
     def line_of(self, question: bytes) -> bytes:
-        """The name of the line of those who ask the same while they wait. No other gateway has a line of this name."""
+        """Return the name of the wait queue for *question*. It is unique to this gateway."""
         return blake2b(question, key=self.run_id, digest_size=16).digest()
 
     def tracker_of(self, user: User) -> Tracker:
@@ -175,21 +178,21 @@ class Roster:
     def announce(
         self, tracker: Tracker, keys: list[bytes] | None, source: bytes = b"", *, is_certain: bool = True
     ) -> None:
-        """Tell the clients of a user that these keys have changed. None: all keys may have.
+        """Send invalidations for *keys*, or for all keys if None, to one user's tracking clients.
 
-        A client that is just reading is told after the reply, which may be older than the change.
+        A client with a command in flight gets them after its reply, which may predate the change.
         """
         for session, changed in tracker.announce(keys, source, is_certain=is_certain):
             self.peers[session.number].after_reply(partial(self._invalidate, session, changed))
 
     def remember(self, session: Session, tracking: Tracking, commands: bytes, *, is_transaction: bool = False) -> None:
-        """A client that tracks keys is about to read those of these canonical commands."""
+        """Record the keys that a tracking client is about to read with these canonical commands."""
         tracking.tracker.remember(session, tracking, commands, is_transaction)
         if surplus := tracking.tracker.surplus():
             self.announce(tracking.tracker, surplus, is_certain=False)
 
     def announce_written(self, session: Session, commands: bytes) -> None:
-        """A client of this gateway has sent these canonical commands, which may have changed keys."""
+        """Send invalidations for the keys that a local client's canonical *commands* may have changed."""
         source = session.tracking.source if session.tracking else b""
         if any(self.trackers.values()) and (keys := keys_written(commands)):
             for tracker in self.trackers.values():
@@ -211,15 +214,15 @@ class Roster:
             self.peers[receiver.number].push(output)
 
     def listening(self) -> list[Audience]:
-        """The audiences that have subscribers."""
+        """Return the subscriptions of each user that has any."""
         return [each for each in self.audiences.values() if each] if self.audiences else []
 
     def audiences_visible_to(self, viewer: Session) -> list[Audience]:
-        """The audiences that PUBSUB shows, by the same rule as `visible_to`."""
+        """Return the subscriptions that PUBSUB shows: all for the user `default`, and otherwise the viewer's own."""
         return [each for name, each in self.audiences.items() if viewer.user.name in (DEFAULT, name)]
 
     def close(self, session: Session) -> None:
-        """The connection is gone."""
+        """Remove a disconnected session, with its subscriptions and tracking."""
         session.stop_listening()
         session.stop_tracking()
         self.journal.monitors.pop(session.number, None)

@@ -1,4 +1,4 @@
-"""Finds where one command ends and the next begins, in bytes that arrive in pieces of any size.
+"""An incremental scanner that finds command boundaries in a RESP byte stream.
 
 The gateway passes commands on as they came. So the scanner finds their ends and their names, and does not look further.
 It makes no difference how the bytes were divided into pieces.
@@ -30,7 +30,7 @@ _ASTERISK, _DOLLAR, _LINE_FEED = b"*$\n"
 
 
 class ProtocolError(Exception):
-    """The rest of the stream cannot be understood. *reason* is what Redis answers before it closes the connection."""
+    """The input cannot be parsed any further. *reason* is the text that Redis sends before it disconnects."""
 
     def __init__(self, reason: bytes) -> None:
         super().__init__(reason)
@@ -41,21 +41,21 @@ class Command(NamedTuple):
     """One complete command."""
 
     name: bytes
-    """Its first argument in small letters."""
+    """The first argument, in lowercase."""
     argument_count: int
     """The number of arguments, the name included."""
     raw: bytes
     """The command as a canonical RESP array."""
     refusal: bytes = b""
-    """The error, if the command is not to be executed. Of one that is too large only the name is kept."""
+    """The error text, if the command must not be executed. For an oversized command, only the name is kept."""
 
     def arguments(self) -> list[bytes]:
-        """All arguments, the name first. They are split only here, so other commands do not pay for it."""
+        """Return all arguments, including the name. They are parsed on demand, as most commands are only forwarded."""
         return split_arguments(self.raw)
 
 
 def split_arguments(raw: bytes | bytearray) -> list[bytes]:
-    """The arguments of one command. Only its line ends may be not canonical."""
+    """Split one command into its arguments. It must be canonical, except for its line endings."""
     arguments = []
     position = raw.index(b"\r") + 2
     while position < len(raw):
@@ -78,7 +78,7 @@ def split_commands(raw: bytes) -> list[bytes]:
 
 
 def end_of_command(raw: bytes, start: int) -> int:
-    """Where the canonical command at *start* ends."""
+    """Return the end offset of the canonical command at *start*."""
     line_end = raw.index(b"\r", start)
     end = line_end + 2
     for _ in range(int(raw[start + 1 : line_end])):
@@ -88,14 +88,14 @@ def end_of_command(raw: bytes, start: int) -> int:
 
 
 def name_of_command(raw: bytes) -> str:
-    """The name of a canonical command, in small letters."""
+    """Return the lowercase name of a canonical command."""
     _, _, rest = raw.partition(b"$")
     size, _, rest = rest.partition(b"\r\n")
     return rest[: int(size)].lower().decode(errors="backslashreplace")
 
 
 class Scanner:
-    """The bytes of one connection that have arrived and are not used yet.
+    """Buffers one connection's input and splits it into commands.
 
     *special_names* are the commands that the connection handles itself. A run of plain commands ends before them.
     """
@@ -120,24 +120,23 @@ class Scanner:
         self._special_names = special_names
         self._limits = limits or ScanLimits()
         self._buffer: bytes | bytearray = b""
-        """The bytes, beginning with the first command that was not returned yet. As long as every piece holds complete
-        commands, these are the `bytes` that arrived, without a copy."""
+        """The unconsumed input. It is not copied as long as each received chunk holds only complete commands."""
         self._next: Command | None = None
         """The first command in the buffer, once it is complete."""
         self.error: ProtocolError | None = None
-        """Why no further command comes after those before it."""
+        """The protocol error that ended scanning, if any."""
         self.is_authenticated = True
         """Whether the client may send large commands. The connection sets it before it asks for the next command."""
         self._restart()
 
     def _restart(self) -> None:
-        """A new command begins. Nothing of it was examined yet."""
+        """Reset the parsing state for the next command."""
         self._cursor = 0
-        """Everything before this place was examined."""
+        """Offset of the first byte not yet scanned."""
         self._announced = 0
         """How many arguments the first command has."""
         self._missing = 0
-        """How many of them were not passed yet."""
+        """Number of arguments not yet scanned."""
         self._bulk_length: int | None = None
         """The size of the argument at the cursor, once its header was read."""
         self._name = b""
@@ -147,7 +146,7 @@ class Scanner:
 
     @property
     def buffered_bytes(self) -> int:
-        """How many bytes have arrived and were not returned."""
+        """The number of unconsumed input bytes."""
         return len(self._buffer)
 
     def feed(self, data: bytes) -> None:
@@ -166,8 +165,10 @@ class Scanner:
         self._restart()
 
     def take_run(self, bytes_max: int) -> bytes:
-        """The plain commands at the front, as raw bytes. Empty: there are none. It stops before a special command, an
-        incomplete one or an error, and soon after *bytes_max*."""
+        """Consume and return the raw plain commands at the front of the buffer, if any.
+
+        Stop before a special, incomplete or invalid command, and soon after *bytes_max*.
+        """
         pieces = []
         size = 0
         while size < bytes_max and self._buffer:
@@ -183,7 +184,7 @@ class Scanner:
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
     def _take_plain(self, bytes_max: int) -> bytes:
-        """The fast way, for a first command that was not examined yet."""
+        """The fast path of `take_run`. It applies only if the first command has not been partly scanned."""
         if self._cursor or self._refusal:
             return b""
         buffer = self._buffer
@@ -196,7 +197,7 @@ class Scanner:
         return plain
 
     def peek(self) -> Command | None:
-        """The complete first command, which stays in the buffer. None: there is none yet, or `error` is set."""
+        """Return the first command without consuming it, or None if it is incomplete or `error` is set."""
         if self._next is None and self.error is None and self._buffer:
             try:
                 self._next = self._scan()
@@ -237,7 +238,7 @@ class Scanner:
         return None
 
     def _scan_inline(self) -> list[bytes] | None:
-        """The words of the first line, which is passed. None: it is incomplete."""
+        """Scan an inline command. Return its words, or None if it is incomplete."""
         line_end = self._find_line_end(b"\n", b"too big inline request")
         if line_end is None:
             return None
@@ -261,7 +262,7 @@ class Scanner:
         return True
 
     def _scan_arguments(self) -> bool:
-        """Pass the arguments of the first command. Returns False if some are missing, or if one is too large."""
+        """Scan the first command's arguments. Return False if they are incomplete or one is too large."""
         buffer = self._buffer
         while self._missing:
             if self._bulk_length is None and not self._scan_bulk_header():
@@ -299,7 +300,7 @@ class Scanner:
         return True
 
     def _refusal_of(self, length: int) -> bytes:
-        """What is wrong with an argument of *length* bytes at the cursor."""
+        """Return the error text if an argument of *length* bytes at the cursor exceeds a limit, or empty bytes."""
         if length > self._limits.argument_bytes:
             return string_too_long(self._limits.argument_bytes).text
         if self._cursor + length > self._limits.command_bytes:
@@ -307,15 +308,14 @@ class Scanner:
         return b""
 
     def _step_over(self) -> Command | None:
-        """Pass the rest of a command that is too large, without keeping it. Returns None if some of it is missing, or
-        if the command is not too large."""
+        """Skip the rest of an oversized command. Return None if it is incomplete or not oversized."""
         while self._missing and self._refusal:
             if self._bulk_length is None and not self._scan_bulk_header():
                 self._forget(self._cursor)
                 return None
             end = self._cursor + (self._bulk_length or 0) + 2
             if end > len(self._buffer):
-                self._bulk_length = end - len(self._buffer) - 2  # below zero where only of the line end is missing
+                self._bulk_length = end - len(self._buffer) - 2  # negative if only part of the CRLF is missing
                 self._forget(len(self._buffer))
                 return None
             self._cursor = end
@@ -329,8 +329,11 @@ class Scanner:
         self._cursor = 0
 
     def _read_number(self, too_long: bytes, invalid: bytes, expected_mark: int | None = None) -> int | None:
-        """The number in the line at the cursor, behind its first character. The line is passed. None: it is incomplete.
-        Like Redis, it waits for one byte behind the CR, and does not look at it."""
+        """Scan a `*<n>` or `$<n>` line.
+
+        Return the number, or None if the line is incomplete. Like Redis, this waits for one byte after the CR, and
+        accepts any value there.
+        """
         buffer = self._buffer
         line_end = self._find_line_end(b"\r", too_long)
         if line_end is None or line_end + 1 == len(buffer):
@@ -348,7 +351,7 @@ class Scanner:
         return number
 
     def _find_line_end(self, ending: bytes, too_long: bytes) -> int | None:
-        """Where the line at the cursor ends. None: it is incomplete. As in Redis, a NUL hides the rest."""
+        """Return the end offset of the current line, or None if it is incomplete. As in Redis, a NUL hides the end."""
         start, stop = self._cursor, self._cursor + LINE_BYTES_MAX + 1
         line_end = self._buffer.find(ending, start, stop)
         if line_end >= 0 and self._buffer.find(b"\0", start, line_end) < 0:

@@ -1,4 +1,4 @@
-"""What scripts add to the weight of a connection (`gateways.weight`), as their work shows in no size."""
+"""Extra connection weight (`gateways.weight`) for scripts, whose cost is not reflected in message sizes."""
 
 from __future__ import annotations
 
@@ -13,5 +13,5 @@ _SCRIPT_NAME: Final = re.compile(f"\r\n(?i:{'|'.join(sorted(SCRIPTS))})\r\n".enc
 
 
 def script_weight(commands: bytes) -> int:
-    """An estimate that needs no parsing. An argument that equals a command's name only makes pipelines shorter."""
+    """Estimate the weight of the scripts in *commands* without parsing. A false match only shortens pipelines."""
     return SCRIPT_BYTES * len(_SCRIPT_NAME.findall(commands, 0, PIPELINE_BYTES_MAX))

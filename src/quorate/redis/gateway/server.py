@@ -1,4 +1,4 @@
-"""The gateway's listening socket, with its clients on one side and an `Invoker` on the other."""
+"""The gateway's server: accepts Redis clients and forwards their commands to an `Invoker`."""
 
 from __future__ import annotations
 
@@ -34,9 +34,9 @@ from quorate.redis.gateway.waiting_room import WaitingRoom
 
 _BACKLOG: Final = 511
 _HANDSHAKE_SECONDS: Final = 10.0
-"""How long a client may take to agree on TLS."""
+"""Timeout for the TLS handshake."""
 _FILES_FOR_OTHERS: Final = 64
-"""How many file descriptors are kept for other things than clients: links to replicas, the log, the event loop."""
+"""File descriptors reserved for replica links, the log and the event loop."""
 
 
 async def serve_redis(
@@ -51,12 +51,13 @@ async def serve_redis(
     cluster: ClusterFacts = ClusterFacts(),  # noqa: B008
     tls: ssl.SSLContext | None = None,
 ) -> RespServer:
-    """Serve Redis clients on *host*:*port* (0: any free port) until the server is closed.
+    """Start a Redis gateway on *host*:*port* (0: any free port), and return the listening server.
 
-    *invoker* has the commands executed, and after AUTH that of the user among *users*. Without a *password*, whoever
-    reaches the port may do what *invoker* may. A user with the name `default` counts instead of these two. *cluster* is
-    what INFO and WAIT tell. With *tls*, clients have to speak it. Raises ConfigurationError if the address is not
-    available. The text names *option*.
+    *invoker* executes the commands of the user `default`. Without a *password*, anyone who can reach the port has its
+    permissions. *users* are further users for AUTH; one named `default` overrides *invoker* and *password*. *limits*
+    defaults to `GatewayLimits()`. *cluster* is reported by INFO and WAIT. With *tls*, clients must use TLS.
+
+    Raises ConfigurationError if the address is unavailable. Its message suggests the command-line flag *option*.
     """
     server = RespServer(Users(User(DEFAULT, password, invoker), users), limits or GatewayLimits(), cluster)
     try:
@@ -68,7 +69,7 @@ async def serve_redis(
 
 
 class RespServer:
-    """A listening socket and its clients."""
+    """A Redis gateway's listening socket and client connections. Create one with `serve_redis`."""
 
     def __init__(self, users: Users, limits: GatewayLimits, cluster: ClusterFacts = ClusterFacts()) -> None:  # noqa: B008
         clock = asyncio.get_running_loop().time
@@ -83,24 +84,24 @@ class RespServer:
         self.is_stopping = False
         self._large: dict[Invoker, LargeInvoker] = {}
         self._feeds: dict[bytes, Feed] = {}
-        """For each user the messages for its subscribers."""
+        """Pub/sub feeds by user name."""
         self._tracking_feeds: dict[bytes, TrackingFeed] = {}
-        """For each user the changes for those who track keys."""
+        """Key invalidation feeds by user name."""
         self._clients: dict[int, Client] = {}
         """The clients, by the number of their session."""
         self.roster.peers = self._clients
         self._expresses: dict[bytes, Express | None] = {}
-        """For each user what serves the usual traffic."""
+        """Native fast paths by user name."""
         self.roster.stop_express = self._stop_express
         self.roster.count_express = self._count_express
         self._sweep: asyncio.TimerHandle | None = None
-        """The next look for idle clients, if the setting `timeout` asks for it."""
+        """Timer for the next idle-client check, if `timeout` is set."""
         self._are_all_gone = asyncio.Event()
         self._are_all_gone.set()
         self._server: asyncio.Server | None = None
 
     async def listen(self, host: str, port: int, tls: ssl.SSLContext | None = None) -> None:
-        """Open the listening socket."""
+        """Listen on *host*:*port*, with TLS if *tls* is given. Raises OSError if the address is unavailable."""
         loop = asyncio.get_running_loop()
         handshake = None if tls is None else _HANDSHAKE_SECONDS
         self._server = await loop.create_server(
@@ -112,7 +113,7 @@ class RespServer:
 
     @property
     def address(self) -> tuple[str, int]:
-        """Where it listens."""
+        """The bound host and port. Raises ConfigurationError if the server is not listening."""
         if self._server is None or not self._server.sockets:
             raise ConfigurationError("the gateway does not listen")
         host, port = self._server.sockets[0].getsockname()[:2]
@@ -124,7 +125,7 @@ class RespServer:
         return len(self._clients)
 
     def traffic(self) -> Traffic:
-        """What it has served since it started, or since CONFIG RESETSTAT."""
+        """Return the traffic statistics since startup or the last CONFIG RESETSTAT."""
         self._count_express()
         statistics = self.roster.journal.statistics
         timeouts, errors = statistics.errors.get(b"TIMEOUT", 0), sum(statistics.errors.values())
@@ -152,8 +153,7 @@ class RespServer:
             client.stop()
 
     async def wait_closed(self) -> None:
-        """Wait for the last replies, and then for the jobs that are being given back. Each wait ends after
-        `drain_seconds`."""
+        """Wait for outstanding replies, then for undelivered pops to be undone, each for at most `drain_seconds`."""
         try:
             await asyncio.wait_for(self._are_all_gone.wait(), self.limits.drain_seconds)
         except TimeoutError:
@@ -163,15 +163,14 @@ class RespServer:
         await self.giving_back.finish(self.limits.drain_seconds)
 
     def follow(self, cluster: ClusterFacts, message_bytes: int) -> None:
-        """The members or settings of the cluster have changed. See `GatewayLimits.message_bytes`."""
+        """Apply a change of the cluster's membership or settings. See `GatewayLimits.message_bytes`."""
         self.roster.cluster = cluster
         if message_bytes != self.limits.message_bytes:
             self.limits = replace(self.limits, message_bytes=message_bytes)
             self._large.clear()
 
     def carrier_of(self, invoker: Invoker, operation: bytes, *, is_generous: bool) -> Invoker:
-        """What has an operation executed: the user's client, or one that sends pieces if the operation is too large for
-        one message, or if its reply may be."""
+        """Return *invoker*, wrapped to transfer pieces if *operation* is large or (*is_generous*) its reply may be."""
         is_whole = len(operation) <= self.limits.message_bytes and not is_generous
         if (is_whole and len(operation) <= ALWAYS_FITS) or not self.limits.scan.are_pieces_known:
             return invoker
@@ -180,7 +179,7 @@ class RespServer:
         return WholeOrInPieces(invoker, self._large[invoker]) if is_whole else self._large[invoker]
 
     def has_room(self, address: str) -> bool:
-        """Whether another client may come: not if there are too many, or if the gateway is stopping."""
+        """Whether to accept a client from *address*. False at `maxclients` and during shutdown."""
         if self.is_stopping:
             return False
         if len(self._clients) >= self.settings.numbers[b"maxclients"]:
@@ -190,7 +189,7 @@ class RespServer:
         return True
 
     def admit(self, client: Client, session: Session) -> None:
-        """A client has come."""
+        """Register a new client."""
         self._clients[session.number] = client
         if not self._has_spare_files:
             self._stop_express()
@@ -198,7 +197,7 @@ class RespServer:
         self._are_all_gone.clear()
 
     def _apply_settings(self) -> None:
-        """The settings have changed."""
+        """Apply the current gateway settings."""
         numbers = self.settings.numbers
         numbers[b"maxclients"] = _affordable_clients(numbers[b"maxclients"])
         self.roster.journal.apply(numbers)
@@ -209,7 +208,7 @@ class RespServer:
             self._close_idle_clients(numbers[b"timeout"])
 
     def _close_idle_clients(self, seconds: int) -> None:
-        """Close clients that have been silent for so long, again and again. Who waits for something stays."""
+        """Close clients idle for over *seconds*, and repeat every second. Waiting and subscribed clients are exempt."""
         now = self.roster.clock()
         for client in list(self._clients.values()):
             if client.is_idle and now - client.active_at > seconds:
@@ -217,7 +216,7 @@ class RespServer:
         self._sweep = asyncio.get_running_loop().call_later(1.0, self._close_idle_clients, seconds)
 
     def express(self, user: User) -> Express | None:
-        """What serves the usual traffic of a user; None: nothing does."""
+        """Return the user's native fast path, or None if it is unavailable."""
         if self.is_stopping or self.settings.numbers[b"timeout"] or not self._has_spare_files:
             return None
         if user.name not in self._expresses:
@@ -229,7 +228,7 @@ class RespServer:
 
     @property
     def _has_spare_files(self) -> bool:
-        """Whether there are file descriptors enough for a second one for each client, which the express needs."""
+        """Whether each client can have the second file descriptor that the fast path needs."""
         return 2 * len(self._clients) <= self.settings.numbers[b"maxclients"]
 
     def _stop_express(self) -> None:
@@ -241,8 +240,7 @@ class RespServer:
             express.count()
 
     def feed(self, user: User) -> None:
-        """Begin to fetch messages for the subscribers of a user, and changes for those who track keys, if that is not
-        done yet."""
+        """Start a user's pub/sub and key invalidation feeds, unless they are running."""
         feed = self._feeds.get(user.name)
         if feed is None:
             audience = self.roster.audience_of(user)
@@ -268,12 +266,12 @@ class RespServer:
             self._clients[number].abort()
 
     def dismiss(self, session: Session) -> None:
-        """A client is gone."""
+        """Unregister a disconnected client."""
         del self._clients[session.number]
         if not self._clients:
             self._are_all_gone.set()
 
 
 def _affordable_clients(wanted: int) -> int:
-    """How many clients the file descriptors allow. If possible, the system is asked for more of them."""
+    """Try to raise the open-file limit for *wanted* clients. Return the number of clients that it allows."""
     return max(system.allow_open_files(wanted + _FILES_FOR_OTHERS) - _FILES_FOR_OTHERS, 1)

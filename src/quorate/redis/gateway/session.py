@@ -1,4 +1,4 @@
-"""What one connection has said about itself so far: database, protocol, name, transaction, watched keys and so on."""
+"""Per-connection state: database, protocol, name, transaction, watched keys and subscriptions."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from quorate.redis.gateway.users import User
 WatchedKey = tuple[int, bytes]
 """A database and a key in it."""
 WATCHED_KEY_OVERHEAD: Final = 32
-"""How many bytes a watched key takes besides its name, in an operation and here."""
+"""Bytes charged per watched key in addition to its name."""
 
 
 def size_of_watched(keys: Iterable[WatchedKey]) -> int:
@@ -31,7 +31,7 @@ class Queue:
     size: int = 0
     """The number of bytes of all commands."""
     is_broken: bool = False
-    """Whether a command was refused when it came. Then EXEC refuses everything."""
+    """Whether a command was rejected while queueing, so that EXEC must abort."""
 
 
 @dataclass(slots=True)
@@ -66,9 +66,9 @@ class Session:
     is_watch_lost: bool = False
     """Whether a WATCH got no answer, or none yet. EXEC must not run as if nothing had been watched."""
     topics: dict[Topic, Audience] = field(default_factory=dict)
-    """What the client has subscribed to, and the audience that it belongs to for that."""
+    """The subscribed topics, each with the registry that holds the subscription."""
     tracking: Tracking | None = None
-    """How the client keeps values in its own memory. None: it does not say that it does."""
+    """The CLIENT TRACKING options, or None if tracking is off."""
     asked_at: float = 0.0
     """When the command in progress was sent to the cluster, by `time.perf_counter`."""
     last_command: bytes = b""
@@ -76,27 +76,27 @@ class Session:
 
     @property
     def is_listening(self) -> bool:
-        """Whether the client uses RESP2 and has subscribed to something. Then it may send few other commands."""
+        """Whether the client is in RESP2 subscriber mode, which allows only a few commands."""
         return self.protocol == 2 and bool(self.topics)
 
     @property
     def is_plain(self) -> bool:
-        """Whether plain commands may go to the cluster as they come."""
+        """Whether plain commands can be forwarded without individual checks."""
         is_free = self.queue is None and self.is_authenticated and self.user.rules is None
         return is_free and not self.is_next_skipped and not self.is_listening
 
     @property
     def is_ordinary(self) -> bool:
-        """Whether plain commands and their replies need only the database and the protocol."""
+        """Whether the native fast path can serve the session, which needs only its database and protocol."""
         is_silent = self.are_replies_off or self.is_reply_skipped
         return self.is_plain and not is_silent and not self.topics and self.tracking is None
 
     def audible(self, reply: bytes) -> bytes:
-        """The reply, or nothing while replies are not sent."""
+        """Return *reply*, or empty bytes if CLIENT REPLY suppresses it."""
         return b"" if self.are_replies_off or self.is_reply_skipped else reply
 
     def begin_command(self) -> None:
-        """The next command begins, or the next run of commands."""
+        """Advance the CLIENT REPLY SKIP state at the start of a command or a run of commands."""
         self.is_reply_skipped, self.is_next_skipped = self.is_next_skipped, False
 
     def watch(self, keys: Sequence[WatchedKey], versions: Sequence[int]) -> None:
@@ -111,12 +111,12 @@ class Session:
         self.is_watch_lost = False
 
     def end_transaction(self) -> None:
-        """The transaction is over, executed or not."""
+        """Discard the transaction queue and the watched keys."""
         self.queue = None
         self.unwatch()
 
     def reset(self) -> None:
-        """Make the session as if the connection were new."""
+        """Reset the connection state, as for RESET."""
         self.end_transaction()
         self.stop_listening()
         self.stop_tracking()
@@ -129,10 +129,10 @@ class Session:
             audience.remove(topic, self)
 
     def stop_tracking(self) -> None:
-        """Tell the client of no more changes."""
+        """Turn off CLIENT TRACKING."""
         if self.tracking is not None:
             self.tracking.tracker.remove(self)
 
     def become(self, user: User) -> None:
-        """AUTH succeeded."""
+        """Switch to *user* after a successful AUTH."""
         self.user, self.is_authenticated = user, True

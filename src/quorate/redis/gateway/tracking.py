@@ -1,8 +1,8 @@
-"""CLIENT TRACKING: which clients keep values in their own memory, and who is told when a key has changed.
+"""CLIENT TRACKING: invalidation messages for client-side caching.
 
-A client that tracks is told when a key changes that it has read since it was told last. With BCAST it is told of every
-key that begins with one of its prefixes. `tracking_feed` brings the changes from the cluster, also those that were made
-at other gateways. What a client of this gateway writes is announced at once, and again when the cluster tells it.
+A tracking client is notified when a key changes that it has read since the key's last invalidation. With BCAST it is
+notified for every key that has one of its prefixes. `tracking_feed` fetches the changes from the cluster, including
+those made through other gateways. A local client's write is announced at once, and again when the cluster reports it.
 """
 
 from __future__ import annotations
@@ -19,42 +19,41 @@ from quorate.redis.gateway import replies
 from quorate.redis.gateway.tools.statistics import words_of
 
 KEYS_MAX: Final = 1_000_000
-"""Of how many keys the readers are known, as in Redis. Beyond that, the readers of the oldest one are told to forget
-it."""
+"""Maximum number of tracked keys, as in Redis. Beyond it, the oldest keys are invalidated."""
 _CHANNEL: Final = b"__redis__:invalidate"
-"""On this channel a client with RESP2 hears of changes, on behalf of another one."""
+"""The channel on which a RESP2 client receives redirected invalidations."""
 
 
 @dataclass(slots=True)
 class Tracking:
-    """What a client has asked for."""
+    """A client's CLIENT TRACKING options."""
 
     tracker: Tracker
     is_broadcast: bool = False
     prefixes: list[bytes] = field(default_factory=list)
-    """With BCAST: what the keys begin with. Empty: all keys."""
+    """The key prefixes for BCAST. Empty means all keys."""
     choice: bytes = b""
     """OPTIN: only what is read after CLIENT CACHING YES. OPTOUT: all but what is read after CLIENT CACHING NO."""
     source: bytes = b""
-    """With NOLOOP: how the client recognises its own changes (`operation.Sourced`). It is not told of these."""
+    """For NOLOOP, the tag on the client's own writes (`operation.Sourced`), for which it is not notified."""
     redirect: int = 0
-    """The number of the client that is told instead. 0: none."""
+    """The id of the client that receives the invalidations instead, or 0."""
     is_redirect_broken: bool = False
     """Whether that client is gone."""
     is_next_chosen: bool = False
     """Whether CLIENT CACHING was the last command."""
 
     def takes(self) -> bool:
-        """Whether the client wants to know when the keys change that the next command reads."""
+        """Whether to track the keys that the next command reads."""
         return not self.is_broadcast and (not self.choice or self.is_next_chosen == (self.choice == b"OPTIN"))
 
     def broadcasts(self, key: bytes) -> bool:
-        """Whether the client is told of every change of this key."""
+        """Whether BCAST is on and covers *key*."""
         return self.is_broadcast and (not self.prefixes or key.startswith(tuple(self.prefixes)))
 
 
 class Reader(Protocol):
-    """What tracking needs of a session."""
+    """The session interface that tracking uses."""
 
     number: int
     tracking: Tracking | None
@@ -68,27 +67,27 @@ class Tracker:
         """The number of the last change that was announced."""
         self._sessions: dict[int, Reader] = {}
         self._readers: dict[bytes, set[int]] = {}
-        """By key the clients that have read it since they were told of a change last."""
+        """For each key, the sessions that have read it since its last invalidation."""
 
     def __bool__(self) -> bool:
         return bool(self._sessions)
 
     def add(self, session: Reader, tracking: Tracking, position: int) -> None:
-        """The client tracks from now on. *position* is the number of the last change before that."""
+        """Start tracking for a session. *position* is the number of the latest change so far."""
         if not self._sessions:
             self.position = position
         session.tracking = tracking
         self._sessions[session.number] = session
 
     def remove(self, session: Reader) -> None:
-        """The client tracks no more."""
+        """Stop tracking for a session."""
         session.tracking = None
         self._sessions.pop(session.number, None)
         if not self._sessions:
             self._readers.clear()
 
     def remember(self, session: Reader, tracking: Tracking, commands: bytes, is_transaction: bool = False) -> None:
-        """The client is about to read the keys of these canonical commands."""
+        """Record the session as a reader of the keys in these canonical commands."""
         for words in words_of(commands):
             if tracking.takes():
                 for key in _keys_read(words):
@@ -97,15 +96,15 @@ class Tracker:
         tracking.is_next_chosen = False
 
     def surplus(self) -> list[bytes]:
-        """The oldest keys, if there are too many."""
+        """Return the oldest tracked keys in excess of `KEYS_MAX`."""
         return [key for key, _ in zip(self._readers, range(len(self._readers) - KEYS_MAX), strict=False)]
 
     def announce(
         self, keys: list[bytes] | None, source: bytes = b"", *, is_certain: bool = True
     ) -> Iterator[tuple[Reader, list[bytes] | None]]:
-        """Whom to tell that these keys have changed. None: all keys may have.
+        """Yield (session, keys) for each client to notify of a change to *keys*, or to all keys if None.
 
-        Without *is_certain* the keys only may have changed. Then nobody is told who has not read them.
+        If not *is_certain*, the keys may be unchanged, so only their readers are notified, and no BCAST clients.
         """
         if keys is None:
             self._readers.clear()
@@ -133,8 +132,7 @@ class Tracker:
 
 
 def invalidation(keys: list[bytes] | None, protocol: int, *, is_listening: bool) -> bytes:
-    """What a client is told of changed keys. With RESP2 it has to be a subscriber, who can receive what it has not
-    asked for."""
+    """Encode an invalidation message. It is empty for a RESP2 client that is not in subscriber mode."""
     if protocol == 3:
         shown = replies.null(3) if keys is None else replies.array([replies.bulk(key) for key in keys])
         return replies.push([replies.bulk(b"invalidate"), shown], 3)
@@ -145,12 +143,12 @@ def invalidation(keys: list[bytes] | None, protocol: int, *, is_listening: bool)
 
 
 def broken_redirection(number: int) -> bytes:
-    """What a client with RESP3 is told when the one is gone that was to be told of changes."""
+    """Encode the RESP3 push which reports that the REDIRECT target *number* has disconnected."""
     return replies.push([replies.bulk(b"tracking-redir-broken"), replies.integer(number)], 3)
 
 
 def _keys_read(words: list[bytes]) -> Iterable[bytes]:
-    """The keys that a command reads. Of a script all that it names, since it may read them."""
+    """Return the keys that a command reads. For a script, these are all its declared keys."""
     try:
         command = command_for(words)
     except CommandError:

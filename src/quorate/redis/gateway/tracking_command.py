@@ -1,4 +1,4 @@
-"""CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR: what a client says about the keys that it keeps."""
+"""CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR: the commands for client-side caching."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ _SOURCE_BYTES: Final = 8
 
 
 def turns_on(arguments: list[bytes]) -> bool:
-    """Whether it is CLIENT TRACKING ON, for which the gateway has to ask the cluster something."""
+    """Whether this is CLIENT TRACKING ON, which needs a request to the cluster."""
     return len(arguments) > 2 and arguments[1].upper() == b"TRACKING" and arguments[2].upper() == b"ON"
 
 
 def read_tracking(session: Session, roster: Roster, words: list[bytes]) -> Tracking:
-    """What the words behind CLIENT TRACKING ON ask for. Raises CommandError."""
+    """Parse the options of CLIENT TRACKING. Raises CommandError."""
     tracking = Tracking(roster.tracker_of(session.user))
     rest = iter(words)
     for word in rest:
@@ -54,7 +54,7 @@ def _redirect_in(text: bytes, roster: Roster) -> int:
 
 
 def _check(tracking: Tracking, present: Tracking | None) -> None:
-    """Raise CommandError if the options do not go together, or not with those that are in force."""
+    """Raise CommandError if the options conflict with each other or with *present*. Otherwise merge its prefixes."""
     if tracking.prefixes and not tracking.is_broadcast:
         raise CommandError("ERR PREFIX option requires BCAST mode to be enabled")
     if present is not None and present.is_broadcast != tracking.is_broadcast:
@@ -91,13 +91,13 @@ def answer_tracking(session: Session, roster: Roster, arguments: list[bytes]) ->
         raise CommandError("ERR quorate: send CLIENT TRACKING ON before MULTI")
     if arguments[2].upper() != b"OFF":
         raise CommandError(SYNTAX)
-    read_tracking(session, roster, arguments[3:])  # as redis-server does, which only then looks what is asked
+    read_tracking(session, roster, arguments[3:])  # redis-server validates the options even for OFF
     session.stop_tracking()
     return replies.OK
 
 
 def answer_caching(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    """CLIENT CACHING YES | NO: whether the keys of the next command are kept."""
+    """CLIENT CACHING YES | NO: whether to track the keys of the next command."""
     tracking = session.tracking
     if tracking is None or not tracking.choice:
         raise CommandError(
@@ -116,7 +116,7 @@ def answer_caching(session: Session, roster: Roster, arguments: list[bytes]) -> 
 
 
 def answer_getredir(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    """CLIENT GETREDIR: who is told of changes instead. 0: nobody else. -1: the client does not track."""
+    """CLIENT GETREDIR: the REDIRECT target's id, 0 if there is none, or -1 if tracking is off."""
     return replies.integer(-1 if session.tracking is None else session.tracking.redirect)
 
 

@@ -1,4 +1,4 @@
-"""Brings the changes of keys from the cluster to the clients that track them (`tracking`)."""
+"""Delivers key changes from the cluster to tracking clients (`tracking`)."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from quorate.redis.engine.operation import Change, Changes, Track, decode_change
 from quorate.redis.gateway.tracking import Tracker
 
 TRACK: Final = encode_operation(Track())
-"""Asks the replicas to note changes for a minute."""
+"""The operation that makes the replicas record key changes for one minute."""
 RENEWAL_SECONDS: Final = 20.0
 _ANSWER_SECONDS: Final = 5.0
-"""If the cluster does not answer for so long, the clients are told to forget everything: it may have changed."""
+"""Query timeout. When it expires, all keys are invalidated, since changes may have been missed."""
 _PAUSE: Final = 1.0
 _ALL: Final = Change(b"", None)
 
 
 class TrackingFeed:
-    """The changes for the clients of one user, in the order in which the cluster executed them."""
+    """Fetches key changes for one user's tracking clients, in execution order."""
 
     def __init__(self, invoker: Invoker, tracker: Tracker, announce: Callable[[Tracker, Change], None]) -> None:
         self._invoker = invoker
@@ -30,12 +30,12 @@ class TrackingFeed:
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        """Begin to fetch changes, if that is not done yet. It ends by itself when nobody tracks any more."""
+        """Start the fetch task unless it is running. It exits when there are no tracking clients left."""
         if self._tracker and (self._task is None or self._task.done()):
             self._task = asyncio.create_task(self._run())
 
     def stop(self) -> None:
-        """Fetch no more."""
+        """Cancel the fetch task."""
         if self._task is not None:
             self._task.cancel()
 

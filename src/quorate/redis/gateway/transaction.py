@@ -1,5 +1,4 @@
-"""MULTI ... EXEC: which commands are refused when they are queued, what is sent to the cluster, and how the reply is
-made."""
+"""MULTI and EXEC: queues commands, selects those to send to the cluster, and assembles the reply."""
 
 from __future__ import annotations
 
@@ -41,7 +40,7 @@ _REASONS: Final = {
 
 
 def enqueue(queue: Queue, command: Command, bytes_max: int) -> bytes:
-    """Queue *command* for EXEC. The reply says whether that was done."""
+    """Queue *command* for EXEC. Return QUEUED, or an error if the transaction would exceed *bytes_max*."""
     if queue.size + len(command.raw) > bytes_max:
         queue.is_broken = True
         return replies.error(b"ERR quorate: the transaction is too large, the limit is %d bytes" % bytes_max)

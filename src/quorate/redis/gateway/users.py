@@ -15,22 +15,24 @@ from quorate.redis.gateway.tools.rules import Rules
 
 DEFAULT: Final = b"default"
 USERS_MAX: Final = 1000
-"""How many users ACL SETUSER can make."""
+"""Maximum number of users created by ACL SETUSER."""
 
 
 class User(NamedTuple):
-    """A user, and the client of the cluster that executes its commands."""
+    """A Redis user, with the cluster client (*invoker*) that executes its commands."""
 
     name: bytes
     password: bytes | None
-    """The password. None: any password is right."""
+    """The password, or None to accept any."""
     invoker: Invoker
     may_only_read: bool = False
     prefixes: tuple[bytes, ...] = ()
-    """The keys that the client may use begin with one of these. Empty: it may use all keys. The replicas see to both;
-    ACL shows them."""
+    """The allowed key prefixes, or empty for all keys.
+
+    Like `may_only_read`, this is only for the ACL command to report; the replicas enforce both.
+    """
     rules: Rules | None = None
-    """What the user may do, if ACL SETUSER has made it. The gateway sees to that."""
+    """The rules of a user created by ACL SETUSER, which the gateway enforces."""
 
 
 class Users:
@@ -39,7 +41,7 @@ class Users:
     def __init__(self, default: User, others: Iterable[User] = ()) -> None:
         self._users = {user.name: user for user in (default, *others)}
         self._given = self.default.password
-        """The password of `default` that CONFIG SET requirepass replaces until somebody takes that back."""
+        """The configured password of `default`, restored when `requirepass` is cleared."""
 
     @property
     def default(self) -> User:
@@ -69,17 +71,20 @@ class Users:
         return self._users[name]
 
     def require(self, password: bytes) -> None:
-        """CONFIG SET requirepass: `default` has this password until the gateway stops. Empty: it has its own again."""
+        """Override the password of `default` (CONFIG SET requirepass).
+
+        An empty one restores the configured password.
+        """
         self._users[DEFAULT] = self.default._replace(password=password or self._given)
 
     def change_password(self, name: bytes, password: bytes) -> None:
-        """From now on AUTH needs this password. Connections that gave the old one stay open."""
+        """Set a user's password. Connections that are already authenticated stay open."""
         if name == DEFAULT:
             self._given = password
         self._users[name] = self._users[name]._replace(password=password)
 
     def set_rules(self, name: bytes, rules: Rules) -> None:
-        """Make a user, or change one that was made like this. The cluster executes its commands as `default`."""
+        """Create or update an ACL SETUSER user. The cluster executes its commands as `default`."""
         self._users[name] = User(name, None, self.default.invoker, rules=rules)
 
     def remove(self, name: bytes) -> None:
@@ -87,7 +92,7 @@ class Users:
         del self._users[name]
 
     def find(self, name: bytes, password: bytes) -> User | None:
-        """The user, if this is its password. It takes equally long for a name that nobody has."""
+        """Return the user if *password* is correct, or None. An unknown name takes equally long."""
         user = self._users.get(name)
         if user is not None and user.rules is not None:
             return user if user.rules.accepts(password) else None

@@ -1,9 +1,9 @@
-"""The clients whose commands wait (`blocking`), and whose turn it is when there is something.
+"""Wait queues ("lines") for clients in blocking commands (`blocking`).
 
-Those who wait for the same stand in a line, and who came first is served first. One question to the cluster serves the
-whole line. While nothing happens, the replicas keep the question, and nothing travels.
+Clients with the same wait condition share a FIFO queue, and one query to the cluster serves the whole queue. The
+replicas hold that query until its answer changes, so waiting causes no traffic.
 
-The replicas see to the order between the lines of several gateways (`redis.engine.lines`).
+The replicas enforce the order among the queues of different gateways (`redis.engine.lines`).
 """
 
 from __future__ import annotations
@@ -20,28 +20,27 @@ from quorate.redis.gateway.blocking import Place
 from quorate.redis.gateway.limits import GatewayLimits
 
 _PAUSE: Final = 1.0
-"""How long to wait after a question that failed. Probably the cluster does not answer at all."""
+"""Seconds to wait before retrying a failed query."""
 _BEHIND: Final = 0.5
-"""How long those who come first have time to take what is there (`redis.engine.lines.PATIENCE_MILLISECONDS`). Then
-the next ones try again."""
+"""Seconds that earlier waiters get to pop before later ones retry (`redis.engine.lines.PATIENCE_MILLISECONDS`)."""
 _LEAVE_SECONDS: Final = 5.0
 _ABSENT: Final = 0.2
-"""How long a line stays empty before the replicas are told. Many clients wait again at once."""
+"""Seconds that a queue must stay empty before the replicas are told, since many clients block again at once."""
 
 
 class Waiter(Protocol):
-    """A client whose command waits."""
+    """A blocked client."""
 
     @property
     def waits_since(self) -> int:
-        """Since when it waits, in microseconds since 1970."""
+        """When the client blocked, in Unix microseconds."""
 
     def try_again(self) -> asyncio.Future[bytes] | None:
-        """Send the command again. None: it failed at once."""
+        """Retry the command. Return its future, or None if it failed at once."""
 
 
 class _Line:
-    """The clients that wait for the same, the first one first."""
+    """A FIFO queue of clients with the same wait condition."""
 
     def __init__(self) -> None:
         self.waiters: dict[Waiter, None] = {}
@@ -49,7 +48,7 @@ class _Line:
 
 
 class WaitingRoom:
-    """All lines of a gateway. There are never more lines than clients."""
+    """All wait queues of a gateway. There are never more queues than clients."""
 
     def __init__(
         self, limits: Callable[[], GatewayLimits], names: set[bytes], name_of: Callable[[bytes], bytes]
@@ -57,13 +56,13 @@ class WaitingRoom:
         self._limits = limits
         """The present limits. They follow the cluster's settings."""
         self._names = names
-        """The names of all lines, for those who come anew."""
+        """The names of the non-empty queues, which new blocking commands check."""
         self._name_of = name_of
-        """Makes the name of a line from its question."""
+        """Derives a queue's name from its query."""
         self._lines: dict[tuple[Invoker, Place], _Line] = {}
 
     def enter(self, waiter: Waiter, invoker: Invoker, place: Place) -> None:
-        """Go to the end of the line. A client that stands in it already keeps its place."""
+        """Append *waiter* to its queue. If it is already there, it keeps its position."""
         line = self._lines.get((invoker, place))
         if line is None:
             self._lines[invoker, place] = line = _Line()
@@ -72,12 +71,12 @@ class WaitingRoom:
         line.waiters[waiter] = None
 
     def following(self, waiter: Waiter, invoker: Invoker, place: Place) -> int:
-        """Since when the one waits who comes behind the first one. 0: there is none."""
+        """Return when the first client in the queue other than *waiter* blocked, or 0 if there is none."""
         waiters = self._lines[invoker, place].waiters
         return next((other.waits_since for other in waiters if other is not waiter), 0)
 
     def leave(self, waiter: Waiter, invoker: Invoker, place: Place, *, is_served: bool) -> None:
-        """Leave the line, with or without what it has waited for."""
+        """Remove *waiter* from its queue. *is_served* tells whether it received data."""
         line = self._lines.get((invoker, place))
         if line is None or line.waiters.pop(waiter, waiter) is waiter or line.waiters:
             return
@@ -89,7 +88,7 @@ class WaitingRoom:
             asyncio.get_running_loop().call_later(_ABSENT, self._take_leave, invoker, place)
 
     def _take_leave(self, invoker: Invoker, place: Place) -> None:
-        """Tell the replicas that nobody stands in the line, if that is still so."""
+        """Tell the replicas that the queue is empty, if it still is."""
         name = self._name_of(place.question)
         if name not in self._names:
             with suppress(RequestFailed):
@@ -99,7 +98,8 @@ class WaitingRoom:
                 leaving.add_done_callback(lambda answer: answer.cancelled() or answer.exception())
 
     async def _serve(self, line: _Line, invoker: Invoker, place: Place) -> None:
-        """Let the first one try whenever there is something. Ends when the last one leaves."""
+        """Retry the first waiter's command (all waiters', for XREAD) whenever there is data, until the queue is
+        empty."""
         tried: bytes | None = None
         name = self._name_of(place.question)
         while line.waiters:
@@ -119,7 +119,7 @@ class WaitingRoom:
             tried = None if is_shared_out else answer  # there may be something for the next one too
 
     async def _changes(self, invoker: Invoker, question: bytes, answer: bytes) -> bool:
-        """Wait until those before have taken something. Returns False if they take too long."""
+        """Wait for earlier waiters in other queues to pop. Return False on timeout."""
         try:
             async with asyncio.timeout(_BEHIND):
                 await until_changed(invoker, question, answer)
@@ -128,8 +128,11 @@ class WaitingRoom:
         return True
 
     async def _ask(self, invoker: Invoker, question: bytes) -> bytes | None:
-        """The answer to a line's question. None: the command has to be tried without one. Either the user may not ask,
-        and the command's error will say why. Or question or answer is too large for a message, and the line polls."""
+        """Run a queue's query. Return its answer, or None if the command should be retried without one.
+
+        That happens if permission is denied, which the command's error will explain, or if the query or its answer is
+        too large for a message, in which case the queue falls back to polling.
+        """
         while len(question) <= self._limits().message_bytes:
             try:
                 return await invoker.submit(question, self._limits().answer_seconds, only_reads=True)

@@ -1,5 +1,5 @@
-"""What tools and client libraries ask a server about itself: INFO, CONFIG, SLOWLOG, MONITOR and their kin.
+"""Introspection and administration commands, such as INFO, CONFIG, SLOWLOG and MONITOR.
 
-The replicas answer alike, so they cannot tell how many clients there are or how long a command took. The gateway knows
-that of its own clients. It speaks of itself only, and not of other gateways.
+Replicas must give identical replies, so they cannot report client counts or latencies. Each gateway reports these for
+its own clients only.
 """

@@ -1,4 +1,4 @@
-"""ACL LOG: who gave a wrong password or wanted what it may not do."""
+"""ACL LOG: records authentication failures and permission denials."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from quorate.redis.gateway.users import DEFAULT
 ENTRIES_MAX: Final = 128
 """How many refusals are kept, as in Redis."""
 _TOGETHER_SECONDS: Final = 60.0
-"""The same refusal within a minute is counted, and gets no entry of its own."""
+"""Repeats of a refusal within this interval increment its count instead of adding an entry."""
 _DENIALS: Final = {b"key": f"-{NO_PERMISSION_FOR_KEY}".encode(), b"channel": f"-{NO_PERMISSION_FOR_CHANNEL}".encode()}
 """Replies without their line ending, because a script appends its name and line number."""
 
@@ -31,14 +31,14 @@ class _Refusal:
 
 
 def _user_in(words: list[bytes]) -> bytes:
-    """As whom AUTH, or HELLO with the option AUTH, wanted to come in."""
+    """Return the user name given to AUTH, or to the AUTH option of HELLO."""
     upper = [word.upper() for word in words]
     place = upper.index(b"AUTH")
     return words[place + 1] if len(words) > place + 2 else DEFAULT
 
 
 class AccessLog:
-    """The newest refusals, the last one first."""
+    """The most recent refusals, newest first."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock

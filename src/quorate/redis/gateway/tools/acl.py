@@ -1,7 +1,7 @@
-"""ACL: the users of the gateway, and what they may do.
+"""ACL: the gateway's users and their permissions.
 
-Some users are clients of the cluster. The replicas decide what these may do, and that never changes
-(docs/operations/clients.md). SETUSER makes others, which have their `rules` from this gateway, until it stops.
+Some users are cluster clients, whose permissions are fixed and enforced by the replicas (docs/operations/clients.md).
+Users created by SETUSER exist only until this gateway stops, and it enforces their `rules`.
 """
 
 from __future__ import annotations
@@ -107,7 +107,7 @@ def _list(session: Session, roster: Roster, words: list[bytes]) -> bytes:
 
 
 class _Shown(NamedTuple):
-    """What ACL tells of a user."""
+    """A user's attributes, as ACL LIST and GETUSER show them."""
 
     flags: tuple[bytes, ...]
     passwords: tuple[bytes, ...]
@@ -208,7 +208,7 @@ def _dryrun(session: Session, roster: Roster, words: list[bytes]) -> bytes:
 
 
 def _without_code(refusal: CommandError) -> bytes:
-    """A refusal as a sentence."""
+    """Convert a NOPERM error to the bulk string that ACL DRYRUN returns."""
     return replies.bulk(b"T" + refusal.text.removeprefix(b"NOPERM t"))
 
 

@@ -22,7 +22,7 @@ ARITIES: Final = {
 }
 _COUNTED: Final = (b"keynumidx", b"firstkey", b"keystep")
 _RANGE: Final = (b"lastkey", b"keystep", b"limit")
-"""What the numbers mean in `KeySpecification.find`."""
+"""The field names of the numbers in `KeySpecification.find`."""
 _HELP: Final = (
     b"COMMAND <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     b"(no subcommand)",
@@ -45,7 +45,7 @@ _HELP: Final = (
 
 
 def answer_command(protocol: int, arguments: list[bytes]) -> bytes:
-    """The reply to COMMAND, but for COMMAND DOCS, which the replicas answer. Raises CommandError."""
+    """Return the reply to COMMAND, except COMMAND DOCS, which the replicas answer. Raises CommandError."""
     if len(arguments) == 1:
         return replies.array([_described(facts, protocol) for facts in _top_level()])
     rest = arguments[2:]
@@ -91,7 +91,7 @@ def _filtered(words: list[bytes]) -> list[str]:
 
 
 def _described(facts: CommandFacts, protocol: int) -> bytes:
-    """What COMMAND INFO tells of a command."""
+    """Encode a command's entry for COMMAND INFO."""
     subcommands = [each for name, each in known_facts().items() if name.startswith(facts.name + "|")]
     return replies.array(
         [

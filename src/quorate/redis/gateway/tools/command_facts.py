@@ -1,7 +1,7 @@
-"""What Redis says of its commands: flags, categories, and which arguments are keys.
+"""Redis command metadata: flags, ACL categories and key positions.
 
-`commands.txt` beside this file has a line for each command and subcommand of redis-server 7.0.15, as its own COMMAND
-tells them: name, arity, place of the keys, flags, categories, key specifications, tips.
+`commands.txt` has a line for each command and subcommand of redis-server 7.0.15, as reported by its COMMAND: name,
+arity, key positions, flags, categories, key specifications, tips.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ _UNKNOWN: Final = "?"
 
 
 class KeySpecification(NamedTuple):
-    """Where a command has keys, and what it does with them.
+    """A Redis key specification: which arguments are keys, and how they are accessed.
 
-    *begin* is a place, or the word `KEYWORD:place` after which the keys begin. *find* is `last:step:limit`, or
-    `#number:first:step` if one of the arguments says how many keys there are.
+    *begin* is an index, or `KEYWORD:index` if the keys follow a keyword. *find* is `last:step:limit`, or
+    `#number:first:step` if an argument gives the number of keys.
     """
 
     flags: tuple[str, ...]
@@ -36,7 +36,7 @@ class KeySpecification(NamedTuple):
     find: str
 
     def places(self, words: list[bytes]) -> range:
-        """The places of the keys among the words of a command. Raises ValueError if their number is wrong."""
+        """Return the indexes of the keys in *words*. Raises ValueError if the key count is not a number."""
         start = self._start(words)
         if not start or self.find == _UNKNOWN:
             return range(0)
@@ -51,7 +51,7 @@ class KeySpecification(NamedTuple):
         return range(start, end + 1, step)
 
     def _start(self, words: list[bytes]) -> int:
-        """The place of the first key, or of the number of keys. 0: there is none."""
+        """Return the index of the first key or of the key count, or 0 if there is none."""
         keyword, _, place = self.begin.rpartition(":")
         if not keyword:
             return 0 if self.begin == _UNKNOWN else int(self.begin)
@@ -61,13 +61,13 @@ class KeySpecification(NamedTuple):
 
 
 class CommandFacts(NamedTuple):
-    """A line of `commands.txt`."""
+    """The metadata of one command: a line of `commands.txt`."""
 
     name: str
     """With its container if it is a subcommand: `config|get`."""
     arity: int
     keys: tuple[int, ...]
-    """The places of the first and the last key, and the step."""
+    """The indexes of the first and the last key, and the step."""
     flags: tuple[str, ...]
     categories: tuple[str, ...]
     key_specifications: tuple[KeySpecification, ...]
@@ -110,12 +110,12 @@ KNOWN: Final = frozenset({*_OF_GATEWAYS, *COMMANDS})
 
 @cache
 def known_facts() -> dict[str, CommandFacts]:
-    """What Redis says of these commands and their subcommands."""
+    """Return the metadata of all supported commands and subcommands, by name."""
     return {name: facts for name, facts in facts_of_redis().items() if name.partition("|")[0] in KNOWN}
 
 
 def facts_of(words: list[bytes]) -> CommandFacts | None:
-    """What Redis says of a command with these arguments, or of its subcommand. None: there is none."""
+    """Return the metadata of the command or subcommand in *words*, or None if it is unknown."""
     name = words[0].lower().decode(errors="replace")
     facts = known_facts().get(name)
     if len(words) == 1:
@@ -124,7 +124,7 @@ def facts_of(words: list[bytes]) -> CommandFacts | None:
 
 
 def keys_and_flags(words: list[bytes]) -> list[tuple[bytes, tuple[str, ...]]]:
-    """The keys of a whole command, each with what the command does to it. Raises CommandError."""
+    """Return a command's keys with their access flags. Raises CommandError."""
     facts = facts_of(words)
     if facts is None:
         raise CommandError("ERR Invalid command specified")
@@ -139,14 +139,14 @@ def keys_and_flags(words: list[bytes]) -> list[tuple[bytes, tuple[str, ...]]]:
         named = keys_of(COMMANDS[name], words) if name in COMMANDS else []
     except (ValueError, IndexError):
         raise CommandError("ERR Invalid arguments specified for command") from None
-    # Some have no fixed place, such as the target of SORT. The last specification is about these. A key that is
-    # named twice has both roles.
+    # Keys without a fixed position, such as the target of SORT, use the last specification. A key that is named twice
+    # has both roles.
     others = Counter(named) - Counter(key for key, _ in found)
     return found + [(key, facts.key_specifications[-1].flags) for key in others.elements()]
 
 
 def _flags_of(specification: KeySpecification, words: list[bytes]) -> tuple[str, ...]:
-    """What this command does to its keys. With SET and BITFIELD that depends on the options."""
+    """Return the access flags of a command's keys. For SET and BITFIELD they depend on the options."""
     if "variable_flags" not in specification.flags:
         return specification.flags
     options = {word.upper() for word in words[2:]}

@@ -34,16 +34,16 @@ NOT_INSIDE_MULTI: Final = replies.error(b"ERR quorate: in a transaction CONFIG c
 
 
 class Completion(NamedTuple):
-    """How such a command is answered."""
+    """The plan for a command that the gateway and the replicas answer together."""
 
     shipped: bytes
     """The command for the replicas. Empty: the gateway can answer alone."""
     finish: Callable[[bytes], bytes]
-    """Makes the reply from that of the replicas."""
+    """Builds the client's reply from the replicas' reply."""
 
 
 def complete(session: Session, roster: Roster, arguments: list[bytes]) -> Completion:
-    """How one of the `COMPLETED` commands is answered. Raises CommandError."""
+    """Return the plan for answering INFO, CONFIG or COMMAND. Raises CommandError."""
     if arguments[0].lower() == b"info":
         finish = partial(with_gateway_facts, roster=roster, asked=arguments[1:], protocol=session.protocol)
         return Completion(encode_command(arguments), finish)
@@ -68,7 +68,7 @@ def complete(session: Session, roster: Roster, arguments: list[bytes]) -> Comple
 
 
 def finish_item(session: Session, roster: Roster, arguments: list[bytes], reply: bytes) -> bytes:
-    """The reply to such a command in a transaction, where the replicas have answered all commands already."""
+    """Add the gateway's part to the replicas' reply to an INFO, CONFIG or COMMAND inside a transaction."""
     try:
         return complete(session, roster, arguments).finish(reply)
     except CommandError as error:
@@ -100,5 +100,5 @@ def _alone(reply: bytes) -> Completion:
 
 
 def is_refused_inside_multi(arguments: list[bytes]) -> bool:
-    """Whether it is a CONFIG that changes something. Half of a transaction cannot be executed here."""
+    """Whether this is a CONFIG that makes changes. The gateway cannot apply its part atomically with a transaction."""
     return arguments[0].lower() == b"config" and len(arguments) > 1 and arguments[1].lower() not in (b"get", b"help")

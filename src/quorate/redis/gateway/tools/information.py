@@ -1,6 +1,6 @@
-"""INFO: what the replicas agree on, and what the gateway knows of itself, in the sections and words of Redis.
+"""INFO: combines the replicas' fields with the gateway's own, using the sections and names of Redis.
 
-A value that nobody knows is left out, for example how often a key was not found: any replica may answer a read.
+Unknown values are omitted. An example is the number of key misses, since any replica may answer a read.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ Facts = Mapping[bytes, object]
 
 
 def with_gateway_facts(reply: bytes, roster: Roster, asked: list[bytes], protocol: int) -> bytes:
-    """The reply of the replicas to INFO, completed with what the gateway knows."""
+    """Add the gateway's own fields to the replicas' INFO reply."""
     if reply.startswith(b"-"):
         return reply
     text = replies.text_of(reply) if reply.startswith(b"$") else reply[reply.index(b":") + 1 : -2]
@@ -61,7 +61,7 @@ def _sections_in(text: bytes) -> dict[bytes, list[bytes]]:
 
 
 def _add_peak(lines: list[bytes], roster: Roster) -> None:
-    """Complete the section Memory, if the replicas have told what is used."""
+    """Add the peak fields to the Memory section, if it has `used_memory`."""
     used = dict(line.split(b":", 1) for line in lines).get(b"used_memory")
     if used is not None:
         peak = roster.memory_peak = max(roster.memory_peak, int(used))

@@ -1,4 +1,4 @@
-"""Takes note of every command when it is answered, for all who ask about the past, and for MONITOR."""
+"""Records answered commands for statistics, SLOWLOG, LATENCY, ACL LOG and MONITOR."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from quorate.redis.gateway.tools.slow_log import SlowLog
 from quorate.redis.gateway.tools.statistics import Statistics, names_of, results_of, words_of
 
 WITHOUT_TIME: Final = 1e9
-"""More seconds than any command takes."""
+"""A duration that no command reaches, used to disable a threshold."""
 
 
 class Journal:
-    """Knows what the clients of the gateway did."""
+    """Passes each answered command to the gateway's statistics, logs and monitors."""
 
     def __init__(self, clock: Callable[[], float], names: Iterable[bytes]) -> None:
         self.statistics = Statistics(clock, names)
@@ -27,11 +27,11 @@ class Journal:
         self.slow_log_length = 0
         """How many slow commands are kept."""
         self.slow_seconds = WITHOUT_TIME
-        """From how many seconds on a command is kept in the slow log."""
+        """Minimum duration of a command in the slow log."""
         self.sampled_seconds = WITHOUT_TIME
-        """From how many seconds on LATENCY notes a command."""
+        """Minimum duration of a command that LATENCY samples."""
         self.monitors: dict[int, Callable[[bytes], None]] = {}
-        """By number of a session what sends it the lines of MONITOR."""
+        """The send functions of MONITOR clients, by session number."""
 
     def apply(self, settings: Mapping[bytes, int]) -> None:
         """Use these settings from now on."""
@@ -42,7 +42,7 @@ class Journal:
         self.slow_log.shorten(self.slow_log_length)
 
     def note(self, session: Session, commands: bytes, result: bytes) -> None:
-        """These canonical commands were answered with this result."""
+        """Record canonical *commands* and their result."""
         seconds = time.perf_counter() - session.asked_at
         names = names_of(commands)
         session.last_command = names[-1]
@@ -56,18 +56,18 @@ class Journal:
             self._note_words(session, commands, seconds)
 
     def note_transaction(self, session: Session, commands: bytes, result: bytes) -> None:
-        """An EXEC with these commands was answered."""
+        """Record an EXEC and the commands in it."""
         exec_ = b"*1\r\n$4\r\nEXEC\r\n"
         parts = replies.split_array(result) if result.startswith(b"*") else None
         self.note(session, commands + exec_, b"".join(parts) if parts is not None else b"")
 
     def note_own(self, session: Session, command: bytes, reply: bytes) -> None:
-        """The gateway has answered a canonical command itself."""
+        """Record a canonical command that the gateway answered itself."""
         session.asked_at = time.perf_counter()
         self.note(session, command, reply)
 
     def note_refusal(self, session: Session, command: bytes, reply: bytes) -> None:
-        """The gateway has refused a canonical command, which was not executed."""
+        """Record a canonical command that the gateway rejected."""
         self.statistics.note_errors(names_of(command), [reply])
         self.access_log.note(session, words_of(command), [reply])
 

@@ -1,4 +1,4 @@
-"""LATENCY: in which seconds commands were slow, and how long each command takes."""
+"""LATENCY: latency spikes and per-command histograms."""
 
 from __future__ import annotations
 

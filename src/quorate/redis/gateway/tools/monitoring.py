@@ -10,7 +10,7 @@ from quorate.redis.gateway.session import Session
 HIDDEN: Final = frozenset(
     {b"acl", b"auth", b"config", b"debug", b"hello", b"latency", b"monitor", b"shutdown", b"slowlog"}
 )
-"""Commands of administrators, and those that have passwords, as in Redis."""
+"""Commands that MONITOR omits, as in Redis: administrative ones, and those that carry passwords."""
 _ESCAPES: Final = {
     **{byte: b"\\x%02x" % byte for byte in range(256) if not ord(" ") <= byte <= ord("~")},
     ord("\\"): b"\\\\",
@@ -24,7 +24,7 @@ _ESCAPES: Final = {
 
 
 def lines_for(session: Session, commands: Iterable[list[bytes]], now: float) -> bytes:
-    """What monitors see of commands: the time, the database, the client, and the words in quotes."""
+    """Format commands as MONITOR lines: time, database, client address and quoted arguments."""
     head = b"+%.6f [%d %b] " % (now, session.database, session.address.encode())
     return b"".join(
         head + b" ".join(map(_quoted, words)) + b"\r\n" for words in commands if words[0].lower() not in HIDDEN
@@ -32,5 +32,5 @@ def lines_for(session: Session, commands: Iterable[list[bytes]], now: float) -> 
 
 
 def _quoted(word: bytes) -> bytes:
-    """A word as redis-server writes it: printable, on one line."""
+    """Quote and escape an argument like redis-server."""
     return b'"%b"' % b"".join([_ESCAPES.get(byte) or bytes((byte,)) for byte in word])

@@ -1,7 +1,7 @@
-"""What a user may do that ACL SETUSER has made: commands, keys and channels, in the words of Redis.
+"""Redis ACL rules on commands, keys and channels, for users created by ACL SETUSER.
 
-The gateway itself judges each command of such a user. The cluster executes it as the client `default`. So these rules
-can only take away from what that client may do.
+The gateway checks each command of such a user, and the cluster executes it as the client `default`. The rules can
+therefore only restrict that client's permissions.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ class Rules:
         return self.is_on and (is_right or not self.needs_password)
 
     def changed(self, words: Iterable[bytes]) -> Rules:
-        """The rules after ACL SETUSER with these words. Raises CommandError."""
+        """Return a copy with the ACL SETUSER modifiers *words* applied. Raises CommandError."""
         rules = self
         for word in words:
             try:
@@ -131,7 +131,7 @@ class Rules:
         return replace(self, commands=commands, wording=(*wording, word))
 
     def refusal(self, words: list[bytes]) -> CommandError | None:
-        """Why the user may not send a command. None: it may, or there is no such command."""
+        """Return the error for a forbidden command, or None if it is allowed or unknown."""
         facts = facts_of(words)
         if facts is None or "no_auth" in facts.flags:
             return None
@@ -155,7 +155,7 @@ class Rules:
         return _denied(self.commands)
 
     def _may_use_channel(self, command: str, channel: bytes) -> bool:
-        """A pattern to subscribe to has to be one of the allowed ones, letter by letter."""
+        """Whether the user may use a channel. A PSUBSCRIBE pattern must equal an allowed pattern literally."""
         if command == "psubscribe":
             return b"*" in self.channels or channel in self.channels
         return any(matcher(pattern)(channel) for pattern in self.channels)
@@ -164,11 +164,11 @@ class Rules:
         if _ALL_KEYS in self.keys or not facts.key_specifications:
             return True
         if facts.name.startswith("sort") and {b"BY", b"GET"} & {word.upper() for word in words[2:]}:
-            return False  # these options read keys that nobody can name beforehand
+            return False  # these options read keys that are not known in advance
         try:
             used = keys_and_flags(words)
         except CommandError:
-            return False  # the keys cannot be found, so nobody can say that they are allowed
+            return False  # deny if the keys cannot be determined
         return all(self._may_use_key(key, set(flags)) for key, flags in used)
 
     def _may_use_key(self, key: bytes, flags: set[str]) -> bool:
@@ -179,7 +179,7 @@ class Rules:
 
 @lru_cache(maxsize=64)
 def _denied(allowed: frozenset[str]) -> list[str]:
-    """Of a command with subcommands only these count."""
+    """Return the service's commands that are not in *allowed*. Container commands are listed by subcommand."""
     parents = {name.partition("|")[0] for name in known_facts() if "|" in name}
     return sorted(name for name in known_facts().keys() - allowed - parents if name.partition("|")[0] in COMMANDS)
 
@@ -189,7 +189,7 @@ def _digest_of(password: bytes) -> bytes:
 
 
 def _useless(kind: str) -> ValueError:
-    """Everything is allowed already."""
+    """Return the error for adding a pattern when `*` is already allowed."""
     return ValueError(
         f"Adding a pattern after the * pattern (or the 'all{kind}' flag) is not valid and does not have any effect. "
         f"Try 'reset{kind}' to start with an empty list of {'patterns' if kind == 'keys' else kind}"
@@ -217,4 +217,4 @@ _SIMPLE: Final[dict[bytes, Callable[[Rules], Rules]]] = {
     b"clearselectors": lambda rules: rules,
     b"sanitize-payload": lambda rules: rules,
 }
-"""The words that stand for themselves. The replicas check every payload of RESTORE."""
+"""The modifiers that take no argument. `sanitize-payload` is a no-op, as replicas check every RESTORE payload."""

@@ -1,6 +1,6 @@
-"""Commands about the server that need no answer of the cluster: WAIT, BGSAVE, MONITOR, DEBUG, LOLWUT and others.
+"""Server commands that the gateway answers alone: WAIT, BGSAVE, MONITOR, DEBUG, LOLWUT and others.
 
-Commands that would harm a cluster, or mean nothing to it, are refused by name, with what to do instead.
+Commands that are harmful or meaningless in a cluster are refused with an explanation.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class ServerCommand(NamedTuple):
     arity: int
     answer: Callable[[Session, Roster, list[bytes]], bytes]
     is_for_administrators: bool = False
-    """Whether only the user `default` may use it. Others would learn what their neighbours do."""
+    """Whether only administrators may use it, since it could reveal other users' activity."""
 
 
 def answer_server_command(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
@@ -122,14 +122,14 @@ def _module(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
 
 
 def _debug(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    """DEBUG ERROR. What would stop or change a server is not there."""
+    """DEBUG ERROR and HELP. Subcommands that stop or modify the server are not supported."""
     if subcommand_of(arguments, {b"error": 3, b"help": 2}) == b"error":
         return replies.error(arguments[2])
     return replies.lines(_DEBUG_HELP)
 
 
 def _replicaof(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    """REPLICAOF NO ONE, which is so already."""
+    """Accept REPLICAOF NO ONE as a no-op, and refuse any other target."""
     if [word.lower() for word in arguments[1:]] != [b"no", b"one"]:
         raise CommandError("ERR quorate: a cluster cannot be the replica of a Redis server")
     return replies.OK

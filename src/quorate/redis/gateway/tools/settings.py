@@ -1,6 +1,6 @@
-"""CONFIG: the settings of the gateway, beside those that the replicas answer for.
+"""CONFIG: the gateway's local settings, as opposed to the replicated ones.
 
-What CONFIG SET changes at a gateway holds until it stops, and for this gateway only.
+A change to them applies only to this gateway, until it stops.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _OF_ENCODINGS: Final = {
     b"zset-max-listpack-entries": b"128",
     b"zset-max-listpack-value": b"64",
 }
-"""The sizes from which OBJECT ENCODING gives another answer."""
+"""The thresholds at which OBJECT ENCODING reports a different encoding."""
 _FIXED: Final = {
     b"aclfile": "users are clients of the cluster: run `quorate client add`, and start the gateway with --client",
     b"appendfsync": "the replicas store data as `durability` in cluster.toml says",
@@ -65,18 +65,18 @@ _STEADY: Final = {
     b"save": b"",
     **_OF_ENCODINGS,
 }
-"""Values that always hold. An application may set them again, since nothing changes."""
+"""Constant settings. CONFIG SET accepts these same values as a no-op."""
 
 
 class GatewaySettings:
-    """The present values."""
+    """The current values of a gateway's local settings."""
 
     def __init__(self, clients_max: int = _NUMBERS[b"maxclients"].default) -> None:
         self.numbers = {name: number.default for name, number in _NUMBERS.items()} | {b"maxclients": clients_max}
         self.facts = dict(_STEADY)
-        """What CONFIG GET tells besides, for example the port."""
+        """Read-only values for CONFIG GET, such as the port."""
         self.when_changed: Callable[[], None] = lambda: None
-        """Puts changed values into force."""
+        """Called after a change, to apply it."""
         self.was_set = asyncio.Event()
         """Set after each CONFIG SET that succeeded, also of a setting that the replicas keep."""
 
@@ -87,8 +87,10 @@ class GatewaySettings:
         return {name: value for name, value in sorted(known.items()) if any(match(name) for match in matches)}
 
     def take(self, pairs: list[tuple[bytes, bytes]]) -> tuple[dict[bytes, int], list[tuple[bytes, bytes]]]:
-        """The new values of the gateway's own settings, and the pairs that the replicas have to judge. Raises
-        CommandError, before anything is changed."""
+        """Split CONFIG SET pairs into validated local values and pairs for the replicas.
+
+        Changes nothing. Raises CommandError.
+        """
         own: dict[bytes, int] = {}
         others: list[tuple[bytes, bytes]] = []
         for spelled, text in pairs:
@@ -105,15 +107,14 @@ class GatewaySettings:
         return own, others
 
     def change(self, values: Mapping[bytes, int]) -> None:
-        """Put new values into force."""
+        """Store and apply new values."""
         self.numbers.update(values)
         self.when_changed()
         self.was_set.set()
 
 
 def with_settings(reply: bytes, own: Mapping[bytes, bytes], protocol: int) -> bytes:
-    """The reply of the replicas to CONFIG GET, and the gateway's own settings. If both know a setting, the gateway's
-    value counts."""
+    """Merge the gateway's *own* settings into the replicas' CONFIG GET reply. The gateway's values take precedence."""
     if reply.startswith(b"-"):
         return reply
     words = [replies.text_of(part) for part in replies.split_map(reply)]

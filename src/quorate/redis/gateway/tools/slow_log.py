@@ -12,9 +12,9 @@ from quorate.redis.gateway import replies
 
 ARGUMENTS_SHOWN: Final = 32
 ARGUMENT_BYTES_SHOWN: Final = 128
-"""How much of a command is kept, as in Redis."""
+"""Limits on the arguments stored per entry, as in Redis."""
 SAMPLES_MAX: Final = 160
-"""How many seconds with a slow command LATENCY HISTORY shows, as in Redis."""
+"""Maximum number of samples in LATENCY HISTORY, as in Redis."""
 _DEFAULT_COUNT: Final = 10
 _ARITIES: Final = {b"get": -2, b"len": 2, b"reset": 2, b"help": 2}
 _HELP: Final = (
@@ -46,18 +46,18 @@ class SlowCommand(NamedTuple):
 
 
 class SlowLog:
-    """The newest commands that took long, and in which seconds there were any."""
+    """Recent slow commands, and per-second latency samples."""
 
     def __init__(self) -> None:
         self.entries: deque[SlowCommand] = deque()
         self._next_number = 0
         self.samples: dict[int, int] = {}
-        """By second since 1970 the milliseconds of the slowest command that ended in it."""
+        """Maps a Unix second to the highest latency, in milliseconds, of the commands that ended in it."""
         self.slowest = 0
-        """The milliseconds of the slowest command of all."""
+        """The highest latency sampled, in milliseconds."""
 
     def add(self, words: list[bytes], now: float, seconds: float, address: str, client_name: bytes) -> None:
-        """Keep a command."""
+        """Add an entry for a command that ended at *now* and took *seconds*."""
         entry = SlowCommand(
             self._next_number, int(now - seconds), int(seconds * 1e6), _shortened(words), address.encode(), client_name
         )
@@ -65,12 +65,12 @@ class SlowLog:
         self.entries.appendleft(entry)
 
     def shorten(self, length: int) -> None:
-        """Forget the oldest entries if there are more than so many."""
+        """Drop all but the newest *length* entries."""
         while len(self.entries) > length:
             self.entries.pop()
 
     def sample(self, now: float, seconds: float) -> None:
-        """Note that there was a slow command in this second."""
+        """Record a latency sample for the second *now*."""
         second, milliseconds = int(now), int(seconds * 1000)
         self.samples[second] = max(milliseconds, self.samples.pop(second, 0))
         self.slowest = max(self.slowest, milliseconds)
@@ -100,7 +100,7 @@ class SlowLog:
 
 
 def _shortened(words: list[bytes]) -> list[bytes]:
-    """What is kept of a command."""
+    """Truncate a command's arguments for the slow log."""
     kept = words if len(words) <= ARGUMENTS_SHOWN else words[: ARGUMENTS_SHOWN - 1]
     shown = [
         word

@@ -1,7 +1,7 @@
-"""Counts what the clients of the gateway do: INFO, LATENCY HISTOGRAM, and what else is asked about the past.
+"""Command statistics for INFO and LATENCY HISTOGRAM.
 
-The time of a command is what the gateway waited for the cluster. The commands of a pipeline travel together, and each
-counts an equal part of that time.
+A command's duration is the time that the gateway waited for the cluster. A pipeline's duration is divided equally among
+its commands.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ import hiredis
 from quorate.redis.gateway import replies
 
 ERRORS_MAX: Final = 128
-"""How many kinds of errors are counted by name. Scripts may invent as many as they like."""
+"""Maximum number of distinct error codes counted. Scripts can return arbitrary ones."""
 _SIZES: Final = 40
-"""More than the binary digits of the microseconds of any command."""
+"""Number of power-of-two latency buckets, enough for any command."""
 
 
 class Usage:
@@ -31,16 +31,16 @@ class Usage:
         self.failures = 0
         self.seconds = 0.0
         self.sizes = [0] * _SIZES
-        """For each number of binary digits how many calls took so many microseconds."""
+        """Call counts, indexed by the bit length of the duration in microseconds."""
 
     def add(self, calls: int, seconds: float) -> None:
-        """The command was used so often, and each call took so long."""
+        """Record *calls* calls of *seconds* each."""
         self.calls += calls
         self.seconds += calls * seconds
         self.sizes[min(int(seconds * 1e6).bit_length(), _SIZES - 1)] += calls
 
     def histogram(self) -> dict[int, int]:
-        """How many calls took at most so many microseconds, for powers of two."""
+        """Return cumulative call counts, keyed by power-of-two upper bounds in microseconds."""
         totals = dict(enumerate(accumulate(self.sizes)))
         first = next(digits for digits, total in totals.items() if total)
         last = next(digits for digits, total in totals.items() if total == self.calls)
@@ -48,38 +48,38 @@ class Usage:
 
 
 class Statistics:
-    """What happened since the gateway started, or since CONFIG RESETSTAT."""
+    """The gateway's counters since startup or the last CONFIG RESETSTAT."""
 
     def __init__(self, clock: Callable[[], float], names: Iterable[bytes]) -> None:
         self._clock = clock
         self._names = frozenset(names)
-        """All commands. Others are not counted, so nobody can fill the memory with names."""
+        """The known command names. Only these are counted, which bounds memory use."""
         self._spellings: dict[bytes, Usage] = {}
         """The same as `usage`, by name as clients write it."""
         self.reset()
 
     def reset(self) -> None:
-        """Begin anew."""
+        """Reset all counters."""
         self.usage: dict[bytes, Usage] = {}
-        """By name of a command, in small letters."""
+        """Usage by lowercase command name."""
         self._spellings.clear()
         self.errors: dict[bytes, int] = {}
-        """By the first word of an error, such as WRONGTYPE."""
+        """Counts by error code, such as WRONGTYPE."""
         self.commands = self.connections = self.refused_connections = 0
         self.native_commands = 0
         """Those of `commands` that the native extension has read and answered."""
         self._counted_at = self._clock()
         self._counted = 0
-        """How many commands there had been when somebody asked for the rate last."""
+        """The value of `commands` when the rate was last computed."""
         self._rate = 0
 
     def known_name(self, spelling: bytes) -> bytes:
-        """The name of a command in small letters. Empty: there is no such command."""
+        """Return the lowercase command name, or empty bytes if it is unknown."""
         name = spelling.lower()
         return name if name in self._names else b""
 
     def note(self, names: list[bytes], seconds: float) -> None:
-        """Commands were executed, which took so long together."""
+        """Record commands that took *seconds* in total."""
         count = len(names)
         self.commands += count
         if count == 1:
@@ -91,7 +91,7 @@ class Statistics:
                 usage.add(calls, seconds / count)
 
     def add(self, used: Iterable[tuple[bytes, int, float, list[int]]]) -> None:
-        """Add what was counted elsewhere: for each command the calls, the seconds, and the calls by binary digits."""
+        """Merge the fast path's counters: (name, calls, total seconds, latency buckets) for each command."""
         for name, calls, seconds, sizes in used:
             self.commands += calls
             self.native_commands += calls
@@ -112,7 +112,7 @@ class Statistics:
                 usage.failures += 1
 
     def commands_a_second(self) -> int:
-        """The average since somebody asked last. Who asks again within a second gets the same answer."""
+        """Return the command rate since it was last computed. It is recomputed at most once a second."""
         elapsed = self._clock() - self._counted_at
         if elapsed >= 1.0:
             self._rate = round((self.commands - self._counted) / elapsed)
@@ -120,12 +120,12 @@ class Statistics:
         return self._rate
 
     def _learn(self, spelling: bytes) -> Usage | None:
-        """The usage of a command that was written like this for the first time."""
+        """Return the `Usage` for a spelling of a command name, and cache it. Return None for an unknown command."""
         name = self.known_name(spelling)
         if not name:
             return None
         usage = self.usage.setdefault(name, Usage())
-        if spelling in (name, name.upper()):  # not all mixtures of small and capital letters
+        if spelling in (name, name.upper()):  # do not cache mixed-case spellings
             self._spellings[spelling] = usage
         return usage
 
