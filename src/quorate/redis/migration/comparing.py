@@ -1,4 +1,4 @@
-"""Compares what was written with what was read."""
+"""Verifies a migration by comparing the target with the source."""
 
 from __future__ import annotations
 
@@ -14,26 +14,26 @@ from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading, size_of
 from quorate.redis.migration.writing import Crowd
 
 _NAMES_MAX: Final = 10
-"""So many keys that differ are named."""
+"""Maximum number of differing keys reported by name."""
 _TOLERANCE: Final = 1000
-"""By so many milliseconds deadlines may differ, as some servers tell only how long a key still lives."""
+"""Allowed difference between expiry times, in milliseconds. Some servers report only a relative TTL."""
 _MILLISECONDS: Final = 1000
 
 
 class Difference(NamedTuple):
-    """A key that is not the same at both places."""
+    """A key that differs between source and target."""
 
     database: int
     key: bytes
 
 
 class Comparison:
-    """What was compared so far."""
+    """The running totals of a comparison."""
 
     def __init__(self) -> None:
         self.keys = 0
         self.expired = 0
-        """How many keys are gone, as their time is over."""
+        """Number of keys that are missing because they have expired."""
         self.libraries = 0
         self.missing_libraries = 0
         self.different = 0
@@ -42,11 +42,11 @@ class Comparison:
 
     @property
     def is_equal(self) -> bool:
-        """Whether everything is there."""
+        """Whether the target has every key and library of the source, unchanged."""
         return not self.different and not self.missing_libraries
 
     def add(self, key: rdb.Key, other: rdb.Key | None) -> None:
-        """Compare a key with what was found in its place."""
+        """Compare a source key with its copy *other*, which is None if the target lacks it."""
         now = time.time_ns() // 1_000_000
         if other is None and key.deadline is not None and key.deadline <= now + _TOLERANCE:
             self.expired += 1
@@ -67,8 +67,7 @@ def are_equal(key: rdb.Key, other: rdb.Key) -> bool:
 
 
 def _comparable(value: rdb.Value) -> object:
-    """The value without what differs from server to server: the order in a set, when a consumer was seen last, and
-    the form of a HyperLogLog."""
+    """Normalize what may differ between servers: set order, consumers' seen times and HyperLogLog encoding."""
     match value:
         case bytes():
             return dense_form(value) or value
@@ -81,7 +80,7 @@ def _comparable(value: rdb.Value) -> object:
 
 
 async def compare_all(reading: Reading, place: Place, tell: Callable[[int, float], None]) -> Comparison:
-    """Read everything once more, and look whether *place* has it."""
+    """Read the source again and compare it with *place*, reporting progress to *tell*."""
     comparison = Comparison()
     codes = set(await libraries_of(place))
 

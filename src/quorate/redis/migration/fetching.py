@@ -1,4 +1,4 @@
-"""Asks a place for keys and functions, with ordinary commands."""
+"""Fetches keys and function libraries from a cluster or server with ordinary commands."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from quorate.redis.rdb.objects import EXPIRING_FIELDS
 from quorate.redis.rdb.payload import ALL
 
 Skip = Callable[[rdb.Skipped], None]
-"""Is told of what cannot be kept."""
+"""A callback for data that cannot be migrated."""
 _FIELDS: Final = 1000
-"""One command asks for the times of so many fields."""
+"""Maximum number of hash fields per HPEXPIRETIME."""
 _MILLISECONDS: Final = 1000
 _DUMP: Final = (b"DUMP",)
 _READING: Final[dict[bytes, tuple[bytes, ...]]] = {
@@ -30,24 +30,24 @@ _READING: Final[dict[bytes, tuple[bytes, ...]]] = {
     b"zset": (b"ZRANGE", b"0", b"-1", b"WITHSCORES"),
     b"stream": _DUMP,
 }
-"""How a value of each type is read. The key stands behind the first word."""
+"""The command that reads each type. The key is inserted after the command name."""
 
 
 class CannotKeep(MovingFailed):
-    """Something is sound, but would mean something else at the other place."""
+    """The source has valid data that the target cannot represent faithfully."""
 
 
 def refuse(skipped: rdb.Skipped) -> None:
-    """The `Skip` of those who want everything."""
+    """A `Skip` that raises CannotKeep."""
     raise CannotKeep(f"cannot keep {skipped}")
 
 
 def ignore(skipped: rdb.Skipped) -> None:
-    """The `Skip` of those who know it already."""
+    """A `Skip` that does nothing, for use when the omissions are already known."""
 
 
 async def dump_of_libraries(place: Place, skip: Skip = ignore) -> bytes:
-    """The payload with all libraries of functions. Servers before Redis 7 have none."""
+    """Return the FUNCTION DUMP payload. It has no libraries for a server before Redis 7."""
     reply = (await place.run(0, [[b"FUNCTION", b"DUMP"]], only_reads=True))[0]
     if isinstance(reply, bytes):
         return reply
@@ -57,7 +57,7 @@ async def dump_of_libraries(place: Place, skip: Skip = ignore) -> bytes:
 
 
 def libraries_in(payload: bytes) -> list[bytes]:
-    """The code of the libraries in such a payload."""
+    """Return the source of each library in a FUNCTION DUMP payload. Raises MovingFailed."""
     try:
         return rdb.restore_libraries(payload, versions=ALL)
     except rdb.MalformedData as error:
@@ -65,7 +65,7 @@ def libraries_in(payload: bytes) -> list[bytes]:
 
 
 async def libraries_of(place: Place) -> list[bytes]:
-    """The code of all libraries of functions that the place shows."""
+    """Return the source of each function library at *place*."""
     return libraries_in(await dump_of_libraries(place))
 
 
@@ -78,9 +78,11 @@ async def fetch(
     is_newer: bool = False,
     large: Container[bytes] = (),
 ) -> list[rdb.Key]:
-    """The keys with these names that exist. A server that *is_newer* than those known here may have more in a value
-    than the ordinary commands show, so its values are read with DUMP. Keys that are known to be *large* are read in
-    pieces, and so are those that turn out to be."""
+    """Fetch the values and expiry times of those *names* that exist.
+
+    *is_newer* marks an unknown server version, whose values are read with DUMP because ordinary commands may not show
+    everything. Keys listed in *large*, or found to be large, are read in pieces.
+    """
     kinds = {}
     for name, kind in zip(names, await _types(place, database, names), strict=True):
         if kind in _READING:
@@ -110,7 +112,7 @@ async def _values(
 ) -> dict[bytes, rdb.Value | None]:
     """The values of keys whose types are known."""
     is_cluster = isinstance(place, ClusterPlace)
-    # Only DUMP shows whether a server's stream has something that cannot be kept, and a server is quick at it.
+    # Read a server's streams whole: only DUMP reveals unsupported features, and a server runs it quickly.
     indivisible = (b"string",) if is_cluster else (b"string", b"stream")
     divisible = {name for name, kind in kinds.items() if not is_newer and kind not in indivisible}
     divided = {name for name in divisible if name in large}
@@ -134,7 +136,7 @@ async def _values(
 
 
 def _value_in(reply: Any, verb: bytes, place: Place, database: int, name: bytes, skip: Skip) -> rdb.Value | None:
-    """None: the key is gone, or skipped."""
+    """Convert the reply to the read command *verb* to a value. Return None if the key is gone or was skipped."""
     try:
         return None if given(reply, place, database, name) in (None, []) else _VALUES[verb](reply)
     except (rdb.Unsupported, rdb.UnknownForm) as what:
@@ -179,11 +181,11 @@ _VALUES: Final[dict[bytes, Callable[[Any], rdb.Value]]] = {
     b"ZRANGE": lambda reply: rdb.SortedSet({member: float(score) for member, score in pairs(reply)}),
     b"DUMP": lambda reply: rdb.restore(reply, versions=ALL),
 }
-"""How the reply becomes a value."""
+"""Converts the reply of each read command to a value."""
 
 
 async def _deadlines(place: Place, database: int, names: Sequence[bytes]) -> list[int | None]:
-    """When each key expires, in milliseconds since 1970. Servers before Redis 7 only tell how long it still lives."""
+    """Return each key's expiry time in Unix milliseconds, or None. Falls back to PTTL before Redis 7."""
     replies = await place.run(database, [[b"PEXPIRETIME", name] for name in names], only_reads=True)
     if not isinstance(replies[0], hiredis.ReplyError):
         return [None if reply < 0 else reply for reply in replies]

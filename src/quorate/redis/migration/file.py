@@ -1,4 +1,4 @@
-"""Writes everything that there is to read into an RDB file."""
+"""Exports a migration source to an RDB file."""
 
 from __future__ import annotations
 
@@ -10,8 +10,7 @@ from quorate.redis.migration.reading import Reading
 
 
 async def write_file(reading: Reading, file: BinaryIO, tell: Callable[[int, float], None]) -> None:
-    """Fill *file*. *tell* gets the number of keys that were written since the last call, and which part of everything
-    was read."""
+    """Write the source to *file* in RDB format. After each batch, *tell* gets its key count and the fraction done."""
     writer = rdb.SnapshotWriter(file.write)
     async for batch in reading.batches():
         for item in batch.items:

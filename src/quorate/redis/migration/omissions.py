@@ -1,4 +1,4 @@
-"""What cannot be kept, for the report to the user."""
+"""Collects the data that a migration skips, for the final report."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ class Omissions:
         self.named: list[rdb.Skipped] = []
 
     def add(self, skipped: rdb.Skipped) -> None:
-        """Satisfies `fetching.Skip`."""
+        """Record a skipped item. Satisfies `fetching.Skip`."""
         self.count += 1
         self.libraries += isinstance(skipped, RefusedLibrary)
         if len(self.named) < NAMED_MAX:
             self.named.append(skipped)
 
     def lines(self) -> list[str]:
-        """A line for each."""
+        """Return a report line for each remembered item, and one for the number of others."""
         more = self.count - len(self.named)
         return [f"  {skipped}" for skipped in self.named] + ([f"  and {more:,} more"] if more else [])

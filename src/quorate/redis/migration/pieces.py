@@ -14,35 +14,37 @@ from quorate.redis.rdb.values import Identity
 
 PIECE_BYTES: Final = 1 << 18
 PIECE_ELEMENTS: Final = 2000
-"""About how many bytes a piece has, and how many elements at most."""
+"""Target size of a piece, and its maximum number of elements."""
 _FIRST_ELEMENTS: Final = 8
 _GROWTH: Final = 4
 _MILLISECONDS: Final = 1000
 _ANY_IDLE: Final = b"%d" % -(1 << 62)
-"""With this, XPENDING also shows what was delivered by a clock that was ahead."""
+"""An IDLE filter with which XPENDING also shows entries whose delivery time is in the future."""
 
 
 class _Pieces:
-    """Asks for the pieces of one key. Nobody tells how large its elements are, so each piece decides on the next."""
+    """Reads one key in pieces. Element sizes are unknown, so each piece's size sets the count for the next."""
 
     def __init__(self, place: Place, database: int, name: bytes) -> None:
         self._place, self._database, self._name = place, database, name
         self._count = _FIRST_ELEMENTS
 
     async def ask(self, verb: bytes, *rest: bytes) -> Any:
-        """The reply to a command on the key. *verb* has the words before the key."""
+        """Run `verb key rest...` and return the reply."""
         return (await self.ask_with_time(verb, *rest, is_timed=False))[0]
 
     async def ask_with_time(self, verb: bytes, *rest: bytes, is_timed: bool = True) -> tuple[Any, int]:
-        """The reply, and the time in milliseconds from which its ages count. A cluster's time stands still during an
-        operation."""
+        """Like `ask`, but also return the time, in milliseconds, that the reply's idle times are relative to.
+
+        This is exact for a cluster, whose clock does not advance during an operation.
+        """
         commands = [[b"TIME"]] * is_timed + [[*verb.split(), self._name, *rest]]
         replies = await self._place.run(self._database, commands, only_reads=True)
         *time, reply = (given(each, self._place, self._database, self._name) for each in replies)
         return reply, int(time[0][0]) * _MILLISECONDS + int(time[0][1]) // _MILLISECONDS if is_timed else 0
 
     async def next(self, verb: bytes, arguments: Callable[[int], list[bytes]]) -> Any:
-        """The next piece. *arguments* gives what stands behind the key for a piece of so many elements."""
+        """Fetch the next piece. `arguments(count)` returns the arguments after the key for *count* elements."""
         while True:
             command = [verb, self._name, *arguments(self._count)]
             reply = (await self._place.run(self._database, [command], only_reads=True))[0]
@@ -55,7 +57,7 @@ class _Pieces:
         return reply
 
     async def by_rank(self, verb: bytes, *options: bytes) -> list[bytes]:
-        """All of a list or a sorted set. With an option, each element comes with its score."""
+        """Read a whole list or sorted set by index. *options* is empty or WITHSCORES."""
         parts: list[bytes] = []
 
         def arguments(count: int) -> list[bytes]:
@@ -67,7 +69,7 @@ class _Pieces:
         return parts
 
     async def by_cursor(self, verb: bytes) -> list[bytes]:
-        """All of a set or a hash. A server may give an element twice."""
+        """Read a whole set or hash by scanning. The result may contain duplicates."""
         parts: list[bytes] = []
         cursor = b"0"
 
@@ -86,7 +88,7 @@ def _bytes_in(reply: Any) -> int:
 
 
 def pairs(parts: list[Any]) -> Iterator[tuple[Any, Any]]:
-    """The names and values that come in turn."""
+    """Group a flat list of alternating names and values into pairs."""
     return zip(parts[::2], parts[1::2], strict=True)
 
 
@@ -106,7 +108,7 @@ async def _sorted_set(key: _Pieces) -> rdb.SortedSet | None:
 
 
 async def _hash(key: _Pieces) -> rdb.Hash | None:
-    """HSCAN gives a hash with few fields at once, however long their values are, and not in their order."""
+    """Read a hash. One with few fields uses HMGET, as HSCAN would return it whole, however large, and out of order."""
     if await key.ask(b"HLEN") > PIECE_ELEMENTS:
         fields = dict(pairs(await key.by_cursor(b"HSCAN")))
     else:
@@ -123,12 +125,12 @@ def _identity(text: bytes) -> Identity:
 
 
 def _unsigned(counter: int) -> int:
-    """Counters of 64 bits are shown with a sign."""
+    """Convert a 64-bit counter that Redis reports as signed."""
     return counter % (1 << 64)
 
 
 async def _stream(key: _Pieces) -> rdb.Stream:
-    """Only a cluster is asked like this, since a server may have more in a stream than these commands show."""
+    """Read a stream from a cluster. A server's streams may hold more than these commands show."""
     facts = dict(pairs(await key.ask(b"XINFO STREAM")))
     last, deleted = _identity(facts[b"last-generated-id"]), _identity(facts[b"max-deleted-entry-id"])
     entries: list[tuple[Identity, list[bytes]]] = []
@@ -154,7 +156,7 @@ async def _group(key: _Pieces, facts: dict[bytes, Any]) -> rdb.Group:
         span = (text_of(start), b"+", b"%d" % PIECE_ELEMENTS)
         rows, now = await key.ask_with_time(b"XPENDING", name, b"IDLE", _ANY_IDLE, *span)
         for text, consumer, idle, deliveries in rows:
-            consumers.setdefault(consumer, now)  # it may have come meanwhile, and a file without it is damaged
+            consumers.setdefault(consumer, now)  # it may be new, and an RDB file without it would be invalid
             pending.append(rdb.Pending(_identity(text), consumer, now - idle, _unsigned(deliveries)))
         start = following(pending[-1].identity) if len(rows) == PIECE_ELEMENTS else None
     last = _identity(facts[b"last-delivered-id"])
@@ -171,7 +173,7 @@ _READERS: Final[dict[bytes, Callable[[_Pieces], Awaitable[rdb.Value | None]]]] =
 
 
 async def read_in_pieces(place: Place, database: int, name: bytes, kind: bytes) -> rdb.Value | None:
-    """The value of a key of any type but a string. None: it is gone, as it may have expired between two pieces."""
+    """Read a non-string value in pieces. Return None if the key has gone, for example by expiring meanwhile."""
     key = _Pieces(place, database, name)
     try:
         value = await _READERS[kind](key)
@@ -183,7 +185,7 @@ async def read_in_pieces(place: Place, database: int, name: bytes, kind: bytes) 
 
 
 async def has_large_groups(place: Place, database: int, names: list[bytes]) -> list[bool]:
-    """For each stream whether its groups are more than a piece. MEMORY USAGE of a cluster leaves them out."""
+    """For each stream, whether its consumer groups exceed one piece. A cluster's MEMORY USAGE excludes them."""
     replies = await place.run(database, [[b"XINFO", b"GROUPS", name] for name in names], only_reads=True)
     return [isinstance(reply, hiredis.ReplyError) or sum(map(_parts_of, reply)) > PIECE_ELEMENTS for reply in replies]
 

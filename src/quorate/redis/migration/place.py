@@ -1,4 +1,4 @@
-"""A place that executes Redis commands: a cluster, or a Redis server (`moving.server`)."""
+"""Migration endpoints that execute Redis commands: a cluster, or a Redis server (`migration.server`)."""
 
 from __future__ import annotations
 
@@ -25,29 +25,29 @@ class MovingFailed(QuorateError):
 
 
 class Place(Protocol):
-    """Executes Redis commands."""
+    """A migration source or target that executes Redis commands."""
 
     name: str
-    """What people call it."""
+    """The name used in messages."""
 
     async def run(self, database: int, commands: Sequence[Command], *, only_reads: bool = False) -> list[Any]:
-        """The replies, as hiredis decodes them. An error is a `hiredis.ReplyError` among them."""
+        """Execute *commands* and return their decoded replies. Errors are returned as `hiredis.ReplyError` values."""
 
 
 class ClusterPlace:
-    """A cluster of Quorate."""
+    """A Quorate cluster as a migration endpoint."""
 
     def __init__(self, invoker: Invoker, message_bytes: int = 1 << 20) -> None:
         self._invoker = invoker
         self._message_bytes = message_bytes
-        """The largest operation that travels in one message. Larger ones travel in pieces."""
+        """Maximum size of an operation sent in one message. Larger ones are sent in pieces."""
         self._large = LargeInvoker(invoker, message_bytes)
         self.name = "the cluster"
         self.reads_sparse_counters: bool | None = None
-        """Whether it takes sparse HyperLogLogs, as it does since format 3 of the state. None: not known yet."""
+        """Whether the cluster accepts sparse HyperLogLogs (since state format 3), or None if not yet probed."""
 
     async def run(self, database: int, commands: Sequence[Command], *, only_reads: bool = False) -> list[Any]:
-        """See `Place.run`. The commands are one operation, as far as its budget of work goes."""
+        """See `Place.run`. The commands run as one operation, unless they exceed its work budget."""
         replies: list[Any] = []
         while len(replies) < len(commands):
             first, *others = await self._run_at_once(database, commands[len(replies) :], only_reads)
@@ -75,7 +75,7 @@ def _code_of(reply: object) -> Code:
 
 
 async def ask(place: Place, *command: bytes, database: int = 0) -> Any:
-    """The reply to one command that only reads. Raises MovingFailed if it is an error."""
+    """Run one read-only command and return its reply. Raises MovingFailed if that is an error."""
     reply = (await place.run(database, [command], only_reads=True))[0]
     if isinstance(reply, hiredis.ReplyError):
         raise MovingFailed(f"{place.name} refuses {command[0].decode()}: {reply}")
@@ -83,24 +83,24 @@ async def ask(place: Place, *command: bytes, database: int = 0) -> Any:
 
 
 def given(reply: Any, place: Place, database: int, name: bytes) -> Any:
-    """The reply to a question about a key. Raises MovingFailed if it is an error."""
+    """Return *reply*, or raise MovingFailed naming the key if it is an error."""
     if isinstance(reply, hiredis.ReplyError):
         raise MovingFailed(f"{place.name} does not give the key {name!r} of database {database}: {reply}")
     return reply
 
 
 def is_too_much(reply: object) -> bool:
-    """Whether a cluster has refused a command for the size of its reply or for its work, and would answer less."""
+    """Whether the cluster refused a command for its reply size or its cost, so that a smaller one may succeed."""
     return _code_of(reply) in (Code.REPLY_TOO_LARGE, Code.POSTPONED, Code.TOO_MUCH_WORK)
 
 
 def is_unknown_command(reply: object) -> bool:
-    """Whether a reply says that the place has no such command."""
+    """Whether *reply* is an unknown-command error."""
     return _code_of(reply) is Code.UNKNOWN_COMMAND
 
 
 async def sizes(place: Place) -> dict[int, int]:
-    """How many keys each database has that is not empty."""
+    """Return the number of keys in each non-empty database."""
     found = {}
     for line in (await ask(place, b"INFO", b"keyspace")).split(b"\r\n"):
         if line.startswith(b"db"):

@@ -1,5 +1,4 @@
-"""Reads all keys and functions, from an RDB file or from a place that executes commands. They come in batches, so that
-only a little is in memory."""
+"""Reads all keys and functions from an RDB file, a server or a cluster, in batches to bound memory use."""
 
 from __future__ import annotations
 
@@ -21,47 +20,47 @@ from quorate.redis.rdb.payload import KNOWN, version_of
 
 BATCH_BYTES: Final = 64 << 10
 BATCH_KEYS: Final = 500
-"""A batch ends with the key with which it has so many bytes, or so many keys."""
+"""A batch is complete once it reaches either of these limits."""
 _PORTION_BYTES: Final = 1 << 18
 _FETCHED_BYTES: Final = 4 << 20
-"""About so much is asked for at once, and about so much is on its way."""
+"""Approximate limits on the bytes per fetch, and on the total bytes in flight."""
 _UNKNOWN_BYTES: Final = 1 << 10
 _NO_DATABASE: Final = f"a cluster has only the databases 0 to {DATABASES - 1}"
 
 
 class Batch(NamedTuple):
-    """Some keys of one database, or libraries of functions."""
+    """A batch of keys from one database, or of function libraries."""
 
     items: Sequence[rdb.Key | rdb.Library]
     size: int
-    """About how many bytes they have."""
+    """Approximate size in bytes."""
     done: float
-    """Which part of everything was read now, from 0 to 1."""
+    """The fraction of the source read so far."""
 
 
 class Reading(NamedTuple):
-    """Where to read. `batches` begins anew each time."""
+    """A migration source, which can be read repeatedly."""
 
     name: str
     origin: Place | Path
     skip: Skip = refuse
-    """Is told of what cannot be kept, which is in no batch."""
+    """Called for each item that cannot be migrated. Such items are in no batch."""
 
     def batches(self) -> AsyncIterator[Batch]:
-        """All that is there."""
+        """Iterate over the whole source from the beginning."""
         if isinstance(self.origin, Path):
             return _read_file(self.origin, self.skip)
         return _read_place(self.origin, self.skip)
 
 
 async def read_all(reading: Reading, tell: Callable[[int, float], None]) -> None:
-    """Read everything, only so that `Reading.skip` learns what cannot be kept."""
+    """Read and discard the whole source, to report unsupported items to its `skip` callback."""
     async for batch in reading.batches():
         tell(len(batch.items), batch.done)
 
 
 def size_of(value: rdb.Value) -> int:
-    """About how many bytes a value has."""
+    """Estimate a value's size in bytes."""
     match value:
         case rdb.List(parts) | rdb.Set(parts) | rdb.SortedSet(parts):
             return sum(map(len, parts)) + 8 * len(parts)
@@ -127,7 +126,7 @@ async def _read_place(place: Place, skip: Skip) -> AsyncIterator[Batch]:
     counts = await sizes(place)
     total, done = max(sum(counts.values()), 1), 0
     fetching: deque[tuple[int, asyncio.Task[list[rdb.Key]]]] = deque()
-    """The portions that are on their way, and their sizes. They are returned in their order."""
+    """The fetches in flight, with their sizes, in the order in which they are yielded."""
     try:
         async for database, portion in _portions(place, counts):
             while fetching and sum(size for size, _ in fetching) + portion.size > _FETCHED_BYTES:
@@ -159,7 +158,7 @@ class _Portion(NamedTuple):
 
 
 async def _portions(place: Place, databases: Iterable[int]) -> AsyncIterator[tuple[int, _Portion]]:
-    """All keys. Of one whose size the server does not tell, a few kilobytes are assumed."""
+    """Scan all keys and group them by size for fetching. A key of unknown size counts as `_UNKNOWN_BYTES`."""
     knows_sizes = True
     for database in databases:
         cursor = b"0"

@@ -1,4 +1,4 @@
-"""A Redis server, or any other that speaks its protocol, as a place to move data from or to."""
+"""A Redis-compatible server as a migration source or target."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from quorate.redis.migration.place import Command, MovingFailed
 
 SCHEMES: Final = ("redis://", "rediss://", "unix://")
 PASSWORD_VARIABLE: Final = "REDISCLI_AUTH"
-"""Where `redis-cli` looks for a password too."""
+"""The environment variable for the password, as in `redis-cli`."""
 _CONNECT_SECONDS: Final = 10.0
 _ANSWER_SECONDS: Final = 120.0
 _BLOCK: Final = 1 << 20
@@ -27,20 +27,20 @@ _NOTHING: Final = object()
 
 
 class ServerUrl(NamedTuple):
-    """Where a server is, and as whom to use it."""
+    """A server's address and credentials."""
 
     name: str
     host: str
     port: int
     path: str
-    """The socket's file, if it is one."""
+    """The Unix socket path, or empty for TCP."""
     user: bytes
     password: bytes
     is_encrypted: bool
 
 
 def parse_url(url: str) -> ServerUrl:
-    """The address in a URL such as `redis://user:password@host:6379`. Raises ConfigurationError."""
+    """Parse a URL such as `redis://user:password@host:6379`. Raises ConfigurationError."""
     try:
         parts = urlsplit(url)
         port = parts.port or 6379
@@ -59,14 +59,14 @@ def parse_url(url: str) -> ServerUrl:
 
 
 class TlsFiles(NamedTuple):
-    """Whom to believe, and what to show."""
+    """Paths of the trusted CA certificates, and of the client certificate and key."""
 
     authorities: Path | None = None
     certificate: Path | None = None
     key: Path | None = None
 
     def context(self) -> ssl.SSLContext:
-        """What a connection needs. Raises ConfigurationError if a file cannot be used."""
+        """Create the client's TLS context. Raises ConfigurationError if a file cannot be used."""
         try:
             context = ssl.create_default_context(cafile=self.authorities)
             if self.certificate is not None:

@@ -1,7 +1,8 @@
-"""The commands that build a large stream, none of which is large.
+"""Rebuilds a large stream with a series of small commands.
 
-RESTORE makes the stream without its entries, since only it can say when a consumer was seen last. XADD fills it, and
-XCLAIM adds the pending entries for which RESTORE had no room."""
+RESTORE creates the stream without entries, since no other command can set a consumer's seen time. XADD fills it, and
+XCLAIM adds the pending entries that did not fit into RESTORE.
+"""
 
 from __future__ import annotations
 
@@ -14,15 +15,15 @@ from quorate.redis.engine.stream import LAST, ZERO, following, text_of
 from quorate.redis.rdb.values import Identity
 
 RESTORED_PENDING: Final = 10_000
-"""So many pending entries come with RESTORE. A consumer that has to claim others counts as seen at that time."""
+"""Number of pending entries included in RESTORE. Claiming further ones resets their consumers' seen times."""
 _IDS: Final = 500
-"""One command claims or removes so many entries."""
+"""Maximum number of entries claimed or removed per command."""
 _STAND_IN: Final = [b"", b""]
-"""Only an entry that exists can be claimed. These fields stand in for a deleted one until then."""
+"""Placeholder fields for a deleted entry that is still pending. XCLAIM needs the entry to exist."""
 
 
 def commands_for_stream(name: bytes, stream: rdb.Stream) -> Iterator[list[bytes]]:
-    """The commands that give a key this value, whatever it was before."""
+    """Yield the commands that replace the key *name* with *stream*."""
     entries = dict(stream.entries)
     first = stream.entries[0][0] if entries else LAST
     groups, claims = _divided(stream, entries, first)
@@ -32,7 +33,7 @@ def commands_for_stream(name: bytes, stream: rdb.Stream) -> Iterator[list[bytes]
         yield [b"XADD", name, text_of(identity), *entries.get(identity, _STAND_IN)]
     for group, pending in claims.items():
         yield from _claimed(name, group, pending)
-    # Unlike XDEL, trimming leaves no mark in the stream.
+    # Unlike XDEL, XTRIM does not change the stream's max-deleted id.
     for some in _in_portions([identity for identity in missing if identity < first]):
         yield [b"XTRIM", name, b"MINID", text_of(following(some[-1]) or LAST)]
     for some in _in_portions([identity for identity in missing if identity >= first]):
@@ -44,10 +45,10 @@ def commands_for_stream(name: bytes, stream: rdb.Stream) -> Iterator[list[bytes]
 def _divided(
     stream: rdb.Stream, entries: dict[Identity, list[bytes]], first: Identity
 ) -> tuple[list[rdb.Group], dict[bytes, list[rdb.Pending]]]:
-    """The groups as they are restored, and what each has to claim."""
+    """Return the groups for RESTORE, and each group's remaining pending entries for XCLAIM."""
 
     def can_be_claimed(identity: Identity) -> bool:
-        """Redis 6 has not noted what XDEL removed, and XSETID cannot take such a note back."""
+        """Whether claiming leaves the max-deleted id intact. Redis 6 did not record it, and XSETID cannot reset it."""
         return identity in entries or identity < first or identity <= stream.deleted
 
     groups, claims, room = [], defaultdict[bytes, list[rdb.Pending]](list), RESTORED_PENDING
@@ -61,7 +62,7 @@ def _divided(
 
 
 def _claimed(name: bytes, group: bytes, pending: list[rdb.Pending]) -> Iterator[list[bytes]]:
-    """Entries that were delivered together are claimed together."""
+    """Yield XCLAIM commands for *pending*, grouped by consumer, delivery time and delivery count."""
     alike: defaultdict[tuple[bytes, int, int], list[Identity]] = defaultdict(list)
     for each in pending:
         alike[each.consumer, each.delivered, each.deliveries].append(each.identity)

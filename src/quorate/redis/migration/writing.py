@@ -20,15 +20,15 @@ from quorate.redis.migration.stream_commands import commands_for_stream
 
 _PARTS: Final = 1000
 _PART_BYTES: Final = 32 << 10
-"""How many elements one command adds at most, and about how many bytes."""
+"""Approximate limits on the argument count and the size of one command."""
 _AROUND_A_WORD: Final = 6
-"""What a word takes besides its bytes. Without it an operation could have any number of empty elements."""
+"""Overhead counted per argument, so that the number of empty elements in an operation is bounded too."""
 _BYTES_IN_PROGRESS: Final = 4 << 20
 _BATCHES_IN_PROGRESS: Final = 16
 
 
 def commands_for(key: rdb.Key) -> Iterator[list[bytes]]:
-    """The commands that give a key its value and its deadline, whatever it was before."""
+    """Yield the commands that overwrite a key with this value and expiry time."""
     name = key.name
     match key.value:
         case rdb.List(elements):
@@ -88,7 +88,7 @@ async def _load(place: Place, library: rdb.Library, skip: Skip) -> None:
 
 
 async def _as_understood(place: Place, key: rdb.Key) -> rdb.Key:
-    """The key, with a dense HyperLogLog for a cluster that cannot count a sparse one. The first one is the test."""
+    """Convert a sparse HyperLogLog to dense if the target cluster needs that. The first one is used as a probe."""
     if not (isinstance(place, ClusterPlace) and isinstance(key.value, bytes) and is_sparse(key.value)):
         return key
     if place.reads_sparse_counters or (dense := dense_form(key.value)) is None:
@@ -106,13 +106,13 @@ async def _run(place: Place, database: int, commands: Sequence[Command]) -> None
 
 
 class Crowd:
-    """Several batches in progress at once, as many as the memory allows. The first failure ends all."""
+    """Runs batches concurrently, with limits on their number and total size. The first failure is raised."""
 
     def __init__(self) -> None:
         self._sizes: dict[asyncio.Task[None], int] = {}
 
     async def add(self, size: int, work: Coroutine[Any, Any, None]) -> None:
-        """Begin when there is room."""
+        """Wait for capacity for *size* bytes, then start *work*."""
         while self._sizes and (
             sum(self._sizes.values()) + size > _BYTES_IN_PROGRESS or len(self._sizes) >= _BATCHES_IN_PROGRESS
         ):
@@ -124,7 +124,7 @@ class Crowd:
         self._sizes[asyncio.ensure_future(work)] = size
 
     async def finish(self) -> None:
-        """Wait for all."""
+        """Wait for all running batches."""
         while self._sizes:
             await self._wait(asyncio.FIRST_EXCEPTION)
 
@@ -135,15 +135,14 @@ class Crowd:
             task.result()  # `stop` collects the errors of the others
 
     async def stop(self) -> None:
-        """Give up what is in progress."""
+        """Cancel all running batches."""
         for task in self._sizes:
             task.cancel()
         await asyncio.gather(*self._sizes, return_exceptions=True)
 
 
 async def write_all(reading: Reading, place: Place, tell: Callable[[int, float], None]) -> None:
-    """Write everything that there is to read. *tell* gets the number of keys that were written since the last call, and
-    which part of everything was read."""
+    """Copy the whole source to *place*. After each batch, *tell* gets its key count and the fraction done."""
     crowd = Crowd()
 
     async def write(batch: Batch) -> None:
@@ -155,7 +154,7 @@ async def write_all(reading: Reading, place: Place, tell: Callable[[int, float],
             await crowd.add(batch.size, write(batch))
         await crowd.finish()
     except MovingFailed:
-        await crowd.finish()  # what could be read is written
+        await crowd.finish()  # finish writing what was read
         raise
     finally:
         await crowd.stop()
