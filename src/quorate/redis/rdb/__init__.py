@@ -1,13 +1,13 @@
-"""The format in which Redis writes its data: RDB files, and what DUMP returns.
+"""Reads and writes RDB, the format of Redis snapshots and DUMP payloads.
 
-What Redis up to 8.8 and Valkey up to 9.1 write is read, or named as `Unsupported`. What is written, Redis 7.0 and later
-read, and Valkey. Nothing here knows the service or a cluster. To read a file:
+Data from Redis up to 8.8 and Valkey up to 9.1 is either read or reported as `Unsupported`. The output is readable by
+Redis 7.0 and later, and by Valkey. This package is independent of the service and the cluster. To read a file:
 
     with open("dump.rdb", "rb") as file:
         for item in read_snapshot(Source(more=file.read)):
             ...  # a Key or a Library
 
-`restore(payload)` reads what DUMP of a live server returns, and `dump(value)` writes what its RESTORE takes.
+`restore(payload)` decodes the result of DUMP, and `dump(value)` encodes a payload for RESTORE.
 """
 
 from quorate.redis.rdb.payload import WrongChecksum, dump, dump_libraries, restore, restore_libraries

@@ -1,8 +1,8 @@
-"""The checksum of RDB files and of what DUMP returns: CRC-64 with the polynomial of Jones.
+"""CRC-64 with the Jones polynomial: the checksum of RDB files and DUMP payloads.
 
-Python needs a tenth of a microsecond for each byte, one after the other. So long data is cut into lanes of equal
-length, and all lanes take their next byte at once: each of the eight bytes of the checksums is a string with one byte a
-lane, for which Python looks up and combines whole strings. In the end the lanes are joined. That is six times as fast.
+A bytewise loop takes 0.1 microseconds per byte in Python. Long input is therefore split into equal lanes, which advance
+in parallel: each of the eight CRC bytes is held in a string with one byte per lane, so lookups and XORs work on whole
+strings. The lanes' CRCs are combined at the end. This is six times as fast.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _SHORTEST_LANE: Final = 16
 
 
 def _after_byte(checksum: int) -> int:
-    """What becomes of a checksum when a byte of zeros follows."""
+    """Advance a CRC over one zero byte."""
     for _ in range(8):
         checksum = (checksum >> 1) ^ (_POLYNOMIAL if checksum & 1 else 0)
     return checksum
@@ -24,11 +24,11 @@ def _after_byte(checksum: int) -> int:
 
 _TABLE: Final = [_after_byte(byte) for byte in range(256)]
 _PLANES: Final = [bytes(entry >> shift & 255 for entry in _TABLE) for shift in range(0, 64, 8)]
-"""The same table, for each byte of its entries."""
+"""`_TABLE` split into eight translation tables, one per byte of its entries."""
 
 
 def checksum(data: bytes, before: int = 0) -> int:
-    """The checksum of *data*, behind data whose checksum is *before*."""
+    """Return the CRC of *data*, continuing from the CRC *before*."""
     length = len(data) // _LANES
     if length < _SHORTEST_LANE:
         return _one_by_one(data, before)
@@ -57,8 +57,10 @@ def _one_by_one(data: bytes, before: int) -> int:
 
 @lru_cache(16)
 def _tables_to_pass(length: int) -> list[list[int]]:
-    """For each byte of a checksum what becomes of it when so many zeros follow. All eight results together are what
-    becomes of the checksum, as nothing carries over from bit to bit."""
+    """Return eight tables, one per CRC byte, that advance a CRC over *length* zero bytes.
+
+    The CRC is linear, so the result is the XOR of the eight lookups.
+    """
     step = [_after_byte(1 << bit) for bit in range(64)]
     passed = [1 << bit for bit in range(64)]
     while length:
@@ -70,7 +72,7 @@ def _tables_to_pass(length: int) -> list[list[int]]:
 
 
 def _combined(columns: list[int], bits: int) -> int:
-    """The columns whose bits are set, combined."""
+    """Return the XOR of the columns that *bits* selects: a matrix-vector product over GF(2)."""
     result = 0
     for column in columns:
         if bits & 1:

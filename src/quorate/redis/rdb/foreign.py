@@ -1,4 +1,4 @@
-"""Values that are read only to find their end: arrays, and what modules have written."""
+"""Skips unsupported values: arrays and module data."""
 
 from __future__ import annotations
 
@@ -11,8 +11,10 @@ _LETTERS: Final = ascii_uppercase + ascii_lowercase + digits + "-_"
 
 
 def pass_module_data(source: Source) -> NoReturn:
-    """Raises Unsupported. The id of a module's type has nine letters of six bits, and ten bits for a version. Each
-    part of the data says of which kind it is."""
+    """Skip a module's data, then raise Unsupported.
+
+    A module type id consists of nine 6-bit characters and a 10-bit version. Each field of the data has a type tag.
+    """
     identity = source.length()
     name = "".join(_LETTERS[identity >> shift & 63] for shift in range(58, 9, -6))
     while kind := source.length():
@@ -29,10 +31,10 @@ def pass_module_data(source: Source) -> NoReturn:
 
 
 def pass_array(source: Source) -> NoReturn:
-    """Raises Unsupported."""
+    """Skip an array value, then raise Unsupported."""
     count = source.length()
     if source.length():
-        source.length()  # where ARINSERT goes on
+        source.length()  # the next index for ARINSERT
     for _ in range(count):
         source.length()  # the index
         match source.length():

@@ -1,17 +1,17 @@
-"""LZF, the compression of strings in RDB files. Only unpacking is needed, as Redis also reads plain strings."""
+"""LZF decompression for RDB strings. Compression is not needed, as Redis also reads plain strings."""
 
 from __future__ import annotations
 
 
 def decompress(data: bytes, size: int) -> bytes:
-    """The *size* bytes that were compressed into *data*. Raises ValueError if it is something else."""
+    """Decompress *data*. Raises ValueError if it is invalid or does not yield exactly *size* bytes."""
     result = bytearray()
     place, end = 0, len(data)
     try:
         while place < end:
             control = data[place]
             place += 1
-            if control < 32:  # so many bytes, and one more, as they are
+            if control < 32:  # a run of control + 1 literal bytes
                 result += data[place : place + control + 1]
                 place += control + 1
                 continue
@@ -32,7 +32,7 @@ def decompress(data: bytes, size: int) -> bytes:
 
 
 def _repeat(result: bytearray, start: int, length: int) -> None:
-    """Add bytes that are there already. They may reach into those that are being added."""
+    """Append a back-reference, which may overlap the bytes being appended."""
     if start < 0:
         raise ValueError("compressed data refers to what is before its beginning")
     piece = result[start : start + length]

@@ -1,6 +1,6 @@
-"""The value of a key, in every form that Redis up to 8.8 and Valkey up to 9.1 write.
+"""Reads values in every RDB encoding of Redis up to 8.8 and Valkey up to 9.1.
 
-Values are written in the plainest form, which every version of Redis reads and packs by itself.
+Values are written in the simplest encoding, which Redis compacts by itself when it loads them.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from quorate.redis.rdb.values import Hash, List, Set, SortedSet, Stream, Value
 from quorate.redis.rdb.writing import write_length, write_string
 
 STRING, LIST, SET, HASH, SORTED_SET, STREAM = 0, 1, 2, 4, 5, 19
-"""The forms in which values are written."""
+"""The RDB type bytes used for writing."""
 _double: Final = Struct("<d")
 _SPECIAL_SCORES: Final = {253: math.nan, 254: math.inf, 255: -math.inf}
 _PLAIN_NODE: Final = 1
@@ -57,7 +57,7 @@ def _text_score(source: Source) -> float:
 
 
 def _read_nodes(source: Source) -> List:
-    """A list in pieces. A large element is a piece of its own."""
+    """Read a quicklist. Each node is a listpack or a single large element."""
     elements: list[bytes] = []
     for _ in range(source.length()):
         is_plain = source.length() == _PLAIN_NODE
@@ -66,14 +66,14 @@ def _read_nodes(source: Source) -> List:
 
 
 def _lasting(rows: list[tuple[bytes, bytes, bool]]) -> Hash:
-    """The hash of these fields and values, unless one of them expires."""
+    """Build a hash from (field, value, expires) rows. Raises Unsupported if any field expires."""
     if any(expires for _, _, expires in rows):
         raise Unsupported(EXPIRING_FIELDS)
     return Hash({name: text for name, text, _ in rows})
 
 
 def _hash_with_times(source: Source, head: int) -> Hash:
-    """The *head* has the earliest time. Each field has its own before it, or 0."""
+    """Read a hash with field expiry: *head* bytes for the earliest time, then each field after its time or 0."""
     source.take(head)
     rows = [(source.length(), source.string(), source.string()) for _ in range(source.length())]
     return _lasting([(name, text, time != 0) for time, name, text in rows])
@@ -86,7 +86,7 @@ def _packed_hash_with_times(source: Source, head: int) -> Hash:
 
 
 def _hash_of_valkey(source: Source) -> Hash:
-    """Each value has its time behind it, or -1."""
+    """Read a Valkey hash with field expiry. Each value is followed by its time, or -1."""
     return _lasting([(source.string(), source.string(), source.take(8) != b"\xff" * 8) for _ in range(source.length())])
 
 
@@ -124,11 +124,11 @@ _LATER_OF_REDIS: Final[dict[int, Callable[[Source], Value]]] = {
     28: pass_array,
 }
 _LATER_OF_VALKEY: Final[dict[int, Callable[[Source], Value]]] = {22: _hash_of_valkey}
-"""Since Redis 7.2 the two give the same numbers to different forms."""
+"""After Redis 7.2, Redis and Valkey use the same type bytes for different encodings."""
 
 
 def read_value(source: Source, form: int, is_valkey: bool = False) -> Value:
-    """The value that follows. *form* is the byte before the key. Raises MalformedData."""
+    """Read a value whose RDB type byte is *form*. Raises MalformedData."""
     reader = _READERS.get(form) or (_LATER_OF_VALKEY if is_valkey else _LATER_OF_REDIS).get(form)
     if reader is None:
         raise UnknownForm(f"a value of the unknown form {form}")
@@ -143,7 +143,7 @@ def read_value(source: Source, form: int, is_valkey: bool = False) -> Value:
 
 
 def _check(value: Value) -> None:
-    """Refuse what Redis never holds: empty containers, members that are there twice, scores that are no numbers."""
+    """Reject values that Redis never stores: empty containers, duplicate members and NaN scores."""
     match value:
         case SortedSet(scores) if any(map(math.isnan, scores.values())):
             raise MalformedData("a score is no number")
@@ -154,7 +154,7 @@ def _check(value: Value) -> None:
 
 
 def form_of(value: Value) -> int:
-    """The form in which a value is written."""
+    """Return the RDB type byte for writing *value*."""
     match value:
         case List():
             return LIST
@@ -170,7 +170,7 @@ def form_of(value: Value) -> int:
 
 
 def write_value(value: Value) -> Iterator[bytes]:
-    """The value in that form, piece by piece."""
+    """Yield the encoding of *value* in chunks, without its type byte."""
     match value:
         case List(parts) | Set(parts):
             yield write_length(len(parts))

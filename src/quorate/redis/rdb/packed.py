@@ -1,4 +1,4 @@
-"""The packed forms in which Redis keeps small values: listpacks, ziplists, zipmaps and sets of integers.
+"""The compact Redis encodings of small values: listpacks, ziplists, zipmaps and intsets.
 
 All of them are read. Only listpacks are written, as streams need them.
 """
@@ -11,25 +11,24 @@ from typing import Final
 from quorate.redis.rdb.source import Element, MalformedData, TooLarge
 
 _ANY: Final = 1 << 60
-"""As many as there are."""
+"""An element limit that is effectively unlimited."""
 _LISTPACK_HEAD: Final = 6
 _ZIPLIST_HEAD: Final = 10
 _END: Final = 0xFF
 _INTEGERS_OF_LISTPACK: Final = {0xF1: 2, 0xF2: 3, 0xF3: 4, 0xF4: 8}
 _MORE_DIGITS: Final = (128, 16383, 2097151, 268435455)
-"""From these lengths on, the length behind an element has another digit of seven bits."""
+"""Element sizes at which the trailing length (backlen) needs another byte."""
 _INTEGERS_OF_ZIPLIST: Final = {0xC0: 2, 0xD0: 4, 0xE0: 8, 0xF0: 3, 0xFE: 1}
-"""The bytes of an integer, by the byte before it."""
+"""Integer sizes by encoding byte."""
 
 
 def text_of(element: Element) -> bytes:
-    """An element as the string that it stands for."""
+    """Return an element as bytes, formatting an integer in decimal."""
     return element if isinstance(element, bytes) else b"%d" % element
 
 
 def read_listpack(data: bytes, most: int = _ANY) -> list[Element]:
-    """The elements of a listpack. Integers stay integers, as streams count with them. Raises TooLarge if there are more
-    than *most*."""
+    """Decode a listpack. Integers stay `int`, which streams need. Raises TooLarge beyond *most* elements."""
     if len(data) <= _LISTPACK_HEAD or int.from_bytes(data[:4], "little") != len(data) or data[-1] != _END:
         raise MalformedData("a listpack has another size than it says")
     elements: list[Element] = []
@@ -53,7 +52,7 @@ def read_listpack(data: bytes, most: int = _ANY) -> list[Element]:
 
 
 def _whole(elements: list[Element], place: int, end: int) -> list[Element]:
-    """The elements, if the last of them ends where the data does."""
+    """Return *elements* after checking that decoding stopped exactly at *end*."""
     if place < end:
         raise TooLarge("a value has too many elements")
     if place > end:
@@ -62,7 +61,7 @@ def _whole(elements: list[Element], place: int, end: int) -> list[Element]:
 
 
 def _listpack_element(data: bytes, place: int) -> tuple[Element, int]:
-    """The larger element at a place, and its bytes without the length that follows it."""
+    """Decode an element with a multi-byte header at *place*. Return it and its size, excluding the backlen."""
     first = data[place]
     if first < 0xE0:
         number = (first & 31) << 8 | data[place + 1]
@@ -90,15 +89,15 @@ def _integer(data: bytes, place: int, size: int) -> int:
 
 
 def _backward(size: int) -> bytes:
-    """The length of an element as it is written behind it, for whoever reads from the end."""
-    if size < _MORE_DIGITS[0]:  # nearly all elements, and the general way takes most of the time of a DUMP
+    """Encode an element's backlen: the trailing length that allows reverse traversal."""
+    if size < _MORE_DIGITS[0]:  # fast path: the general case would dominate the time of a DUMP
         return size.to_bytes()
     more = sum(size >= limit for limit in _MORE_DIGITS)
     return bytes([size >> 7 * more, *(size >> 7 * digit & 127 | 128 for digit in reversed(range(more)))])
 
 
 def write_listpack(elements: Iterable[Element]) -> bytes:
-    """A listpack with these elements."""
+    """Encode elements as a listpack."""
     parts = []
     for element in elements:
         part = _written_integer(element) if isinstance(element, int) else _written_string(element)
@@ -144,7 +143,7 @@ def read_ziplist(data: bytes, most: int = _ANY) -> list[Element]:
 
 
 def _ziplist_element(data: bytes, place: int) -> tuple[Element, int]:
-    """The element at a place, and its bytes."""
+    """Decode the element at offset *place*. Return it and its encoded size."""
     first = data[place]
     if first < 0x40:
         return _piece(data, place + 1, first), 1 + first
@@ -173,7 +172,7 @@ def read_zipmap(data: bytes, most: int = _ANY) -> list[Element]:
         if size == 0xFE:
             size, place = int.from_bytes(data[place : place + 4], "little"), place + 4
         unused = 0
-        if len(elements) % 2:  # a value has room to grow
+        if len(elements) % 2:  # a value may be followed by unused bytes
             unused, place = data[place], place + 1
         elements.append(_piece(data, place, size))
         place += size + unused
@@ -181,7 +180,7 @@ def read_zipmap(data: bytes, most: int = _ANY) -> list[Element]:
 
 
 def read_integers(data: bytes, most: int = _ANY) -> list[Element]:
-    """The members of a set of integers. Raises TooLarge if there are more than *most*."""
+    """Decode an intset. Raises TooLarge if it has more than *most* members."""
     size, count = int.from_bytes(data[:4], "little"), int.from_bytes(data[4:8], "little")
     if size not in (2, 4, 8) or len(data) != 8 + size * count:
         raise MalformedData("a set of integers has another size than it says")

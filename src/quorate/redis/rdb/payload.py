@@ -1,4 +1,4 @@
-"""What DUMP returns and RESTORE takes: one value, the version of the format, and a checksum."""
+"""DUMP and RESTORE payloads: one value, the RDB version and a checksum."""
 
 from __future__ import annotations
 
@@ -14,24 +14,24 @@ from quorate.redis.rdb.writing import write_string
 VERSION: Final = 10
 """The version that Redis 7.0 writes. Older ones can read the values, but refuse the number."""
 NEWEST: Final = 14
-"""The newest version of Redis whose forms are all known, that of Redis 8.8."""
+"""The newest fully known RDB version, that of Redis 8.8."""
 VALKEY: Final = 80
-"""Valkey 9 counts on from here. Valkey 7 and 8 write version 11, as Redis 7.2 does."""
+"""The first RDB version of Valkey 9. Valkey 7 and 8 write version 11, like Redis 7.2."""
 OF_REDIS: Final = range(NEWEST + 1)
 KNOWN: Final = frozenset({*OF_REDIS, VALKEY})
 ALL: Final = range(1 << 16)
-"""Versions to accept. A new version only adds forms, so what is known of it can be read."""
+"""Sets of versions to accept. New versions only add encodings, so the known ones remain readable."""
 _FOOTER: Final = 10
 LIBRARY: Final = 245
-"""The byte before a library of functions."""
+"""The opcode of a function library."""
 
 
 class WrongChecksum(MalformedData):
-    """The payload has changed, or comes from a newer Redis."""
+    """The payload is corrupt or truncated, or has an unsupported RDB version."""
 
 
 def dump(value: Value) -> bytes:
-    """The payload with a value."""
+    """Encode *value* as a payload for RESTORE."""
     return seal(b"".join([bytes([form_of(value)]), *write_value(value)]))
 
 
@@ -42,12 +42,12 @@ def seal(body: bytes) -> bytes:
 
 
 def version_of(payload: bytes) -> int:
-    """The version of the format that a payload names."""
+    """Return the RDB version in a payload's footer."""
     return int.from_bytes(payload[-_FOOTER:-8], "little")
 
 
 def open_payload(payload: bytes, longest: int = 1 << 32, versions: Container[int] = OF_REDIS) -> Source:
-    """What is in a payload, after its checksum was checked. It may unpack to *longest* bytes."""
+    """Verify a payload's version and checksum, and return a reader limited to *longest* bytes. Raises WrongChecksum."""
     if len(payload) < _FOOTER or version_of(payload) not in versions:
         raise WrongChecksum("the payload is too short, or comes from a newer Redis")
     if checksum(payload[:-8]) != int.from_bytes(payload[-8:], "little"):
@@ -56,12 +56,12 @@ def open_payload(payload: bytes, longest: int = 1 << 32, versions: Container[int
 
 
 def dump_libraries(codes: Iterable[bytes]) -> bytes:
-    """The payload of FUNCTION DUMP."""
+    """Encode the library sources *codes* as a payload for FUNCTION RESTORE."""
     return seal(b"".join([bytes([LIBRARY]) + write_string(code) for code in codes]))
 
 
 def restore_libraries(payload: bytes, longest: int = 1 << 32, versions: Container[int] = OF_REDIS) -> list[bytes]:
-    """The libraries in a payload of FUNCTION DUMP. Raises MalformedData."""
+    """Return the source of each library in a FUNCTION DUMP payload. Limits and errors are as for `restore`."""
     source = open_payload(payload, longest, versions)
     codes = []
     while source.position < len(payload) - _FOOTER:
@@ -72,10 +72,14 @@ def restore_libraries(payload: bytes, longest: int = 1 << 32, versions: Containe
 
 
 def restore(payload: bytes, longest: int = 1 << 32, versions: Container[int] = KNOWN) -> Value:
-    """The value in a payload. Raises MalformedData if there is none, or if it unpacks to more than *longest* bytes."""
+    """Decode a DUMP payload and return its value.
+
+    Raises MalformedData or a subclass: WrongChecksum if the checksum is wrong or the RDB version is not in *versions*,
+    TooLarge if the value unpacks to more than *longest* bytes, and Unsupported if `Value` cannot represent it.
+    """
     return value_in(payload, open_payload(payload, longest, versions))
 
 
 def value_in(payload: bytes, source: Source) -> Value:
-    """The same for a payload that is open."""
+    """Read the value of a payload from the *source* that `open_payload` returned."""
     return read_value(source, source.byte(), version_of(payload) >= VALKEY)

@@ -18,14 +18,14 @@ from quorate.redis.rdb.writing import write_length, write_string
 _MAGIC: Final = b"REDIS"
 _head: Final = re.compile(rb"(REDIS|VALKEY)([0-9]+)").fullmatch
 _FIRST_CODE: Final = 240
-"""Servers number the forms of values upwards from 0, and all else downwards from 255."""
+"""The lowest opcode. Value types count up from 0, and opcodes count down from 255."""
 _BLOCK: Final = 1 << 20
 _APPEND_ONLY_FACTS: Final = ((b"aof-preamble", b"1"), (b"aof-base", b"1"))
 _REMEDY: Final = "Import from the running server, or run SAVE there and import its dump.rdb"
 
 
 class Code(IntEnum):
-    """What follows in the file, unless it is a key."""
+    """The RDB opcodes, which introduce records other than keys."""
 
     SLOT = 244
     LIBRARY = LIBRARY
@@ -57,11 +57,11 @@ class Library(NamedTuple):
 
 
 class Skipped(NamedTuple):
-    """Something that cannot be kept."""
+    """A key or record that was skipped because it is unsupported."""
 
     database: int
     name: bytes | None
-    """The key. None: it belongs to no key."""
+    """The key, or None if the record does not belong to one."""
     reason: str
     """What it is, for example "a hash with fields that expire"."""
     deadline: int | None = None
@@ -77,9 +77,11 @@ def _refuse(skipped: Skipped) -> None:
 
 
 def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> Iterator[Key | Library]:
-    """What an RDB file holds, one after the other. `source.position` tells how far it is. Raises MalformedData if the
-    file is damaged. If only the checksum is wrong, that shows at the end. What cannot be kept goes to *skip*, or
-    raises Unsupported."""
+    """Yield the keys and function libraries of an RDB file. `source.position` shows the progress.
+
+    Unsupported items are passed to *skip*, which by default raises Unsupported. Raises MalformedData if the file is
+    corrupt; a wrong checksum is detected only at the end.
+    """
     head = _head(source.take(9))
     if head is None:
         raise MalformedData("this is no RDB file: it does not begin with REDIS or VALKEY and a version")
@@ -112,7 +114,7 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
         except UnknownForm as what:
             raise UnknownForm(str(Skipped(database, name, str(what)))) from None
     expected = source.checksum
-    if version >= 5 and int.from_bytes(source.take(8), "little") not in (0, expected):  # 0: Redis was to write none
+    if version >= 5 and int.from_bytes(source.take(8), "little") not in (0, expected):  # 0: checksums disabled
         raise MalformedData("the checksum at the end of the RDB file is wrong: the file is damaged")
     if is_append_only or not source.is_at_end():
         rest = "the writes after the snapshot of an append-only file" if is_append_only else "data after the snapshot"
@@ -120,7 +122,7 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
 
 
 def _skip(source: Source, code: int) -> None:
-    """Pass over what says nothing about the contents."""
+    """Skip a metadata record."""
     match code:
         case Code.SIZES:
             source.length(), source.length()
@@ -137,7 +139,7 @@ def _skip(source: Source, code: int) -> None:
 
 
 class SnapshotWriter:
-    """Writes an RDB file that Redis 7.0 and later load, in blocks of about a megabyte."""
+    """Writes an RDB file for Redis 7.0 and later, passing blocks of about a megabyte to *write*."""
 
     def __init__(self, write: Callable[[bytes], object]) -> None:
         self._write = write
@@ -147,7 +149,7 @@ class SnapshotWriter:
         self._database: int | None = None
 
     def add(self, item: Key | Library) -> None:
-        """Write a key or a library. The keys of a database have to stand together."""
+        """Write a key or a library. The keys of a database must be added consecutively."""
         if isinstance(item, Library):
             self._add(bytes([Code.LIBRARY]) + write_string(item.code))
             return
@@ -161,7 +163,7 @@ class SnapshotWriter:
             self._add(part)
 
     def end(self) -> None:
-        """Write what is left, and the checksum."""
+        """Finish the file: flush the buffer, and write the end marker and the checksum."""
         self._add(bytes([Code.END]))
         self._flush()
         self._write(self._checksum.to_bytes(8, "little"))

@@ -1,4 +1,4 @@
-"""Bytes that are read one piece after the other, and the numbers and strings in them."""
+"""A buffered reader for RDB lengths and strings."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from quorate.redis.rdb.lzf import decompress
 
 _BLOCK: Final = 1 << 20
 _ELEMENT: Final = 16
-"""Elements take time to read, even if they are empty: as long as so many bytes."""
+"""Bytes of the size limit per allowed element. Even empty elements take time to read."""
 _UNPACKED_A_STEP: Final = 100
 _number_of_32_bits = Struct(">I").unpack
 _number_of_64_bits = Struct(">Q").unpack
 _SIZES: Final = {0: 1, 1: 2, 2: 4}
-"""The bytes of a string that is written as an integer, by its kind."""
+"""The size of an integer-encoded string, by encoding."""
 _COMPRESSED: Final = 3
 
 
@@ -25,11 +25,11 @@ Element = int | bytes
 
 
 class MalformedData(ValueError):
-    """The bytes are not what Redis writes, or not all of it."""
+    """The RDB data is invalid or truncated."""
 
 
 class TooLarge(MalformedData):
-    """The data is larger, when it is unpacked, than the reader has room for."""
+    """The unpacked data exceeds the reader's size limit."""
 
 
 class TooSlow(Exception):
@@ -37,16 +37,20 @@ class TooSlow(Exception):
 
 
 class UnknownForm(MalformedData):
-    """The data is damaged, or in a form that a newer server has brought. Nobody can tell where it ends."""
+    """The data is corrupt or uses an encoding from a newer server. Its length is unknown, so it cannot be skipped."""
 
 
 class Unsupported(MalformedData):
-    """A sound value that plain data cannot hold. The text says what it is. The source stands behind it."""
+    """A valid value that `Value` cannot represent. The message describes it, and the source is positioned after it."""
 
 
 class Source:
-    """Reads the bytes that Redis has written. It takes them from *more*, in blocks, so that a file may be larger than
-    the memory. Each value may have up to *longest* bytes when it is unpacked, and elements of 16 bytes each."""
+    """A sequential reader of RDB data.
+
+    It reads *data*, and then blocks from `more(size)`, such as a file's `read`, so the input need not fit in memory.
+    Reading raises MalformedData for invalid or truncated input, and TooLarge if one value unpacks to more than
+    *longest* bytes or about *longest* / 16 elements.
+    """
 
     def __init__(self, data: bytes = b"", more: Callable[[int], bytes] | None = None, longest: int = 1 << 32) -> None:
         self._block = data
@@ -57,31 +61,31 @@ class Source:
         self._passed = 0
         self._checksum = 0
         self.steps = 1 << 62
-        """How many more steps reading may take, each about half a microsecond. Then it raises TooSlow."""
+        """The remaining budget, in steps of about half a microsecond. Exceeding it raises TooSlow."""
 
     def begin_value(self) -> None:
-        """A value begins, and may have as much as any other."""
+        """Reset the size limits for the next value."""
         self._room = self._longest
         self._elements = self._longest // _ELEMENT + 1
 
     @property
     def position(self) -> int:
-        """How many bytes were taken."""
+        """The number of bytes consumed."""
         return self._passed + self._place
 
     @property
     def checksum(self) -> int:
-        """The checksum of all bytes that were taken."""
+        """The CRC-64 of the bytes consumed."""
         return checksum(self._block[: self._place], self._checksum)
 
     def is_at_end(self) -> bool:
-        """Whether all bytes were taken."""
+        """Whether the input is exhausted."""
         if self._place == len(self._block) and self._more is not None:
             self._block += self._more(1)
         return self._place == len(self._block)
 
     def take(self, count: int) -> bytes:
-        """The next bytes."""
+        """Read exactly *count* bytes."""
         self._spend(1)
         start, self._place = self._place, self._place + count
         if self._place > len(self._block):
@@ -96,7 +100,7 @@ class Source:
             raise TooSlow
 
     def _read(self, count: int) -> None:
-        """Begin a new block with what is left of this one. It has at least so many bytes."""
+        """Refill the buffer so that it holds at least *count* unread bytes."""
         parts = [self._block[self._place :]]
         missing = count - len(parts[0])
         while missing > 0:
@@ -110,18 +114,18 @@ class Source:
         self._block, self._place = b"".join(parts), 0
 
     def byte(self) -> int:
-        """The next byte."""
+        """Read one byte."""
         return self.take(1)[0]
 
     def length(self) -> int:
-        """A number as Redis writes lengths."""
+        """Read a length-encoded integer."""
         number, is_length = self._length_or_kind()
         if not is_length:
             raise MalformedData("a special string stands where a length has to be")
         return number
 
     def _length_or_kind(self) -> tuple[int, bool]:
-        """A length; or, with False, the kind of a string that is written in a special way."""
+        """Read a length prefix. Return (length, True), or (encoding, False) for a specially encoded string."""
         first = self.byte()
         match first >> 6:
             case 0:
@@ -137,7 +141,7 @@ class Source:
         raise MalformedData(f"a length begins with the unknown byte {first}")
 
     def string(self) -> bytes:
-        """A string: as it is, as an integer, or compressed."""
+        """Read a raw, integer-encoded or LZF-compressed string."""
         number, is_length = self._length_or_kind()
         if is_length:
             return self.take(self._granted(number))
@@ -151,19 +155,19 @@ class Source:
         return decompress(data, size)
 
     def unpacked(self, read: Callable[[bytes, int], list[Element]]) -> list[Element]:
-        """The elements that are packed into the next string."""
+        """Read a string, and decode its packed elements with `read(data, max_count)`."""
         data = self.string()
         try:
             elements = read(data, min(self._elements, self.steps))
         except (IndexError, ValueError):
-            self._spend(min(len(data), self._elements))  # nobody knows how far it got
+            self._spend(min(len(data), self._elements))  # progress is unknown, so charge the maximum
             raise
         self._spend(len(elements))
         self._elements -= len(elements)
         return elements
 
     def _granted(self, size: int) -> int:
-        """The size of a string, if there is still room for it. A few bytes can announce a great many."""
+        """Charge *size* against the limits and return it. A few input bytes can declare a huge string."""
         self._room -= size
         self._elements -= 1
         if self._room < 0 or self._elements < 0:

@@ -17,14 +17,13 @@ from quorate.redis.rdb.writing import write_length, write_string
 _IS_DELETED: Final = 1
 _HAS_SAME_FIELDS: Final = 2
 _UNKNOWN: Final = 2**64 - 1
-"""How a group says that nobody knows how many entries it has read."""
+"""The value of a group's entries-read counter when it is unknown."""
 _LARGE: Final = 2**63
 _ENTRIES_A_LISTPACK: Final = 100
 
 
 def read_stream(source: Source, version: int) -> Stream:
-    """The stream that follows. Version 1 is that of Redis 5 and 6, 2 that of Redis 7.0, 3 that of Redis 7.2 and
-    Valkey, 4 that of Redis 8.6, 5 that of Redis 8.8."""
+    """Read a stream. *version* is 1 for Redis 5 and 6, 2 for 7.0, 3 for 7.2 and Valkey, 4 for 8.6, and 5 for 8.8."""
     entries: list[tuple[Identity, list[bytes]]] = []
     for _ in range(source.length()):
         first = _read_identity(source.string())
@@ -50,8 +49,8 @@ def read_stream(source: Source, version: int) -> Stream:
 
 
 def _count_idempotent_ids(source: Source) -> int:
-    """Read what the stream knows of its producers, so that it adds no entry twice."""
-    source.length(), source.length()  # for how long it remembers ids, and how many
+    """Skip the stream's XADD IDMP deduplication state, and return the number of ids in it."""
+    source.length(), source.length()  # retention time and maximum count
     count = 0
     for _ in range(source.length()):
         source.string()
@@ -81,7 +80,7 @@ def _read_entries(first: Identity, elements: list[Element]) -> Iterator[tuple[Id
                 fields = [part for name in names for part in (name, text_of(next(rest)))]
             else:
                 fields = [text_of(next(rest)) for _ in range(2 * _number(next(rest)))]
-            next(rest)  # the number of elements, for whoever reads from the end
+            next(rest)  # the element count, for reverse traversal
             if not flags & _IS_DELETED:
                 yield identity, fields
     except (StopIteration, RuntimeError):
@@ -108,7 +107,7 @@ def _read_group(source: Source, version: int) -> Group:
         consumer = source.string()
         consumers[consumer] = int.from_bytes(source.take(8), "little", signed=True)
         if version >= 3:
-            source.take(8)  # when it got an entry last
+            source.take(8)  # the consumer's active time
         for _ in range(source.length()):
             identity = _read_identity(source.take(16))
             if identity not in delivered:
@@ -118,7 +117,7 @@ def _read_group(source: Source, version: int) -> Group:
 
 
 def write_stream(stream: Stream) -> Iterator[bytes]:
-    """The stream as Redis 7.0 writes it."""
+    """Yield the encoding of a stream in the format of Redis 7.0."""
     entries = stream.entries
     starts = range(0, len(entries), _ENTRIES_A_LISTPACK)
     yield write_length(len(starts))
@@ -150,7 +149,7 @@ def _written_entries(entries: list[tuple[Identity, list[bytes]]]) -> Iterator[El
 
 
 def _signed(number: int) -> int:
-    """A difference of two numbers of 64 bits, as C computes it."""
+    """Wrap *number* to a signed 64-bit integer."""
     return (number + _LARGE & _UNKNOWN) - _LARGE
 
 

@@ -1,11 +1,11 @@
-"""What a key holds, as plain data. A string is `bytes`."""
+"""Redis values as plain data. A string is `bytes`."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
 Identity = tuple[int, int]
-"""The id of an entry of a stream: a time in milliseconds, and a number."""
+"""A stream entry id: a time in milliseconds, and a sequence number."""
 
 
 class List(NamedTuple):
@@ -43,7 +43,7 @@ class Pending(NamedTuple):
 
 
 class Group(NamedTuple):
-    """A group of consumers."""
+    """A stream's consumer group."""
 
     name: bytes
     last: Identity
@@ -51,7 +51,7 @@ class Group(NamedTuple):
     read: int | None
     """How many entries were delivered. None: unknown."""
     consumers: dict[bytes, int]
-    """For each consumer when it was seen last, in milliseconds since 1970."""
+    """Each consumer's last-seen time, in Unix milliseconds."""
     pending: list[Pending]
 
 
@@ -59,12 +59,12 @@ class Stream(NamedTuple):
     """A stream."""
 
     entries: list[tuple[Identity, list[bytes]]]
-    """The ids, in order, with fields and values in turn."""
+    """(id, fields) pairs in id order. Field names and values alternate."""
     last: Identity
     deleted: Identity
     """The newest entry that was deleted."""
     added: int
-    """How many entries there ever were."""
+    """The number of entries ever added."""
     groups: list[Group]
 
 

@@ -1,10 +1,10 @@
-"""Numbers and strings as Redis writes them."""
+"""Encodes RDB lengths and strings."""
 
 from __future__ import annotations
 
 
 def write_length(number: int) -> bytes:
-    """A length, or another number that is not negative."""
+    """Length-encode a non-negative integer."""
     if number < 1 << 6:
         return bytes([number])
     if number < 1 << 14:
@@ -15,5 +15,5 @@ def write_length(number: int) -> bytes:
 
 
 def write_string(text: bytes) -> bytes:
-    """A string as it is."""
+    """Encode an uncompressed string."""
     return write_length(len(text)) + text
