@@ -1,4 +1,4 @@
-"""Redis replies as text, as redis-cli shows them. Without side effects."""
+"""Formats Redis commands and replies like redis-cli. Pure."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class _Replies:
         return self._at < len(self._data)
 
     def line(self) -> tuple[bytes, bytes]:
-        """The type of the next value, and the rest of its line."""
+        """Read a line, and return its type byte and the rest."""
         end = self._data.find(_END, self._at)
         if end <= self._at or self._data[self._at] not in _TYPES:
             raise RequestFailed(f"the service's result is not a Redis reply: {self._data[:40]!r}")
@@ -32,7 +32,7 @@ class _Replies:
         return line[:1], line[1:]
 
     def bytes(self, size: int) -> bytes:
-        """A value whose length was given before."""
+        """Read a bulk body of *size* bytes, and skip its CRLF."""
         value = self._data[self._at : self._at + size]
         self._at += size + len(_END)
         return value
@@ -64,19 +64,19 @@ _SCALARS: Final[dict[bytes, Callable[[bytes], str]]] = {
     b"#": lambda text: "(true)" if text == b"t" else "(false)",
     b"_": lambda text: "(nil)",
 }
-"""Values that stand on the line of their type."""
+"""Formatters for single-line types."""
 _VERBATIM_TYPE_BYTES: Final = 4
 _BULKS: Final[dict[bytes, Callable[[bytes], str]]] = {
     b"$": _quoted,
     b"!": lambda data: f"(error) {_plain(data)}",
     b"=": lambda data: _plain(data[_VERBATIM_TYPE_BYTES:]),
 }
-"""Values that come after their length."""
+"""Formatters for length-prefixed types."""
 _SEPARATORS: Final = {b"*": ")", b"~": "~", b"%": "#", b">": ")"}
 
 
 def format_replies(data: bytes) -> str:
-    """All replies in *data*, quoted and numbered for people."""
+    """Format all replies in *data* with quotes and numbering, like interactive redis-cli."""
     replies = _Replies(data)
     shown = []
     while replies:

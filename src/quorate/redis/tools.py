@@ -1,4 +1,4 @@
-"""What `quorate up`, `invoke`, `bench` and `verify` need to know about Redis."""
+"""The Redis-specific parts of `quorate up`, `invoke`, `bench` and `verify`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ VALUE_BYTES: Final = 32
 
 
 def redis_operation(words: Sequence[bytes]) -> bytes:
-    """One Redis command, in database 0."""
+    """Encode one Redis command as an operation on database 0."""
     return encode_operation(Pipeline(0, 2, encode_command(words)))
 
 
@@ -33,7 +33,7 @@ def show_operation(operation: bytes) -> str:
 
 
 def load(only_reads: bool) -> Iterator[bytes]:
-    """SET, or GET, of one key after the other."""
+    """Return an endless benchmark workload that cycles through `KEYS` keys with SET, or GET if *only_reads*."""
     verb, *value = [b"GET"] if only_reads else [b"SET", b"x" * VALUE_BYTES]
     return itertools.cycle([redis_operation([verb, b"key:%06d" % number, *value]) for number in range(KEYS)])
 
@@ -44,7 +44,7 @@ def count_keys(path: Path, leaf: bytes) -> int:
 
 
 def examples(host: str, port: int, invoke: str) -> list[str]:
-    """A write through the gateway, and a read without it."""
+    """Return example shell commands: a write through the gateway, and a direct read."""
     at = "" if (host, port) == ("127.0.0.1", 6379) else f" -h {host} -p {port}"
     return [
         f"redis-cli{at} set greeting hello    # of Debian's redis-tools, or any other Redis client",
