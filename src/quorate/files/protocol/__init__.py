@@ -1,1 +1,1 @@
-"""What clients and replicas of the file service say to each other: operations, results, errors and limits."""
+"""The wire protocol of the file service: operations, results, errors and limits."""

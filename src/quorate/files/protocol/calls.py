@@ -1,4 +1,4 @@
-"""Calls and their answers as bytes. A call is MessagePack. An answer is an errno in one byte, or 0 and the result."""
+"""Encodes calls and answers. A call is MessagePack. An answer is a one-byte errno, or 0 followed by the result."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ _LONG_ARRAY: Final = b"\xdc\x00"
 
 
 class Caller(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """The user for whom a client acts. Replicas believe it within the volumes that the client's key may use."""
+    """The POSIX identity for which a client acts. Replicas trust it within the volumes that the client may use."""
 
     uid: Id = 0
     gid: Id = 0
     groups: Annotated[tuple[Id, ...], Meta(max_length=limits.GROUPS_MAX)] = ()
 
     def rights(self, mode: int, uid: int, gid: int) -> int:
-        """What a file's mode, owner and group grant this user, as a sum of `os.R_OK`, `os.W_OK` and `os.X_OK`."""
+        """Return this user's permissions on a file, as a mask of `os.R_OK`, `os.W_OK` and `os.X_OK`."""
         if self.uid == 0:
             return 7 if S_ISDIR(mode) or mode & 0o111 else 6
         if self.uid == uid:
@@ -48,11 +48,14 @@ class Call(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     operation: AnyOperation
     caller: Caller = Caller()
     after: Annotated[tuple[AnyOperation, ...], Meta(max_length=limits.STEPS_MAX)] = ()
-    """Steps that come first. If any operation of the call is refused, none has an effect."""
+    """Operations that run before `operation`. The call is atomic: if any of them fails, none takes effect."""
     lease: Number = 0
-    """If not 0, the call runs only while this lease lasts."""
+    """If not 0, the call fails unless this lease is active."""
     token: Annotated[bytes, Meta(max_length=limits.TOKEN_BYTES_MAX)] = b""
-    """If not empty, an equal call of the same client gets this one's answer for a while, and is not executed."""
+    """An optional idempotency token.
+
+    A recent identical call from the same client is answered without executing again.
+    """
 
     @property
     def only_reads(self) -> bool:
@@ -66,7 +69,7 @@ _decode_result = msgspec.msgpack.Decoder(reduce(or_, results.Result.__subclasses
 
 
 def encode_call(call: Call, *, can_wait: bool = False) -> bytes:
-    """What a client submits. With *can_wait* it promises to repeat the call after EINPROGRESS.
+    """Encode a call. With *can_wait*, the client promises to retry after EINPROGRESS.
 
     Replicas of 0.3 refuse a call with a further field. So the flag is the longer form of the array's header, which they
     accept, and which no client of 0.3 sends."""
@@ -75,12 +78,12 @@ def encode_call(call: Call, *, can_wait: bool = False) -> bytes:
 
 
 def can_wait(data: bytes) -> bool:
-    """Whether a call was encoded with this flag."""
+    """Whether a call was encoded with `can_wait=True`."""
     return data.startswith(_LONG_ARRAY)
 
 
 def decode_call(data: bytes) -> Call | None:
-    """None: it is malformed."""
+    """Decode a call. Return None if it is malformed."""
     try:
         return _decode_call(data)
     except (msgspec.DecodeError, UnicodeDecodeError):
@@ -88,7 +91,7 @@ def decode_call(data: bytes) -> Call | None:
 
 
 def why_unprovable(data: bytes) -> str | None:
-    """Why there can be no receipt for a call; None: there can."""
+    """Return the reason why a call cannot have a receipt, or None if it can."""
     call = decode_call(data)
     if call is None or not call.token or call.only_reads:
         return None
@@ -96,7 +99,7 @@ def why_unprovable(data: bytes) -> str | None:
 
 
 def encode_answer(outcome: results.Result | Errno) -> bytes:
-    """What the service returns."""
+    """Encode a result or an errno as the service's reply."""
     return bytes([outcome]) if isinstance(outcome, Errno) else _SUCCESS + _encode(outcome)
 
 
@@ -106,7 +109,7 @@ def is_refusal(answer: bytes) -> bool:
 
 
 def decode_answer(answer: bytes) -> results.Result:
-    """Raises Refused, or ValueError if this is no answer of the file service."""
+    """Decode the service's reply. Raises Refused for an errno, and ValueError if the reply is malformed."""
     if is_refusal(answer):
         [number] = answer
         raise Refused(Errno(number))

@@ -1,4 +1,4 @@
-"""Why an operation is refused."""
+"""The error codes of the file service."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from enum import IntEnum
 
 
 class Errno(IntEnum):
-    """The errors of POSIX, with the numbers of Linux whatever system a replica runs on."""
+    """POSIX error codes, with Linux numbering on every platform."""
 
     EPERM = 1
     ENOENT = 2
@@ -39,7 +39,7 @@ class Errno(IntEnum):
 
 
 class Refused(Exception):
-    """Ends a call, and undoes all that it has changed."""
+    """Aborts a call with an errno, and rolls back its changes."""
 
     def __init__(self, errno: Errno) -> None:
         super().__init__(errno.name)
@@ -47,6 +47,6 @@ class Refused(Exception):
 
 
 def need(condition: object, errno: Errno) -> None:
-    """Refuse the call unless *condition* holds."""
+    """Raise `Refused(errno)` unless *condition* holds."""
     if not condition:
         raise Refused(errno)

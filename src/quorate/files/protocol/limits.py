@@ -7,27 +7,27 @@ TARGET_BYTES_MAX: Final = 4095
 """The longest target of a symbolic link."""
 FILE_BYTES_MAX: Final = 2**63 - 1
 LINKS_MAX: Final = 65000
-"""The most names of a file. A directory may have more subdirectories."""
+"""Maximum number of hard links to a file. It does not limit the number of subdirectories."""
 DEPTH_MAX: Final = 2048
-"""A rename looks at so many ancestors of a directory at most."""
+"""Maximum number of ancestors that a rename checks for a cycle."""
 TRANSFER_BYTES_MAX: Final = 1 << 20
-"""The most bytes of one read or write."""
+"""Maximum size of one read or write."""
 SMALL_READ_BYTES: Final = 64 << 10
 """A client makes a read of up to this size in one round trip, and a larger one in two."""
 ALLOCATION_BYTES_MAX: Final = 64 << 10
-"""The most bytes of one `Allocate`. It then costs replicas no more than a short write can."""
+"""Maximum size of one `Allocate`, which keeps its cost within that of a short write."""
 BLOCKS_MAX: Final = 3
-"""The most blocks of one `ReadBlocks`. Four would not fit into the answer to a READ (RO-8)."""
+"""Maximum number of blocks per `ReadBlocks`. Four would not fit into the reply to a READ (RO-8)."""
 ENTRIES_MAX: Final = 1024
-"""The most entries of one listing."""
+"""Maximum number of entries per listing."""
 CLAIMS_LISTED_MAX: Final = 128
 """Maximum number of files that one `ListClaims` examines."""
 XATTR_BYTES_MAX: Final = 60 << 10
-"""The names and values of all extended attributes of a file."""
+"""Maximum total size of the names and values of a file's extended attributes."""
 XATTRS_MAX: Final = 256
 GROUPS_MAX: Final = 1024
 STEPS_MAX: Final = 16
-"""The most operations that may come before the last one of a call."""
+"""Maximum number of operations in `Call.after`."""
 TOKEN_BYTES_MAX: Final = 64
 
 VOLUMES_MAX: Final = 512
@@ -39,7 +39,7 @@ LEASES_MAX: Final = 1024
 LEASES_OF_A_CLIENT_MAX: Final = 256
 LEASE_SECONDS_MAX: Final = 600
 CLAIMS_OF_A_LEASE_MAX: Final = 4096
-"""Held files and locks, together."""
+"""Maximum number of holds plus locks per lease."""
 LOCKS_OF_A_FILE_MAX: Final = 1024
 
 DELEGATION_SECONDS: Final = 10

@@ -24,9 +24,9 @@ DEFAULT_VOLUME: Final = b"default"
 ROOT: Final = 1
 """The root directory of the default volume."""
 FOUND: Final = 0
-"""In place of an inode: the one that an earlier step of the same call has last looked up or made."""
+"""Placeholder for the inode most recently looked up or created by an earlier step of the same call."""
 NOW: Final = "now"
-"""In place of a time: the agreed time."""
+"""Placeholder for the current agreed time."""
 
 
 class Operation(Struct, Generic[R], frozen=True, array_like=True, tag=True, forbid_unknown_fields=True):
@@ -38,7 +38,7 @@ class Query(Operation[R], frozen=True):
 
 
 class Opened(IntEnum):
-    """Whether the caller has the file open. Permissions count when a file is opened, and not afterwards."""
+    """Whether the caller has the file open. POSIX checks permissions only at `open`."""
 
     NO = 0
     """Permissions are checked."""
@@ -52,17 +52,17 @@ class Opened(IntEnum):
 
 
 class GetRoot(Query[results.Attributes], frozen=True):
-    """The root directory of a volume."""
+    """Get the attributes of a volume's root directory."""
 
     volume: bytes = DEFAULT_VOLUME
 
 
 class ListVolumes(Query[results.Names], frozen=True):
-    """The volumes that the client may use."""
+    """List the volumes that the client may use."""
 
 
 class GetSpace(Query[results.Space], frozen=True):
-    """`df` for the volume of an inode, or with *uid* that user's quota in it."""
+    """Get the usage and limits of an inode's volume, or of the user *uid* in it."""
 
     inode: Number
     uid: Id | None = None
@@ -94,7 +94,7 @@ class ListClaims(Query[results.ClaimList], frozen=True):
 
 
 class SetQuota(Operation[results.Space], frozen=True):
-    """Limit what a user owns in the volume of an inode; None: no limit. For administrators."""
+    """Set a user's quota in an inode's volume. None means no limit. For administrators."""
 
     inode: Number
     uid: Id
@@ -175,23 +175,23 @@ class RemoveXattr(Operation[results.Change], frozen=True):
 
 
 class Lookup(Query[results.Found], frozen=True):
-    """What a name stands for, also `.` and `..`. Symbolic links are not followed."""
+    """Look up a name in a directory, including `.` and `..`. Symbolic links are not followed."""
 
     directory: Number
     name: bytes
 
 
 class ReadDirectory(Query[results.Listing], frozen=True):
-    """The entries after a cookie. From cookie 0 they begin with `.` and `..`."""
+    """List the directory entries after a cookie. Cookie 0 starts with `.` and `..`."""
 
     directory: Number
     after: Number = 0
     count: Annotated[int, Meta(ge=1)] = limits.ENTRIES_MAX
     with_attributes: bool = False
-    """They are left out all the same if the caller may not search the directory."""
+    """Ignored if the caller lacks search permission on the directory."""
     opened: Opened = Opened.NO
     until: Number | None = None
-    """The `last_cookie` of a listing's first part. It leaves out newer names, so that the listing ends."""
+    """The `last_cookie` of the first page. Newer entries are omitted, so that the listing terminates."""
 
 
 class ReadLink(Query[results.Data], frozen=True):
@@ -201,7 +201,7 @@ class ReadLink(Query[results.Data], frozen=True):
 
 
 class Create(Operation[results.Named], frozen=True):
-    """Make a regular file. Unless it *is_exclusive*, one that has the name already is returned as it is."""
+    """Create a regular file. Unless *is_exclusive* is set, an existing file of that name is returned unchanged."""
 
     directory: Number
     name: bytes
@@ -291,7 +291,7 @@ class Read(Query[results.Data], frozen=True):
 
 
 class GetDigests(Query[results.Digests], frozen=True):
-    """The digests of the blocks that `Read` would look at."""
+    """Get the digests of the blocks that cover a byte range."""
 
     inode: Number
     offset: Number = 0
@@ -300,7 +300,7 @@ class GetDigests(Query[results.Digests], frozen=True):
 
 
 class ReadBlocks(Query[results.Blocks], frozen=True):
-    """Blocks of a file as they are stored, from the one with the index *first*."""
+    """Read *count* raw blocks of a file, starting at block index *first*."""
 
     inode: Number
     first: Number = 0
@@ -309,8 +309,10 @@ class ReadBlocks(Query[results.Blocks], frozen=True):
 
 
 class CheckSize(Query[results.Done], frozen=True):
-    """ECANCELED if the file is shorter. As a step before a `Write`, it keeps that from overtaking an earlier one and
-    leaving a hole. From state format 4 on."""
+    """Fail with ECANCELED if the file is shorter than *at_least*. Since state format 4.
+
+    As a step before a `Write`, it keeps that write from overtaking an earlier one and leaving a hole.
+    """
 
     inode: Number
     at_least: Number
@@ -321,9 +323,9 @@ class Reach(IntEnum):
 
     ALL = 0
     WITHIN_FILE = 1
-    """Those before the end of the file. It is for the pages of a mapping, which cannot make a file grow."""
+    """Only bytes before the end of the file. Used for mmap write-back, which must not extend the file."""
     ALLOCATED = 2
-    """Of these, the ones that need no more room."""
+    """Only bytes before the end of the file for which space is already allocated."""
 
 
 class Write(Operation[results.Written], frozen=True):
@@ -335,14 +337,16 @@ class Write(Operation[results.Written], frozen=True):
     data: Annotated[bytes, Meta(max_length=limits.TRANSFER_BYTES_MAX)]
     opened: Opened = Opened.NO
     time: Time | None = None
-    """When a program made the write, if the client has held it back. The mtime becomes that instead of the agreed time,
-    but not a later one than that, and it does not go back behind another write."""
+    """When the application made a write that the client buffered.
+
+    It is used as the mtime, but is capped at the agreed time, and never moves the mtime back before that of another
+    write.
+    """
     reach: Reach = Reach.ALL
 
 
 class Allocate(Operation[results.Change], frozen=True):
-    """`fallocate`: store zeros where a range has nothing, so that writes to it need no more room. The file grows to the
-    end of the range."""
+    """`fallocate`: fill a range's holes with zeros, so that writes to it need no more space. May extend the file."""
 
     inode: Number
     offset: Number
@@ -351,7 +355,7 @@ class Allocate(Operation[results.Change], frozen=True):
 
 
 class PunchHole(Operation[results.Change], frozen=True):
-    """Let a range read as zeros, and free its blocks. The size stays."""
+    """Zero a range and free its blocks, without changing the file size."""
 
     inode: Number
     offset: Number
@@ -369,23 +373,23 @@ class BeginLease(Operation[results.Lease], frozen=True):
 
 
 class RenewLease(Operation[results.Lease], frozen=True):
-    """Let the lease last so long from now."""
+    """Set the lease to expire *seconds* from now."""
 
     seconds: Seconds = 30
 
 
 class EndLease(Operation[results.Done], frozen=True):
-    """Give up the lease with all that it holds."""
+    """End the lease, releasing its holds and locks."""
 
 
 class Hold(Operation[results.Attributes], frozen=True):
-    """Keep a file even if it loses its last name. Holds are not counted: one `Release` ends them."""
+    """Keep a file alive even if its last link is removed. Holds are not counted: one `Release` ends them."""
 
     inode: Number
 
 
 class Release(Operation[results.Done], frozen=True):
-    """Hold a file no more. Locks stay, and keep it too."""
+    """Release the hold on a file. Any locks remain, and also keep the file alive."""
 
     inode: Number
 
@@ -407,27 +411,30 @@ class LockRange(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     first: Number = 0
     last: Number = limits.FILE_BYTES_MAX
     is_flock: bool = False
-    """As in Linux, the locks of `flock` and those of `fcntl` do not see each other."""
+    """As in Linux, `flock` and `fcntl` locks never conflict with each other."""
     pid: Id = 0
 
 
 class SetLock(Operation[results.Done], frozen=True):
-    """Take, change or give up a lock. It never waits: a conflict with a lock or an earlier waiter is EAGAIN."""
+    """Acquire, convert or release a lock without blocking. A conflicting lock or earlier waiter gives EAGAIN."""
 
     inode: Number
     lock: LockRange
 
 
 class GetLock(Query[results.Conflict], frozen=True):
-    """What would keep `SetLock` from taking a lock."""
+    """Find a lock that would conflict with *lock*, like F_GETLK."""
 
     inode: Number
     lock: LockRange
 
 
 class WaitForLock(Operation[results.Done], frozen=True):
-    """Take or renew a place in the queue for a lock, or give it up. It returns at once: repeat it every second, until
-    `SetLock` succeeds with an equal *lock*. Before state format 4 it is EINVAL."""
+    """Join, stay in or leave the wait queue for a lock.
+
+    Returns at once: repeat it every second until `SetLock` succeeds with an equal *lock*. Fails with EINVAL before
+    state format 4.
+    """
 
     inode: Number
     lock: LockRange
@@ -451,7 +458,10 @@ class SetDelegations(Operation[results.Delegations], frozen=True):
 
 
 class Delegate(Operation[results.Delegation], frozen=True):
-    """Get or renew the lease's right to cache the volume of an inode. EAGAIN: not now. EOPNOTSUPP: it is turned off."""
+    """Acquire or renew the right to cache an inode's volume.
+
+    Fails with EAGAIN if unavailable now, and with EOPNOTSUPP if delegations are disabled.
+    """
 
     inode: Number
 

@@ -10,14 +10,14 @@ class Result(Struct, frozen=True, array_like=True, tag=True):
 
 
 class Done(Result, frozen=True):
-    """There is nothing to tell."""
+    """Success, with no data."""
 
 
 class Attributes(Result, frozen=True):
-    """What `stat` tells."""
+    """File attributes, as returned by `stat`."""
 
     inode: int
-    """It is never used for another file."""
+    """The inode number, which is never reused."""
     volume: int
     """The inode of the volume's root."""
     mode: int
@@ -33,18 +33,18 @@ class Attributes(Result, frozen=True):
     """Reading does not change it."""
     mtime: int
     ctime: int
-    """It grows with every change, so it tells versions apart."""
+    """Strictly increases with every change, so it serves as a version."""
 
 
 class Change(Result, frozen=True):
-    """A file or directory just before and just after an operation."""
+    """The attributes of a file or directory before and after an operation."""
 
     before: Attributes
     after: Attributes
 
 
 class Found(Result, frozen=True):
-    """What a name stands for."""
+    """The result of a lookup: the attributes of the file and of its directory."""
 
     file: Attributes
     directory: Attributes
@@ -59,14 +59,14 @@ class Rights(Result, frozen=True):
 
 
 class Named(Result, frozen=True):
-    """A file that has got or lost a name."""
+    """The result of adding or removing a directory entry."""
 
     file: Attributes
     directory: Change
 
 
 class Renamed(Result, frozen=True):
-    """The directories of a rename, which may be one."""
+    """The result of a rename. The source and target directories may be the same."""
 
     source: Change
     target: Change
@@ -83,20 +83,20 @@ class Data(Result, frozen=True):
 
 
 class Digests(Result, frozen=True):
-    """Each block has its number in the store, and its digest (`Store.digest_of`). A hole is an empty block 0."""
+    """The store number and digest (`Store.digest_of`) of each block. A hole is reported as an empty block 0."""
 
     file: Attributes
     blocks: tuple[tuple[int, bytes], ...]
 
 
 class Blocks(Result, frozen=True):
-    """What a block lacks of its full size are zeros."""
+    """Raw file blocks. A short block is implicitly padded with zeros."""
 
     blocks: tuple[bytes, ...]
 
 
 class Written(Result, frozen=True):
-    """All bytes were written."""
+    """The result of a write: the change to the file, and the offset written at."""
 
     file: Change
     offset: int
@@ -106,7 +106,7 @@ class Entry(Struct, frozen=True, array_like=True):
     """A name in a directory."""
 
     cookie: int
-    """A listing goes on after this entry with it, even if the entry is gone by then."""
+    """The position from which to resume listing after this entry. It stays valid if the entry is removed."""
     name: bytes
     inode: int
     kind: int
@@ -115,13 +115,13 @@ class Entry(Struct, frozen=True, array_like=True):
 
 
 class Listing(Result, frozen=True):
-    """A part of a directory, in the order of the cookies."""
+    """One page of a directory's entries, in cookie order."""
 
     directory: Attributes
     entries: list[Entry]
     is_complete: bool
     last_cookie: int
-    """No entry of this listing has a higher one."""
+    """Upper bound on the cookies of this listing. Pass it as `ReadDirectory.until` for later pages."""
 
 
 class Names(Result, frozen=True):
@@ -131,7 +131,7 @@ class Names(Result, frozen=True):
 
 
 class Space(Result, frozen=True):
-    """What a volume or a user has, and may have. A further hard link counts as a file."""
+    """The usage and limits of a volume or a user. Each hard link counts as a file."""
 
     bytes_used: int
     bytes_max: int
@@ -140,7 +140,7 @@ class Space(Result, frozen=True):
 
     @property
     def bytes_free(self) -> int:
-        """Never below zero, though a limit may have been lowered below what is used."""
+        """The remaining space, or 0 if the limit was lowered below the usage."""
         return max(self.bytes_max - self.bytes_used, 0)
 
     @property
@@ -191,7 +191,7 @@ class Claim(Struct, frozen=True, array_like=True):
 
 
 class ClaimList(Result, frozen=True):
-    """A part of a lease's files."""
+    """One page of the files that a lease holds or locks."""
 
     claims: list[Claim]
     next: int | None
@@ -199,7 +199,7 @@ class ClaimList(Result, frozen=True):
 
 
 class Conflict(Result, frozen=True):
-    """A lock that is in the way, if there is one."""
+    """The conflicting lock, if any."""
 
     lock: HeldLock | None
 
