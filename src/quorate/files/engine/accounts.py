@@ -1,4 +1,4 @@
-"""What volumes and their users have, and may have. It follows from the replicated state alone."""
+"""Usage and quota accounting for volumes and users. It depends only on the replicated state."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorate.files.protocol.errors import Errno, need
 
 
 class Account(Struct, frozen=True, array_like=True):
-    """Use and limits. None is no limit."""
+    """Usage and limits. None means unlimited."""
 
     bytes_used: int = 0
     files_used: int = 0
@@ -37,7 +37,7 @@ def charge_user(tx: Transaction, volume: int, uid: int, size: int, files: int) -
 
 
 def clear_limits(tx: Transaction, table: Table[Account], *key: int) -> None:
-    """Remove the limits of an account, so that its row goes with its last file."""
+    """Remove an account's limits, so that its row is deleted along with its last file."""
     table.put(tx, replace(table.get(tx, *key), bytes_max=None, files_max=None), *key)
 
 

@@ -1,8 +1,8 @@
-"""Recent answers to calls with a token.
+"""The duplicate request cache: recent answers to calls with a token.
 
-The protocol executes a request once. But a kernel repeats a call to a gateway that has restarted, and then it is a new
-request. So these answers are part of the replicated state. Each client has its own buckets, which a call's hash
-chooses among, so remembering costs one row. An answer is lost within the next 500 calls less than once in 10 million.
+PBFT executes a request once, but a kernel's retry through a restarted gateway is a new request. This cache is therefore
+part of the replicated state. Each client has its own hash buckets, so storing an answer writes one row. The chance that
+an answer is evicted within the next 500 calls is below one in 10 million.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _ANSWERS: Final = Table("answers", list[tuple[bytes, bytes]], [])
 
 
 class Memo:
-    """The place of one call's answer. *encoded* is the call as it was sent."""
+    """One call's slot in the duplicate request cache. *encoded* is the call as it was sent."""
 
     def __init__(self, context: Context, call: Call, encoded: bytes) -> None:
         if context.state_format >= features.STREAMED_WRITES and _is_idempotent_write(call):
@@ -34,16 +34,19 @@ class Memo:
         self._key = (context.client, int.from_bytes(self._digest[:4], "big") % BUCKETS)
 
     def recall(self, tx: Transaction) -> bytes | None:
-        """The answer that the call got before; None: it is new, or forgotten."""
+        """Return the call's cached answer, or None."""
         return dict(_ANSWERS.get(tx, *self._key)).get(self._digest)
 
     def remember(self, tx: Transaction, answer: bytes) -> None:
-        """Keep the answer, in place of the bucket's oldest."""
+        """Cache the answer, evicting the bucket's oldest if it is full."""
         answers = [*_ANSWERS.get(tx, *self._key), (self._digest, answer)]
         _ANSWERS.put(tx, answers[-ANSWERS_A_BUCKET:], *self._key)
 
 
 def _is_idempotent_write(call: Call) -> bool:
-    """No other call may change its digest with the state format: a retry across the switch would be executed again."""
+    """Whether a call has only writes at fixed offsets and size checks, and so is safe to repeat.
+
+    Only these may change their digest with the state format, since a retry across the switch is executed again.
+    """
     steps = (*call.after, call.operation)
     return all(isinstance(step, CheckSize) or (isinstance(step, Write) and step.offset is not None) for step in steps)

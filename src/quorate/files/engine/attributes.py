@@ -57,7 +57,11 @@ def _with_mode(caller: Caller, inode: Inode, mode: int) -> Inode:
 
 
 def _with_times(caller: Caller, inode: Inode, operation: SetAttributes) -> Inode:
-    """Whoever may write may touch a file. Kernels also send the present time along with a new size."""
+    """Apply the new atime and mtime.
+
+    A non-owner may only set them to now: with write permission, or as part of a resize, with which kernels send the
+    current time.
+    """
     atime, mtime = operation.atime, operation.mtime
     is_part_of_resizing = operation.size is not None and atime in (None, NOW) and mtime in (None, NOW)
     if not acts_as_owner(caller, inode) and not is_part_of_resizing:

@@ -1,6 +1,6 @@
-"""The blocks of the store, and the nodes that point to them: handing out their numbers, and taking them back.
+"""Allocates and frees data blocks and radix tree nodes.
 
-A subtree of any size is discarded in one step, by noting its root. It is taken apart later, a slice at a time.
+A subtree of any size is discarded in one step, by recording its root. It is freed incrementally later.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ from quorate.files.protocol.errors import Errno, need
 from quorate.store import Store
 
 NODES_A_SLICE: Final = 4
-"""One tick takes so many nodes apart, which frees up to 16 MiB."""
+"""Number of nodes freed per tick, which releases up to 16 MiB."""
 
 
 class Pointer(Struct, frozen=True, array_like=True):
-    """Leads to a block, or to a node."""
+    """A reference to a block or a tree node."""
 
     number: int
     height: int
-    """0 for a block. A node points to things that are one lower."""
+    """0 for a block. A node's children are one level lower."""
     used: int
     """The bytes of all blocks below that count against quotas."""
 
@@ -34,7 +34,7 @@ _DISCARDED: Final = Stack("discarded")
 
 
 def allocate(tx: Transaction) -> int:
-    """A number for a block or a node. What was discarded is used first, so it cannot pile up faster than ticks run."""
+    """Allocate a block or node number. Discarded ones are reused first, so they cannot pile up between ticks."""
     if _FREE.is_empty(tx) and not _DISCARDED.is_empty(tx):
         _take_apart(tx)
     if not _FREE.is_empty(tx):
@@ -45,7 +45,7 @@ def allocate(tx: Transaction) -> int:
 
 
 def discard(tx: Transaction, pointer: Pointer) -> None:
-    """Give up a block, or a node with all that is below it."""
+    """Free a block now, or schedule a whole subtree to be freed."""
     if pointer.height == 0:
         tx.write_block(pointer.number, b"")
         _FREE.push(tx, pointer.number)
@@ -56,13 +56,13 @@ def discard(tx: Transaction, pointer: Pointer) -> None:
 
 
 def free_node(tx: Transaction, number: int) -> None:
-    """Give up a node, but not what it points to."""
+    """Free a node, but not its children."""
     NODES.put(tx, None, number)
     _FREE.push(tx, number)
 
 
 def reclaim(tx: Transaction, time: int) -> None:
-    """Free a slice of what was discarded."""
+    """Free up to `NODES_A_SLICE` discarded nodes, and reschedule if more remain."""
     for _ in range(NODES_A_SLICE):
         if not _DISCARDED.is_empty(tx):
             _take_apart(tx)

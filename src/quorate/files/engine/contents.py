@@ -1,4 +1,4 @@
-"""Operations on the bytes of regular files. What a block lacks reads as zeros, and none has bytes beyond the size."""
+"""Operations on the contents of regular files. Missing bytes read as zeros, and no block extends past end of file."""
 
 from __future__ import annotations
 
@@ -86,7 +86,10 @@ def write(run: Execution, operation: operations.Write) -> Written:
 
 
 def _mtime_after(inode: Inode, time: int) -> int:
-    """Programs tell versions apart by the mtime, so it grows, unless somebody has set it to the future."""
+    """Return the mtime for a write made at *time*.
+
+    Programs use the mtime as a version, so it must increase, unless it was explicitly set to the future.
+    """
     return inode.mtime + 1 if time <= inode.mtime <= inode.ctime else time
 
 
@@ -112,7 +115,7 @@ def punch_hole(run: Execution, operation: operations.PunchHole) -> Change:
 
 
 def resized(run: Execution, inode: Inode, size: int, opened: operations.Opened) -> Inode:
-    """A file that is cut off, or has grown by a hole. It is not saved yet."""
+    """Return the inode truncated or sparsely extended to *size*. The caller must save it."""
     _need_file(run, inode, WRITE, opened)
     return _rewritten(run, inode, _cleared(run.tx, inode.contents, size, trees.END * _BLOCK), size)
 
@@ -128,7 +131,7 @@ def _rewritten(run: Execution, inode: Inode, tree: trees.Tree, size: int) -> Ino
 
 
 def _pieces(offset: int, end: int) -> Iterator[_Piece]:
-    """The index of each block of a range, and where the range starts and stops in it."""
+    """Yield (block index, start, stop) for each block that a byte range touches."""
     while offset < end:
         index, start = divmod(offset, _BLOCK)
         stop = min(_BLOCK, start + end - offset)
@@ -137,14 +140,14 @@ def _pieces(offset: int, end: int) -> Iterator[_Piece]:
 
 
 def _allocated(tx: Transaction, tree: trees.Tree, pieces: Iterator[_Piece]) -> Iterator[_Piece]:
-    """The parts of the pieces that the file has room for already."""
+    """Clip *pieces* to the space that is already allocated."""
     for index, start, stop in pieces:
         if start < (room := trees.room_for(len(trees.read(tx, tree, index)))):
             yield index, start, min(stop, room)
 
 
 def _cleared(tx: Transaction, tree: trees.Tree, offset: int, end: int) -> trees.Tree:
-    """The tree with zeros in a range. No block grows by it, so it works in a full volume."""
+    """Zero a byte range and return the new tree. No block grows, so this works on a full volume."""
     whole_from = min(offset + -offset % _BLOCK, end)
     whole_to = max(end - end % _BLOCK, whole_from)
     for index, start, stop in (*_pieces(offset, whole_from), *_pieces(whole_to, end)):

@@ -24,11 +24,11 @@ _SECOND: Final = 1_000_000
 _QUIET: Final = 5 * _SECOND
 """No delegation is granted for this time after another client's change."""
 _PENALTY: Final = 60
-"""Nor for this multiple of the time that a change has had to wait."""
+"""After a recall, no delegation is granted for this multiple of the time that the change waited."""
 _OLD_CLIENT_PAUSE: Final = 600 * _SECOND
-"""Nor for this time after a change that could not wait."""
+"""No delegation is granted for this time after a change that could not wait."""
 _RECALLED_MAX: Final = limits.LEASE_SECONDS_MAX * _SECOND
-"""A holder that renews its lease but ignores a recall has removed files kept for this time."""
+"""Maximum time that unlinked files are kept for a holder that renews its lease but ignores a recall."""
 _FILES_A_SLICE: Final = 64
 _NO_LEASE: Final = 0
 
@@ -99,7 +99,7 @@ def return_delegation(run: Execution, operation: operations.ReturnDelegation) ->
 
 
 def make_exclusive(run: Execution, root: int) -> None:
-    """Let the lease stay the volume's only holder. Refuses with EAGAIN unless it is that."""
+    """Make the lease's delegation exclusive. Fails with EAGAIN unless it is the volume's only one."""
     volume = _load(run.tx, root)
     grant = _own_grant(run, volume)
     need(len(volume.grants) == 1, Errno.EAGAIN)
@@ -137,7 +137,7 @@ def note_changes(run: Execution) -> None:
 
 
 def keep_for_holders(run: Execution, inode: Inode) -> None:
-    """A file loses its last name. Keep it if it may be open on a mount that has yet to answer a recall."""
+    """Keep a file whose last link is being removed, if it may be open on a mount that has yet to answer a recall."""
     if run.context.state_format < features.DELEGATIONS:
         return
     tx, grants = run.tx, _load(run.tx, inode.volume).grants
@@ -151,7 +151,7 @@ def keep_for_holders(run: Execution, inode: Inode) -> None:
 
 
 def release_kept_files(tx: Transaction, time: int) -> None:
-    """Release a slice of the files that were kept for holders that have answered, or have lost their leases."""
+    """Release a batch of the files kept for holders that have since answered or lost their leases."""
     root = next((root for root in _KEEPING.get(tx) if not _awaits_return(tx, root, time)), None)
     if root is not None:
         kept = _kept_files(root)
@@ -227,8 +227,11 @@ def _kept_files(root: int) -> Stack:
 
 
 def _load(tx: Transaction, root: int) -> _Volume:
-    """A volume gets its row with its first change. It is new if that call makes it, or if it is the untouched default
-    volume, which is older than any state format."""
+    """Load a volume's delegation state, without the grants of ended leases.
+
+    The row is created by the volume's first change. Delegations start enabled only on a new volume: one that this call
+    creates, or the untouched default volume, which predates every state format.
+    """
     volume = _VOLUMES.find(tx, root)
     if volume is None:
         before_the_call = INODES.find(Transaction(tx.store), root)

@@ -32,7 +32,7 @@ _decode_page = msgspec.msgpack.Decoder(list[Entry]).decode
 
 
 def searched(run: Execution, number: int) -> Inode:
-    """A directory in which the caller wants to use a name."""
+    """Return a directory after checking that it still exists and that the caller may search it."""
     directory = run.inode(number)
     need(directory.is_directory, Errno.ENOTDIR)
     need_rights(run.caller, directory, EXECUTE)
@@ -41,7 +41,7 @@ def searched(run: Execution, number: int) -> Inode:
 
 
 def find(tx: Transaction, directory: Inode, name: bytes) -> Inode | None:
-    """What a name stands for; None: nothing. Refuses what cannot be a name."""
+    """Return the inode for *name*, or None if there is none. Raises Refused for an invalid name."""
     need(name, Errno.ENOENT)
     need(len(name) <= NAME_BYTES_MAX, Errno.ENAMETOOLONG)
     need(b"/" not in name and b"\0" not in name, Errno.EINVAL)
@@ -52,7 +52,7 @@ def find(tx: Transaction, directory: Inode, name: bytes) -> Inode | None:
 
 
 def get(tx: Transaction, directory: Inode, name: bytes) -> Inode:
-    """The same, or ENOENT."""
+    """Like `find`, but fail with ENOENT if the name does not exist."""
     inode = find(tx, directory, name)
     if inode is None:
         raise Refused(Errno.ENOENT)
@@ -60,7 +60,7 @@ def get(tx: Transaction, directory: Inode, name: bytes) -> Inode:
 
 
 def entries_after(tx: Transaction, directory: Inode, cookie: int) -> Iterator[Entry]:
-    """The entries with higher cookies."""
+    """Yield the directory's entries after *cookie*, in order."""
     yield from [Entry(1, b".", directory.number, S_IFDIR), Entry(2, b"..", directory.parent, S_IFDIR)][cookie:]
     for page in trees.blocks_from(tx, directory.contents, cookie // _COOKIES_A_PAGE):
         yield from (entry for entry in _decode_page(page) if entry.cookie > cookie)
@@ -80,7 +80,10 @@ def pop_page(tx: Transaction, directory: Inode) -> list[Entry]:
 
 
 def set_name(run: Execution, number: int, name: bytes, inode: Inode | None) -> Inode:
-    """Let a name stand for an inode, or for nothing. Returns the directory. A name that stays keeps its cookie."""
+    """Point a directory entry at *inode*, or remove it if that is None.
+
+    Return the updated directory. A replaced entry keeps its cookie.
+    """
     tx = run.tx
     directory, row = INODES.get(tx, number), _NAMES.find(tx, number, name)
     cookie = directory.last_cookie + 1 if row is None else row[1]

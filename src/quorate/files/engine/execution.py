@@ -1,4 +1,4 @@
-"""One call while it is executed: who asks, when, and which inodes they can reach."""
+"""The execution context of one call: its caller, its time, and the inodes that it may access."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ VOLUME_NAMES: Final = Table("volume name", bytes)
 
 
 class Execution:
-    """What every operation is given."""
+    """The context passed to every operation handler."""
 
     def __init__(self, tx: Transaction, context: Context, call: Call, *, can_wait: bool = False) -> None:
         self.tx: Final = tx
@@ -29,15 +29,15 @@ class Execution:
 
     @property
     def now(self) -> int:
-        """The agreed time in nanoseconds. A query that looks at it has to be ordered."""
+        """The agreed time in nanoseconds. Reading it forces a query to be ordered."""
         return self.context.time * 1000
 
     def may_use(self, volume: bytes) -> bool:
-        """Whether the client's key reaches the volume of this name."""
+        """Whether the client's prefixes allow access to the named volume."""
         return not self.context.prefixes or volume.startswith(self.context.prefixes)
 
     def inode(self, number: int) -> Inode:
-        """The inode that a client names. One outside its volumes looks like one that is gone."""
+        """Return an inode by number. Fails with ESTALE if it is missing or outside the client's volumes."""
         inode = INODES.find(self.tx, self.found if number == FOUND else number)
         if inode is None or not self._reaches(inode.volume):
             raise Refused(Errno.ESTALE)

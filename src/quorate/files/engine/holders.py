@@ -29,7 +29,10 @@ def list_claims(run: Execution, operation: ListClaims) -> ClaimList:
 
 
 def _need_administrator(run: Execution) -> None:
-    """Only an ordered call is told that its client is an administrator. Reading the time gets a query ordered."""
+    """Fail with EPERM unless the client is an administrator.
+
+    Only an ordered call has that flag, so the time is read first, which forces a query to be ordered.
+    """
     if not run.context.is_administrator:
         _ = run.now
         raise Refused(Errno.EPERM)

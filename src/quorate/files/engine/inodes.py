@@ -1,4 +1,4 @@
-"""Inodes and their lives. Every change goes through `save`, which keeps the accounts."""
+"""Inodes and their lifecycle. Every change goes through `save`, which updates the quota accounts."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from quorate.files.engine.transaction import Table, Transaction
 from quorate.files.protocol.results import Attributes, Change, HeldLock
 
 DELEGATED_OWNER: Final = -1
-"""Owns the exclusive lock that stands for all locks that the holder of a delegation grants. No client can name it."""
+"""Owner of the placeholder lock that covers all locks granted by a delegation holder. Clients cannot use this id."""
 
 
 class Inode(Struct, frozen=True, array_like=True):
@@ -33,9 +33,9 @@ class Inode(Struct, frozen=True, array_like=True):
     contents: Pointer | None = None
     xattr_bytes: int = 0
     parent: int = 0
-    """Of a directory. A root is its own parent."""
+    """A directory's parent. A root is its own parent."""
     last_cookie: int = 2
-    """Of a directory. `.` and `..` have the first two."""
+    """The last cookie assigned in a directory. `.` and `..` have the first two."""
     target: bytes = b""
     device: tuple[int, int] = (0, 0)
     verifier: bytes = b""
@@ -52,13 +52,13 @@ class Inode(Struct, frozen=True, array_like=True):
 
     @property
     def attributes(self) -> Attributes:
-        """What clients see."""
+        """The attributes reported to clients."""
         identity = (self.number, self.volume, self.mode, self.links, self.uid, self.gid)
         return Attributes(*identity, self.size, self.used, self.device, self.atime, self.mtime, self.ctime)
 
 
 class Claims(Struct, frozen=True, array_like=True):
-    """What leases have on a file. Any claim keeps it alive."""
+    """The holds and locks on a file. Any of them keeps an unlinked file alive."""
 
     holders: tuple[int, ...] = ()
     locks: tuple[HeldLock, ...] = ()
@@ -76,23 +76,23 @@ _SECOND: Final = 1_000_000_000
 
 
 def changed(inode: Inode, now: int) -> Inode:
-    """With a new ctime. All calls of a batch have one time, but caches tell versions apart by the ctime."""
+    """Return a copy with a strictly later ctime. A batch shares one time, but caches use the ctime as a version."""
     return replace(inode, ctime=max(now, inode.ctime + 1))
 
 
 def modified(inode: Inode, now: int) -> Inode:
-    """With a new ctime and mtime. After the agreed time was set back, only the ctime stays in the future."""
+    """Return a copy with a new ctime and mtime. If the agreed time was set back, only the ctime stays ahead."""
     time = max(now, inode.ctime + 1)
     return replace(inode, mtime=time if time < now + _SECOND else now, ctime=time)
 
 
 def change(before: Inode, after: Inode) -> Change:
-    """What clients see of a change."""
+    """Build the `Change` result for two versions of an inode."""
     return Change(before.attributes, after.attributes)
 
 
 def save(tx: Transaction, inode: Inode) -> Inode:
-    """Store an inode, or erase it if neither a name nor a claim keeps it. Refuses what a quota has no room for."""
+    """Store an inode, or delete it if it has no links or claims. Raises Refused if a quota would be exceeded."""
     before = INODES.find(tx, inode.number)
     if inode != before:
         tx.conflicts.add(inode.volume)
@@ -114,7 +114,7 @@ def save(tx: Transaction, inode: Inode) -> Inode:
 
 
 def _cost(inode: Inode | None) -> tuple[int, int]:
-    """Bytes and files. Every name has a row, so every hard link counts as a file."""
+    """Return the bytes and files charged to quotas. Each hard link takes a row, so it counts as a file."""
     if inode is None:
         return 0, 0
     return inode.used, 1 if inode.is_directory else max(inode.links, 1)

@@ -1,6 +1,6 @@
-"""Leases, by agreed time: what a client holds or locks is given up when it stops renewing.
+"""Leases on the agreed time: a client's holds and locks are released when it stops renewing.
 
-A lease ends in one step. From then on its locks are in nobody's way, and ticks remove its claims in slices.
+A lease ends atomically. Its locks then no longer conflict, and ticks remove its claims incrementally.
 """
 
 from __future__ import annotations
@@ -20,10 +20,12 @@ from quorate.files.protocol.results import Attributes, Done, Lease
 
 _SECOND: Final = 1_000_000
 _OUTAGE: Final = 5 * _SECOND
-"""A tick that comes so late shows that the cluster stood still, so that nobody could renew."""
+"""A tick this late indicates a cluster outage, during which no lease could be renewed."""
 _WATCH: Final = 10 * _SECOND
-"""While there are leases, a tick comes after so long without a renewal. So an outage is noticed also if it ends just
-before a lease does, and leaves no time to renew."""
+"""Maximum time without a tick or a renewal while leases exist.
+
+This detects an outage even if it ends just before a lease expires, too late for a renewal.
+"""
 _GRACE: Final = 30 * _SECOND
 _FILES_A_SLICE: Final = 64
 
@@ -41,13 +43,13 @@ _CLAIMED: Final = Table("claimed", dict[int, int], {})
 
 
 def is_alive(tx: Transaction, lease: int) -> bool:
-    """Whether a lease lasts. It needs no clock, as the tick that ends one comes before the calls of its batch."""
+    """Whether a lease is active. No clock is needed: the tick that expires it runs before its batch's calls."""
     term = _TERMS.get(tx).get(lease)
     return term is not None and term.ends is not None
 
 
 def alive(tx: Transaction) -> list[tuple[int, bytes, int]]:
-    """The number, the client and the end of each lease that lasts."""
+    """Return the number, client and expiry time of each active lease."""
     return [(lease, term.client, term.ends) for lease, term in _TERMS.get(tx).items() if term.ends is not None]
 
 
@@ -57,12 +59,12 @@ def claimed_files(tx: Transaction, lease: int) -> list[int]:
 
 
 def need_lease(run: Execution) -> None:
-    """Refuse with ETIME unless the call names a lease of this client that lasts."""
+    """Fail with ETIME unless the call names an active lease of this client."""
     need(is_alive(run.tx, run.lease) and _TERMS.get(run.tx)[run.lease].client == run.context.client, Errno.ETIME)
 
 
 def end_of(tx: Transaction, lease: int) -> int:
-    """When a lease that lasts will end, unless it is renewed."""
+    """Return the expiry time of an active lease, in microseconds."""
     return _TERMS.get(tx)[lease].ends or 0
 
 
@@ -105,7 +107,7 @@ def release(run: Execution, operation: operations.Release) -> Done:
 
 
 def set_claims(tx: Transaction, lease: int, number: int, claims: Claims) -> None:
-    """Store the claims on a file after those of one lease have changed. A file without a name goes with the last."""
+    """Store a file's claims after *lease* has changed its own. An unlinked file is deleted with its last claim."""
     count = (lease in claims.holders) + sum(lock.lease == lease for lock in claims.locks)
     claimed = {**_CLAIMED.get(tx, lease), number: count}
     if not count:
@@ -119,7 +121,7 @@ def set_claims(tx: Transaction, lease: int, number: int, claims: Claims) -> None
 
 
 def expire(tx: Transaction, time: int) -> None:
-    """End the leases whose time has come, and remove a slice of the claims of one that has ended."""
+    """End the expired leases, and remove a batch of the claims of one ended lease."""
     was_outage = time - schedule.deadlines(tx)[schedule.Chore.LEASES] >= _OUTAGE
     terms = {lease: _aged(term, time, was_outage) for lease, term in _TERMS.get(tx).items()}
     ended = next((lease for lease, term in terms.items() if term.ends is None), None)

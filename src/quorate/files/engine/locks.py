@@ -31,7 +31,7 @@ _WAITERS: Final = Table[_Queue]("lock waiters", _Queue, [])
 """One row for all files. A ticket is an inode and the wanted lock."""
 _DEADLOCK_MICROSECONDS: Final = 10_000_000
 _RIVALS_CHECKED_MAX: Final = 16
-"""Bounds the work of a call, as each rival is compared with all locks of the file."""
+"""Maximum number of earlier waiters checked per call, as each is compared with all locks of the file."""
 
 
 def get_lock(run: Execution, operation: GetLock) -> Conflict:
@@ -72,7 +72,7 @@ def return_locks(run: Execution, operation: ReturnLocks) -> Done:
 
 
 def _apply(run: Execution, number: int, locks: Sequence[HeldLock], granted: Sequence[LockRange]) -> Done:
-    """Store a file's locks as they are after some requests."""
+    """Apply the *granted* requests to a file's *locks*, and store the result."""
     for request in granted:
         wanted = _wanted(run, request)
         locks = [part for lock in locks for part in _left_of(lock, wanted)]
@@ -93,12 +93,12 @@ def wait_for_lock(run: Execution, operation: WaitForLock) -> Done:
 
 
 def expire_waiters(tx: Transaction, time: int) -> None:
-    """Remove the places that were not renewed in time."""
+    """Remove the waiters that did not renew in time."""
     _store(tx, waiters.expire(_WAITERS.get(tx), time))
 
 
 def time_set_back(tx: Transaction, microseconds: int) -> None:
-    """Move the end of each place back with the agreed time."""
+    """Shift the waiters' expiry times when the agreed time is set back."""
     _WAITERS.put(tx, [replace(waiter, expires=waiter.expires - microseconds) for waiter in _WAITERS.get(tx)])
 
 
@@ -109,7 +109,7 @@ def _store(tx: Transaction, queue: _Queue) -> None:
 
 
 def _blocker(run: Execution, number: int, wanted: HeldLock) -> HeldLock | None:
-    """The held lock that is in the way, or else the lock that an earlier waiter wants."""
+    """Return a conflicting held lock, or else the conflicting request of an earlier waiter, or None."""
     held = CLAIMS.get(run.tx, number).locks
     if conflict := _conflict(run, held, wanted):
         return conflict
@@ -139,7 +139,7 @@ def _conflict(run: Execution, held: tuple[HeldLock, ...], wanted: HeldLock) -> H
 
 
 def _left_of(lock: HeldLock, wanted: HeldLock) -> Iterator[HeldLock]:
-    """What stays of a lock: an owner's new range takes the place of what it had there."""
+    """Yield the parts of *lock* that remain after *wanted* replaces its owner's locks in that range."""
     if not (_have_one_owner(lock, wanted) and _overlap(lock, wanted)):
         yield lock
         return
@@ -150,7 +150,7 @@ def _left_of(lock: HeldLock, wanted: HeldLock) -> Iterator[HeldLock]:
 
 
 def _joined(locks: list[HeldLock], new: HeldLock) -> list[HeldLock]:
-    """With one more lock, which takes in its owner's neighbours of the same kind."""
+    """Return *locks* plus *new*, merged with adjacent locks of the same owner and kind."""
     others = []
     for lock in locks:
         is_neighbour = lock.last + 1 == new.first or new.last + 1 == lock.first

@@ -1,4 +1,4 @@
-"""Operations that look names up, make them and remove them. Errors come in the order in which Linux checks."""
+"""Operations that look up, create and remove directory entries. Errors are checked in the same order as in Linux."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from quorate.files.protocol.errors import Errno, need
 from quorate.files.protocol.results import Data, Found, Listing, Named
 
 _ENTRY_WORK: Final = 4000
-"""What a listed entry costs besides its rows, which the store sees only once in a call."""
+"""Cost per listed entry, in addition to its rows, which the store charges only once per call."""
 
 
 def lookup(run: Execution, operation: operations.Lookup) -> Found:
@@ -114,12 +114,12 @@ def remove_directory(run: Execution, operation: operations.RemoveDirectory) -> N
 
 
 def need_type(inode: Inode, *, is_directory: bool) -> None:
-    """Only `rmdir` and another directory may take a directory's name away, and they take no other."""
+    """Fail with ENOTDIR or EISDIR unless the inode to be removed or replaced has the expected type."""
     need(inode.is_directory == is_directory, Errno.ENOTDIR if is_directory else Errno.EISDIR)
 
 
 def lose_name(run: Execution, inode: Inode) -> Inode:
-    """Count one name less. A directory has to be empty."""
+    """Decrement the link count and save the inode. A directory must be empty."""
     need(not inode.is_directory or inode.size == 0, Errno.ENOTEMPTY)
     links = 0 if inode.is_directory else inode.links - 1
     if not links and not inode.is_directory:

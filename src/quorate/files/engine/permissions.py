@@ -1,4 +1,4 @@
-"""Who may do what with a file. Where POSIX leaves a choice, it is that of Linux."""
+"""POSIX permission checks. Where POSIX leaves a choice, they follow Linux."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def acts_in_group(caller: Caller, gid: int) -> bool:
 
 
 def rights(caller: Caller, inode: Inode) -> int:
-    """What the mode grants the caller."""
+    """Return the caller's permission bits for an inode."""
     return caller.rights(inode.mode, inode.uid, inode.gid)
 
 
@@ -44,18 +44,18 @@ def need_rights(caller: Caller, inode: Inode, wanted: int, opened: Opened = Open
 
 
 def need_right_to_remove(caller: Caller, directory: Inode, inode: Inode) -> None:
-    """In a sticky directory only its owner and a file's owner may take the file's name away."""
+    """Check permission to remove an entry. In a sticky directory, the caller must own the directory or the file."""
     need_rights(caller, directory, WRITE | EXECUTE)
     if directory.mode & S_ISVTX:
         need(acts_as_owner(caller, directory) or acts_as_owner(caller, inode), Errno.EPERM)
 
 
 def without_privileges(caller: Caller, inode: Inode) -> int:
-    """The mode after a change that must not leave a program with the rights of its owner or group."""
+    """Return the mode with the setuid and setgid bits cleared, as Linux does after a write or `chown`."""
     keeps_group = not inode.mode & S_IXGRP and acts_in_group(caller, inode.gid)
     return inode.mode & ~(S_ISUID if keeps_group else S_ISUID | S_ISGID)
 
 
 def mode_after_writing(caller: Caller, inode: Inode) -> int:
-    """The mode after the contents have changed."""
+    """Return the mode after a write, which clears the set-id bits unless the caller is root."""
     return inode.mode if is_root(caller) else without_privileges(caller, inode)

@@ -16,7 +16,7 @@ from quorate.files.protocol.operations import DEFAULT_VOLUME, GetRoot, RemoveVol
 from quorate.files.protocol.results import Done
 
 FILES_A_SLICE: Final = 64
-"""A slice ends with the directory page that reaches this number."""
+"""Number of files deleted per tick, rounded up to a whole directory page."""
 _PENDING: Final = Stack("directories to remove")
 
 

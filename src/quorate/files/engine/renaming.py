@@ -22,14 +22,14 @@ class _Move(NamedTuple):
     target: Inode
     file: Inode
     other: Inode | None
-    """What has the new name so far."""
+    """The existing file at the target name, if any."""
     is_exchange: bool
 
 
 def rename(run: Execution, operation: Rename) -> Renamed:
     move = _find(run, operation)
     source, target, file, other, is_exchange = move
-    if other is None or other.number != file.number:  # two names of one file both stay
+    if other is None or other.number != file.number:  # renaming onto another link to the same file is a no-op
         _check_rights(run, move)
         if other is not None:
             other = _moved(run, other, source) if is_exchange else names.lose_name(run, other)

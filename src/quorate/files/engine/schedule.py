@@ -1,4 +1,4 @@
-"""When the service has work of its own. It is one small row, because a replica asks for it before every batch."""
+"""Deadlines of the service's background tasks. They share one small row, as it is read before every batch."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ PAUSE: Final = 10_000
 
 
 class Chore(IntEnum):
-    """A kind of work."""
+    """A kind of background task."""
 
     RECLAIM = 0
     LEASES = 1
@@ -26,11 +26,11 @@ _DEADLINES: Final = Table("schedule", dict[Chore, int], {})
 
 
 def deadlines(tx: Transaction) -> dict[Chore, int]:
-    """The agreed time of each chore that is waiting, in microseconds."""
+    """Return the deadline of each scheduled task, in microseconds of agreed time."""
     return _DEADLINES.get(tx)
 
 
 def plan(tx: Transaction, chore: Chore, time: int | None) -> None:
-    """Set the time of a chore; None: there is nothing to do."""
+    """Schedule a task for *time*, or cancel it if that is None."""
     others = {other: when for other, when in deadlines(tx).items() if other is not chore}
     _DEADLINES.put(tx, others if time is None else {**others, chore: time})

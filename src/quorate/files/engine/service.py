@@ -1,4 +1,4 @@
-"""`FileService`: decodes a call, runs its operations in one transaction, and does the chores that are due."""
+"""`FileService`: decodes a call, runs its operations in one transaction, and runs background tasks."""
 
 from __future__ import annotations
 
@@ -140,12 +140,12 @@ class FileService(StoreService):
         return call is None or call.only_reads
 
     def only_reads_in(self, operation: bytes, state_format: int) -> bool:
-        """The same as replicas decide it under this state format."""
+        """Like `only_reads`, but operations unknown in *state_format* count as malformed."""
         call = _decode(operation, state_format)
         return call is None or call.only_reads
 
     def runs_on_full_disk(self, operation: bytes) -> bool:
-        """Always: all volumes count as full then."""
+        """Return True: calls still run on a full disk, with every volume treated as full."""
         return True
 
     def promised_disk_bytes(self) -> int:
@@ -153,17 +153,17 @@ class FileService(StoreService):
         return volumes.promised_disk_bytes(Transaction(self.store))
 
     def fit_to_disks(self, capacity: int) -> None:
-        """SPACE-5: the disks of this new cluster have room for *capacity* bytes."""
+        """SPACE-5: shrink a new cluster's default volume to fit disks of *capacity* bytes."""
         tx = Transaction(self.store)
         volumes.fit_first_volume(tx, capacity)
         tx.commit()
 
     def next_deadline(self) -> int | None:
-        """When the next chore is due."""
+        """Return the deadline of the next background task, or None."""
         return min(schedule.deadlines(Transaction(self.store)).values(), default=None)
 
     def tick(self, context: Context) -> None:
-        """Do a slice of each chore that is due."""
+        """Run one bounded step of each background task that is due."""
         tx = Transaction(self.store)
         for chore, deadline in schedule.deadlines(tx).items():
             if deadline <= context.time:
@@ -171,7 +171,7 @@ class FileService(StoreService):
         tx.commit()
 
     def time_set_back(self, microseconds: int) -> None:
-        """Let leases, delegations, waiters and chores keep their remaining time."""
+        """Shift the deadlines of leases, delegations, waiters and tasks, so that they keep their remaining time."""
         tx = Transaction(self.store)
         leases.time_set_back(tx, microseconds)
         delegations.time_set_back(tx, microseconds)
@@ -199,7 +199,7 @@ class FileService(StoreService):
 
 
 def _decode(operation: bytes, state_format: int) -> Call | None:
-    """None: the call is malformed, or looks so to the older replicas of this state format."""
+    """Decode a call. Return None if it is malformed, or uses an operation newer than *state_format*."""
     call = decode_call(operation)
     if call is None:
         return None

@@ -1,4 +1,4 @@
-"""Typed rows on a store, and changes that reach it together or not at all."""
+"""Typed tables and atomic transactions on top of a `Store`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 class Transaction:
-    """What one call has read and changed. The store sees nothing of it before `commit`."""
+    """Caches one call's reads and buffers its writes until `commit`."""
 
     def __init__(self, store: Store, *, is_disk_full: bool = False) -> None:
         self.store: Final = store
@@ -27,11 +27,11 @@ class Transaction:
         self._blocks: dict[int, bytes] = {}
 
     def read_block(self, number: int) -> bytes:
-        """A block as this call has left it."""
+        """Read a block, including uncommitted writes."""
         return self._blocks[number] if number in self._blocks else self.store.read_block(number)
 
     def block_digest(self, number: int) -> bytes:
-        """The digest of a block as this call has left it."""
+        """Return a block's digest, including uncommitted writes."""
         written = self._blocks.get(number)
         return self.store.block_digest(number) if written is None else Store.digest_of(number, written)
 
@@ -51,7 +51,7 @@ class Transaction:
 
 
 class Table(Generic[T]):
-    """The rows of one kind. Values are shared, so they are replaced and never changed in place."""
+    """A typed namespace of rows. Values are shared, so replace them instead of mutating them."""
 
     def __init__(self, name: str, kind: type[T], empty: T | None = None) -> None:
         self._name = name
@@ -59,7 +59,7 @@ class Table(Generic[T]):
         self._empty = empty
 
     def find(self, tx: Transaction, *key: int | bytes) -> T | None:
-        """A row; None: there is none."""
+        """Return a row, or None if it is missing."""
         encoded = _encode((self._name, *key))
         if encoded not in tx.rows:
             data = tx.store.get(encoded)
@@ -68,7 +68,7 @@ class Table(Generic[T]):
         return value
 
     def get(self, tx: Transaction, *key: int | bytes) -> T:
-        """A row, or else the table's empty value. In a table without one, the row has to be there."""
+        """Return a row, or the table's empty value if it is missing. Raises KeyError if there is no empty value."""
         value = self.find(tx, *key)
         if value is not None:
             return value
@@ -86,7 +86,7 @@ _COUNTERS: Final = Table("counter", int, 0)
 
 
 def next_number(tx: Transaction, counter: bytes) -> int:
-    """1, 2, 3 and so on."""
+    """Increment a named counter and return it. The first value is 1."""
     number = _COUNTERS.get(tx, counter) + 1
     _COUNTERS.put(tx, number, counter)
     return number
@@ -113,7 +113,7 @@ class Stack:
         self._length.put(tx, length + 1)
 
     def pop(self, tx: Transaction) -> int:
-        """Take the newest number."""
+        """Remove and return the most recently pushed number."""
         length = self._length.get(tx) - 1
         page = length // self._PAGE
         *rest, number = self._pages.get(tx, page)

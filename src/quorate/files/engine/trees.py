@@ -18,16 +18,16 @@ Tree: TypeAlias = Pointer | None
 
 _CHILDREN: Final = 64
 END: Final = 1 << 48
-"""Comes after every index."""
+"""An index greater than that of any block."""
 
 
 def room_for(size: int) -> int:
-    """The room that a block of so many bytes takes."""
+    """Round a block size up to the quota unit."""
     return size + -size % UNIT_BYTES
 
 
 def read(tx: Transaction, tree: Tree, index: int) -> bytes:
-    """A block; empty in a hole."""
+    """Return the block at *index*, or empty bytes for a hole."""
     number = find(tx, tree, index)
     return b"" if number is None else tx.read_block(number)
 
@@ -54,7 +54,7 @@ def blocks_from(tx: Transaction, tree: Tree, first: int) -> Iterator[bytes]:
 
 
 def write(tx: Transaction, tree: Tree, index: int, data: bytes) -> Tree:
-    """The tree with one block replaced. An empty block becomes a hole."""
+    """Replace the block at *index* and return the new tree. Empty data makes a hole."""
     if not data:
         return drop(tx, tree, index, index + 1)
     height = 0 if tree is None else tree.height
@@ -66,7 +66,7 @@ def write(tx: Transaction, tree: Tree, index: int, data: bytes) -> Tree:
 
 
 def drop(tx: Transaction, tree: Tree, first: int = 0, end: int = END) -> Tree:
-    """The tree with a hole from the index *first* up to *end*."""
+    """Discard the blocks in [first, end) and return the new tree."""
     if tree is None or max(first, 0) >= min(end, _span(tree.height)):
         return tree
     if first <= 0 and end >= _span(tree.height):

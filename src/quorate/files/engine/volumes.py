@@ -19,11 +19,11 @@ from quorate.files.protocol.errors import Errno, need
 from quorate.files.protocol.results import Attributes, Names, Space
 
 FIRST_VOLUME: Final = operations.SetVolume(operations.DEFAULT_VOLUME, bytes_max=16 << 30, files_max=1 << 22)
-"""What a new cluster begins with, if its disks are large enough."""
+"""The default volume of a new cluster, if its disks are large enough."""
 DISK_FACTOR: Final = 2
 """Bytes on disk for a byte in a volume. Large files take less, and small ones more."""
 _FITTED_PERCENT: Final = 75
-"""The first volume's share of small disks. The log of votes has yet to grow."""
+"""The default volume's share of a small disk, which leaves room for the vote log to grow."""
 _PROMISED_MAX: Final = 1 << 62
 _IS_FIRST_SIZED: Final = Table("first volume sized", bool, False)
 """Whether an administrator has chosen the first volume's size."""
@@ -75,7 +75,7 @@ def _limit_user(run: Execution, inode: int, uid: int, **changes: int | None) -> 
 
 
 def provide(tx: Transaction, wanted: operations.SetVolume, now: int) -> int:
-    """Make a volume unless it is there, and set its limits. Returns its root, in which everybody may write at first."""
+    """Create a volume if needed, and set its limits. Return its root inode, which starts out world-writable."""
     roots = _ROOTS.get(tx)
     root = roots.get(wanted.volume)
     if root is None:
@@ -116,7 +116,7 @@ def promised_disk_bytes(tx: Transaction) -> int:
 
 
 def _space(tx: Transaction, volume: int, uid: int | None) -> Space:
-    """A user without a quota has the limits of the volume."""
+    """Return the usage and limits of a volume or a user. A user without a quota gets the volume's limits."""
     whole = OF_VOLUMES.get(tx, volume)
     account = whole if uid is None else OF_USERS.get(tx, volume, uid)
     bytes_max = whole.bytes_max if account.bytes_max is None else account.bytes_max

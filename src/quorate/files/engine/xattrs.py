@@ -47,7 +47,7 @@ def remove_xattr(run: Execution, operation: operations.RemoveXattr) -> Change:
 
 
 def _reach(run: Execution, number: int, name: bytes, right: int) -> tuple[Inode, dict[bytes, bytes]]:
-    """A file and its attributes, if the caller has this right to the one with *name*."""
+    """Check the caller's *right* to the attribute *name*, and return the inode and all its extended attributes."""
     inode = run.inode(number)
     need(0 < len(name) <= limits.NAME_BYTES_MAX, Errno.ERANGE)
     need(name.startswith((_USER, _TRUSTED)), Errno.EOPNOTSUPP)
