@@ -1,1 +1,1 @@
-"""A volume of the file service as a folder of this machine, through Linux' FUSE. `mount.py` puts the parts together."""
+"""Mounts a volume of the file service through Linux FUSE. `mount.py` assembles the parts."""

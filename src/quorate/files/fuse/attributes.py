@@ -16,10 +16,10 @@ from quorate.files.protocol import operations as op
 from quorate.files.protocol.results import Attributes
 
 JUST_OPENED: Final = wire.SECOND // 50
-"""How long the attributes that `open` has got answer the next `fstat`."""
+"""How long the attributes fetched by `open` may be reused for the next `fstat`."""
 _GETATTR: Final = Struct("=I")
 _BEFORE_A_READ: Final = 1
-"""The kernel asks for itself, and not for `stat`."""
+"""GETATTR flag: the kernel is revalidating before a read, and not serving `stat`."""
 _SETATTR: Final = Struct("=I12xQ8xqq8xII4xI4xII")
 _SETXATTR: Final = Struct("=4xI")
 _GETXATTR: Final = Struct("=I4x")
@@ -29,7 +29,7 @@ _NAMESPACES: Final = (b"user.", b"trusted.")
 
 
 class _Set(IntFlag):
-    """Which arguments of SETATTR count."""
+    """Flags that mark the valid fields of a SETATTR request."""
 
     MODE = 1 << 0
     UID = 1 << 1
@@ -60,8 +60,10 @@ async def get_attributes(job: Job) -> bytes:
 
 
 async def _attributes_after_writes(job: Job) -> Attributes:
-    """The attributes of a file. They may include a `write` that is still under way, so they are held back until the
-    kernel has its answer."""
+    """Flush a file's writes and return its attributes.
+
+    They may reflect a `write` in progress, so they are delayed until the kernel has processed its reply.
+    """
     opened = job.open_files.find(job.inode)
     calls = None if opened is None else opened.write_calls
     answered = 0 if calls is None else calls.answered
@@ -80,7 +82,7 @@ def _just_opened(job: Job, opened: OpenFile | None) -> Attributes | None:
 
 
 async def set_attributes(job: Job) -> bytes:
-    if job.kernel.is_notifier(job.request.pid):  # it sets nothing, and wants only the answer
+    if job.kernel.is_notifier(job.request.pid):  # a no-op SETATTR, sent only to refresh the kernel's size
         async with job.open_files.turn(job.inode):
             return wire.misleading_attributes(await job.ask(op.GetAttributes(job.inode)))
     wanted = _wanted(job)
@@ -91,7 +93,7 @@ async def set_attributes(job: Job) -> bytes:
     job.open_files.note_owner(file)
     if file.uid != change.before.uid:
         job.room.forget(file.uid)
-    if wanted.size == 0:  # a file that is written anew lacks nothing
+    if wanted.size == 0:  # truncation makes earlier failed writes irrelevant
         job.open_files.untold.pop(job.inode, None)
     # The kernel takes this mtime without checking its cached contents, and so would miss another mount's write.
     return wire.misleading_attributes(file)
@@ -112,7 +114,7 @@ def _wanted(job: Job) -> op.SetAttributes:
 
 
 def _time(is_now: int, seconds: int, nanoseconds: int) -> int | Literal["now"]:
-    """A time that cannot be stored becomes the nearest that can, as on a local disk."""
+    """Convert a SETATTR timestamp to nanoseconds, clamped to the storable range as on a local disk."""
     return op.NOW if is_now else max(-(2**63), min(seconds * wire.SECOND + nanoseconds, 2**63 - 1))
 
 
@@ -127,7 +129,7 @@ async def get_xattr(job: Job) -> bytes:
 
 
 def _need_namespace(name: bytes) -> None:
-    """The service would refuse too, but the kernel, `ls` and `cp -a` try other namespaces all the time."""
+    """Reject unsupported xattr namespaces locally, since the kernel, `ls` and `cp -a` probe them constantly."""
     if not name.startswith(_NAMESPACES):
         raise refusal(errno.EOPNOTSUPP)
 
@@ -138,7 +140,7 @@ async def list_xattrs(job: Job) -> bytes:
 
 
 def _fitted(job: Job, value: bytes) -> bytes:
-    """A program that offers no room asks how much is needed."""
+    """Return an xattr reply: *value*, or its size if the buffer size is 0. Raises ERANGE if it does not fit."""
     [room] = _GETXATTR.unpack_from(job.request.body)
     if 0 < room < len(value):
         raise refusal(errno.ERANGE)

@@ -14,11 +14,11 @@ FILE_BYTES_MAX: Final = 8 << 20
 """The contents of a larger file are not cached, so that copying it does not evict everything else."""
 _INODE_BYTES: Final = 1024
 _ITEM_BYTES: Final = 256
-"""The memory of a name, an entry or a chunk, besides its bytes."""
+"""Estimated memory overhead per name, entry or chunk."""
 
 
 class CachedInode:
-    """All parts belong to the version in `attributes`."""
+    """The cached attributes, entries and contents of one inode, all for the version in `attributes`."""
 
     __slots__ = ("_answer_bytes", "_chunks", "answers", "attributes", "bytes_used", "names", "was_listed")
 
@@ -32,7 +32,7 @@ class CachedInode:
         """The results of other queries, which any change discards. A missing name has None."""
         self._answer_bytes = 0
         self._chunks: dict[int, bytes] = {}
-        """By index. A short chunk goes on with zeros up to the end of the file."""
+        """File contents by chunk index. A short chunk is implicitly zero-padded up to the end of the file."""
 
     def lacks(self, name: bytes) -> bool:
         """Whether the directory is known not to have a name. Its size is the number of its entries."""
@@ -47,7 +47,7 @@ class CachedInode:
             self.names[name] = inode
 
     def remember(self, key: Hashable, result: Result | None) -> None:
-        """Add to `answers`."""
+        """Cache a query result in `answers`."""
         if key not in self.answers:
             size = 2 * _ITEM_BYTES + sum(_ITEM_BYTES + len(part) for part in _parts_of(result))
             self.answers[key] = result
@@ -61,7 +61,7 @@ class CachedInode:
         self.bytes_used, self._answer_bytes = self.bytes_used - self._answer_bytes, 0
 
     def read(self, offset: int, count: int) -> bytes | None:
-        """The bytes that `Read` would return; None: some are not cached."""
+        """Return the bytes that `Read` would, or None if any of them are not cached."""
         end, parts = min(offset + min(count, TRANSFER_BYTES_MAX), self.attributes.size), []
         for index in _indexes(offset, end):
             if (chunk := self._chunks.get(index)) is None:
@@ -76,7 +76,7 @@ class CachedInode:
             self._overlay(offset, data, self.attributes.size)
 
     def apply(self, steps: tuple[op.Operation[Result], ...]) -> None:
-        """Change the contents as a call has. This comes before `advance`."""
+        """Apply a committed call's *steps* to the cached contents. Call this before `advance`."""
         size = self.attributes.size
         for step in steps:
             match step:
@@ -90,7 +90,7 @@ class CachedInode:
                     return
 
     def _overlay(self, offset: int, data: bytes, size: int) -> None:
-        """Put bytes into the chunks that are cached, or in which a file of this size has no other bytes."""
+        """Write *data* into the cached chunks, and into those that it fully determines in a file of *size* bytes."""
         end = offset + len(data)
         for index in _indexes(offset, end):
             start = index * CHUNK_BYTES

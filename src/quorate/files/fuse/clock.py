@@ -1,7 +1,7 @@
-"""The cluster's agreed time as a mount estimates it, to date the writes that it gathers.
+"""Estimates the cluster's agreed time, to timestamp a mount's buffered writes.
 
-Each time in an answer has passed when the answer arrives. So the estimate is later than all that the mount has seen,
-and earlier than any change that is asked for afterwards. This machine's wall clock plays no part.
+Any time in a reply is in the past when the reply arrives. The estimate is therefore later than everything that the
+mount has seen, and earlier than any change requested afterwards. The local wall clock is not used for it.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from quorate.files.protocol import results
 
 
 def _uptime() -> int:
-    """It goes on while the machine is suspended."""
+    """Return monotonic nanoseconds, including time spent suspended."""
     return time.clock_gettime_ns(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 
 class Clock:
-    """In nanoseconds since 1970."""
+    """An estimate of the agreed time, in Unix nanoseconds."""
 
     def __init__(self) -> None:
         self._offset = 0
@@ -27,20 +27,20 @@ class Clock:
         self._latest = 0
 
     def uptime(self) -> int:
-        """The time on a clock that is never set."""
+        """Return the local monotonic time, in nanoseconds."""
         return _uptime()
 
     def wall_time(self) -> int:
-        """This machine's own time. It dates nothing, and can only shorten a delegation."""
+        """Return the local wall-clock time. It is never used for timestamps, and can only shorten a delegation."""
         return time.time_ns()
 
     def now(self) -> int:
-        """It grows with every call."""
+        """Return the estimated agreed time, which strictly increases with every call."""
         self._latest = max(self._latest + 1, _uptime() + self._offset)
         return self._latest
 
     def learn(self, operation: op.Operation[results.Result], result: results.Result, asked_at: int) -> None:
-        """An answer has just come, to a call that was made at the uptime *asked_at*."""
+        """Update the estimate from the *result* of a call sent at uptime *asked_at*."""
         if isinstance(operation, op.BeginLease | op.RenewLease) and isinstance(result, results.Lease):
             seen = result.ends - operation.seconds * SECOND
             self._offset = min(self._offset, seen - asked_at)  # or a clock that runs fast would get ever further ahead
@@ -53,7 +53,7 @@ class Clock:
 
 
 def _newest_in(result: results.Result) -> results.Attributes | None:
-    """What an operation has changed, or else what it has looked at."""
+    """Return the attributes of the inode that an operation changed, or else of the one that it read."""
     match result:
         case results.Attributes():
             return result

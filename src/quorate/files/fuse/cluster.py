@@ -1,4 +1,4 @@
-"""The cluster as a mount calls it: without a time limit, and with an errno for every failure."""
+"""A mount's access to the cluster: calls have no timeout, and every failure becomes an errno."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from quorate.files.protocol.operations import BeginLease, Delegate, Lookup, Oper
 from quorate.files.protocol.results import Result
 
 MOUNT: Final = Caller()
-"""The caller of what the mount does for itself, and of what needs no permission."""
+"""The identity for the mount's own calls, and for those that need no permission check."""
 SILENCE_SECONDS: Final = DELEGATION_SECONDS + 5
 """A working cluster answers within this time, even if it replaces its primary or waits for a delegation to expire."""
 
@@ -40,11 +40,11 @@ class Cluster(Calls):
         self.cache: Final = VolumeCache()
         self.delegation: Final = Delegation(self, files, self.clock, self.cache, clock_skew_ms)
         self.answers = 0
-        """How many calls the cluster has carried out, renewals apart."""
+        """Number of successful calls, excluding renewals."""
         self._is_silent = False
 
     async def run(self, operation: Operation[R], caller: Caller = MOUNT, after: Steps = (), lease: int = 0) -> R:
-        """Under a delegation, a query is answered from the cache if possible."""
+        """Run a call and return its result. Under a delegation, a query is served from the cache if possible."""
         if isinstance(operation, QUERIES) and not after and await self.delegation.acquire():
             outcome = await self._from_cache(operation, caller)
             if isinstance(outcome, Errno):
@@ -108,5 +108,5 @@ class Cluster(Calls):
 
 
 def _with_attributes(query: Operation[Result]) -> Operation[Result]:
-    """A listing is usually followed by lookups of its names."""
+    """Make a directory listing fetch attributes too, since lookups of its names usually follow."""
     return replace(query, with_attributes=True) if isinstance(query, ReadDirectory) else query

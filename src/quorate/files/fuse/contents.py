@@ -33,7 +33,7 @@ _AT_ONCE: Final = os.O_APPEND | os.O_DSYNC | getattr(os, "O_DIRECT", 0)  # `quor
 _DIRECT_IO: Final = 1
 _FROM_MAPPED_MEMORY: Final = 1
 _AROUND_THE_CACHE: Final = 2
-"""Only such reads and writes name the owner of locks, which this flag says."""
+"""The flag for a valid lock owner, which the kernel sets only on I/O that bypasses the page cache."""
 _PUNCH_HOLE_AND_KEEP_SIZE: Final = 3
 _WRITE_BACK_SECONDS: Final = 1.0
 
@@ -63,7 +63,7 @@ async def create(job: Job) -> bytes:
 
 
 async def _create(job: Job, name: bytes, mode: int, flags: int) -> tuple[Handle, Attributes]:
-    """The creation is always exclusive: the kernel checks no permission on a file that it takes for new."""
+    """Create and open a file. Creation is always exclusive, as the kernel skips permission checks for new files."""
     creation = op.Create(job.inode, name, mode, is_exclusive=True)
     is_last_try = job.second_tries.count(job.request.pid)
     for _ in range(TRIES):
@@ -80,7 +80,11 @@ async def _create(job: Job, name: bytes, mode: int, flags: int) -> tuple[Handle,
 
 
 async def _open_as_if_new(job: Job, name: bytes, flags: int) -> tuple[Handle, Attributes]:
-    """Open what another program has just made, if that needs no check by the kernel: the user's own plain file."""
+    """Open a file that another process has just created.
+
+    The kernel will not check permissions, so it must be a regular file that the caller owns and may read and write.
+    Raises ESTALE otherwise.
+    """
     handle, file = await open_name(job, name, flags)
     try:
         if not S_ISREG(file.mode) or file.uid != job.request.uid or ~file.mode & (S_IRUSR | S_IWUSR):
@@ -95,20 +99,24 @@ async def _open_as_if_new(job: Job, name: bytes, flags: int) -> tuple[Handle, At
 
 
 async def _hand_over(job: Job, handle: Handle, flags: int) -> bytes:
-    """The answer to an `open`, which says whether the handle goes around the kernel's cache.
+    """Build the reply to `open`, which tells the kernel whether to use direct I/O.
 
-    That cache would cut appends up, guess where they land, and give readers zeros (see `reading`). And the write-back
-    of a mapped page clears it behind the file's end, even if a `write` has just put bytes there."""
+    The page cache would split appends, guess their offsets, and give readers zeros (see `reading`). Also, writing back
+    a mapped page zeroes it past the end of the file, even if a `write` has just put data there.
+    """
     job.second_tries.end(job.request.pid)
-    if job.is_abandoned:  # the kernel will never release what it has not got
+    if job.is_abandoned:  # the kernel never releases a handle that it did not receive
         await job.open_files.remove(handle)
     is_direct = flags & os.O_APPEND or job.open_files.are_direct
     return wire.opened(handle.number, _DIRECT_IO if is_direct else 0)
 
 
 async def read(job: Job) -> bytes:
-    """A page includes a `write` that is under way. The kernel has put that into a page before it asked, and may
-    have dropped the page since. Read anew without those bytes, it would stay so, and a mapping would write it back."""
+    """Handle READ. A read that fills the page cache waits for any `write` in progress.
+
+    The kernel copies a write into a page before sending it, and may have evicted the page since. If reread without
+    those bytes, the page would stay stale, and a mapping would write it back.
+    """
 
     async def ask(offset: int, count: int) -> Data:
         if (seen := file.kernel.attributes) is not None and seen.size - offset <= SMALL_READ_BYTES < count:
@@ -139,7 +147,7 @@ async def read(job: Job) -> bytes:
 
 
 def is_write_back(request: wire.Request) -> bool:
-    """Whether the kernel writes the pages of a mapping. If that is refused they are lost, and no program is waiting."""
+    """Whether this is an mmap write-back. No process waits for it, so refusing it would silently lose data."""
     return request.opcode == wire.Opcode.WRITE and bool(_WRITE.unpack_from(request.body)[2] & _FROM_MAPPED_MEMORY)
 
 
@@ -157,7 +165,7 @@ async def write(job: Job) -> bytes:
 async def _write_beside_pages(
     job: Job, handle: Handle, offset: int, data: bytes, flags: int, *, is_direct: bool
 ) -> None:
-    """A program's write, which no cached page may undo."""
+    """Handle an application's write, ensuring that no stale cached page can overwrite it later."""
     file, is_cached = handle.file, not is_direct
     answered = file.latest_write = asyncio.Event()
     try:
@@ -178,9 +186,11 @@ async def _write_beside_pages(
 
 
 async def _are_pages_in_the_way(job: Job, file: OpenFile, offset: int, *, is_cached: bool) -> bool:
-    """Whether cached pages have to go before an append, or a mapping would write them back over it. These are pages
-    behind the file's end, and any into which the kernel has copied the bytes at another *offset* than they will get.
-    It makes that copy if `O_APPEND` was set after `open`."""
+    """Whether cached pages must be dropped before an append, to keep a mapping from writing them back over it.
+
+    This applies to pages past the end of the file, and to pages into which the kernel copied the data at the wrong
+    *offset*. It makes that copy if `O_APPEND` was set after `open`.
+    """
     if not file.pages.until and not is_cached:
         return False
     await job.open_files.flush(job.inode)
@@ -196,8 +206,11 @@ def _held_page(offset: int, size: int) -> int | None:
 
 
 async def _drop_pages(job: Job, file: OpenFile, held_page: int | None = None) -> None:
-    """Have the kernel write the file's pages back, and drop them. That would wait for ever during `truncate`, which
-    blocks write-backs, and at a locked page. But such a page is none that a mapping can use, so it may stay."""
+    """Make the kernel write back and drop the file's pages.
+
+    This would deadlock during `truncate`, which blocks write-backs, and on a locked page. No mapping can use such a
+    page (*held_page*), so it may stay.
+    """
     read_until = file.pages.read_until
     try:
         with file.pages.dropping():
@@ -212,8 +225,11 @@ async def _drop_pages(job: Job, file: OpenFile, held_page: int | None = None) ->
 
 
 async def _write_back(job: Job, handle: Handle, offset: int, data: bytes) -> None:
-    """A program that ends waits for this, and cannot be killed meanwhile. So a silent cluster is waited for only if the
-    mount can gather no more."""
+    """Buffer an mmap write-back.
+
+    An exiting process waits for this and cannot be killed meanwhile, so the wait for the cluster is bounded unless the
+    write buffer is full.
+    """
 
     def patience() -> float | None:
         return None if job.open_files.is_overfull else _WRITE_BACK_SECONDS
@@ -240,7 +256,7 @@ async def _write_for_program(job: Job, handle: Handle, offset: int, data: bytes,
 
 @asynccontextmanager
 async def _turn_to_grow(job: Job, size: int, *, has_room: bool) -> AsyncIterator[None]:
-    """Take the file's turn for a change that is not gathered, and leave gathered writes their room."""
+    """Lock the file for an unbuffered change. If space is short, flush first, so that buffered writes get it."""
     with job.room.committing(size):
         if not has_room:
             await job.wait_for(lambda: asyncio.shield(job.open_files.flush_all()))
@@ -259,7 +275,7 @@ async def _has_room(job: Job, handle: Handle, size: int) -> bool:
 
 
 async def allocate(job: Job) -> bytes:
-    """If a plain `fallocate` were refused, the C library would write zeros instead, also over what others write."""
+    """Handle FALLOCATE. If it were unsupported, libc would emulate it by writing zeros, over concurrent writes too."""
     number, offset, count, mode = _FALLOCATE.unpack_from(job.request.body)
     if mode == _PUNCH_HOLE_AND_KEEP_SIZE:
         async with job.open_files.turn(job.inode):
@@ -272,7 +288,7 @@ async def allocate(job: Job) -> bytes:
 
 
 async def _reserve(job: Job, handle: Handle, offset: int, end: int) -> None:
-    """Allocate a range, one call after the other. If the room runs out, what is reserved stays, as on ext4."""
+    """Allocate a range with sequential calls. If space runs out, the part already allocated remains, as on ext4."""
     await job.open_files.flush(job.inode)
     file, space = await job.ask(op.GetAttributes(job.inode)), await job.ask(op.GetSpace(job.inode))
     if file.size < handle.file.pages.until:  # or a mapping would bring back what another mount has truncated
@@ -290,7 +306,7 @@ async def _reserve(job: Job, handle: Handle, offset: int, end: int) -> None:
 
 
 async def sync(job: Job) -> bytes:
-    """As in Linux, `fsync` tells of a failure once at each handle that was open then, or else at a later one."""
+    """Handle FSYNC. As in Linux, a write error is reported once per handle open at the time, or else on a later one."""
     handle = job.open_files[wire.HANDLE.unpack_from(job.request.body)[0]]
     await job.open_files.flush(job.inode)
     if job.is_abandoned:
@@ -303,7 +319,11 @@ async def sync(job: Job) -> bytes:
 
 
 async def close(job: Job) -> bytes:
-    """Each `close` of a descriptor, also of a child's copy. So a failure stays, for the one who looks."""
+    """Handle FLUSH: commit writes and release the owner's locks.
+
+    It is sent for every `close`, even of a child's copy of the descriptor, so a write error is reported but not
+    cleared.
+    """
     number, owner = _FLUSH.unpack_from(job.request.body)
     handle = job.open_files[number]
     async with job.open_files.turn(job.inode):
@@ -314,13 +334,16 @@ async def close(job: Job) -> bytes:
 
 
 async def release(job: Job) -> bytes:
-    """The last descriptor and the last mapping are gone. No program waits for this."""
+    """Handle RELEASE, sent once a handle's last descriptor and mapping are gone. No process waits for it."""
     await job.open_files.remove(job.open_files[wire.HANDLE.unpack_from(job.request.body)[0]])
     return b""
 
 
 def _refuse_write_after_failure(job: Job, handle: Handle) -> None:
-    """Once, or a program that syncs only after its writes have worked would never go on."""
+    """Raise the error of an earlier buffered write, but only once.
+
+    Otherwise a program that syncs only after successful writes could never recover.
+    """
     if handle.failure and handle.fails_next_write:
         handle.fails_next_write = False
         job.open_files.untold.pop(job.inode, None)

@@ -1,4 +1,4 @@
-"""The holds and locks that a mount keeps to itself while it has a delegation.
+"""Holds and locks that a mount records only locally while it has a delegation.
 
 The cluster learns of them before the delegation is returned. These calls never queue behind those of programs, which
 may all be waiting for another mount's delegation.
@@ -20,13 +20,13 @@ from quorate.files.protocol.results import Attributes, Result
 
 HOLDS_MAX: Final = 256
 LOCKED_FILES_MAX: Final = 64
-"""These two bound the calls that a recall takes."""
+"""Limits on deferred holds and on locally locked files, which bound the calls needed to answer a recall."""
 _GONE: Final = (errno.ETIME, errno.ESTALE, errno.ENOLCK)
 """The lease, the file or the room for its claim is gone, so a retry would not help."""
 
 
 class Deferred:
-    """Those of one delegation under *lease*."""
+    """The deferred holds and locks of one delegation under *lease*."""
 
     def __init__(self, calls: Calls, lease: int) -> None:
         self.lease: Final = lease
@@ -35,13 +35,13 @@ class Deferred:
         self._sending = asyncio.Lock()
         self._creations: set[asyncio.Event] = set()
         self._requests: dict[int, list[op.LockRange]] = {}
-        """By delegated file: what its one locker has asked for since it was last unlocked as a whole."""
+        """For each delegated file, its single owner's lock requests since the last full unlock."""
         self._contended: set[int] = set()
         """The files whose locks are left to the cluster."""
         self._is_returned = False
 
     async def create(self, creation: op.Create, caller: Caller) -> Attributes | None:
-        """Make a file, and defer its hold. None: nothing was made, as the delegation cannot cover it."""
+        """Create a file and defer its hold. Return None, creating nothing, if the delegation cannot cover it."""
         if len(self.holds) + len(self._creations) >= HOLDS_MAX:
             return None
         self._creations.add(done := asyncio.Event())
@@ -59,7 +59,7 @@ class Deferred:
         return file
 
     async def send_holds(self, inodes: Collection[int]) -> None:
-        """Hold those of the files whose holds are deferred."""
+        """Send any deferred holds on *inodes* to the cluster."""
         if not self.holds.isdisjoint(inodes):
             async with self._sending:
                 sent = sorted(self.holds.intersection(inodes))
@@ -67,7 +67,7 @@ class Deferred:
                 self.holds.difference_update(sent)
 
     async def cancel_hold(self, inode: int) -> bool:
-        """Forget a deferred hold. False: the cluster has it."""
+        """Cancel a deferred hold. Return False if it was already sent to the cluster."""
         if inode not in self.holds:
             return False
         async with self._sending:
@@ -101,12 +101,12 @@ class Deferred:
             self._requests[inode].clear()
 
     async def send_locks(self, inode: int) -> None:
-        """Let the cluster grant a file's locks again."""
+        """Return a file's locally granted locks, and the right to grant them, to the cluster."""
         if inode in self._requests:
             await asyncio.shield(self._send_locks(inode, only_if_unlocked=False))
 
     async def return_unlocked(self) -> None:
-        """The same for all files without locks. Otherwise a mount that dies would leave them locked."""
+        """Return the lock delegations of all unlocked files. Otherwise a crashed mount would leave them locked."""
         for inode in list(self._requests):
             await self._send_locks(inode, only_if_unlocked=True)
 

@@ -25,14 +25,14 @@ _UNAVAILABLE_SECONDS: Final = 30
 
 
 def usable_time(granted: results.Delegation, wall_time: int, skew: int) -> int:
-    """The nanoseconds for which a delegation may be used, from the moment *wall_time* at which it was asked for.
+    """Return how many nanoseconds a delegation is safe to use, counted from *wall_time*, when it was requested.
 
     The agreed time can jump to *skew* ahead of the real time, also if it was behind when the delegation was granted."""
     return granted.ends - skew - max(granted.begins, wall_time)
 
 
 class Delegation:
-    """Never valid unless `keep` runs. *skew_ms* is the setting `clock_skew_ms`."""
+    """A mount's delegation, valid only while `keep` runs. *skew_ms* is the setting `clock_skew_ms`."""
 
     def __init__(self, calls: Calls, files: AsyncFiles, clock: Clock, cache: VolumeCache, skew_ms: int) -> None:
         self._skew = skew_ms * SECOND // 1000
@@ -49,15 +49,15 @@ class Delegation:
 
     @property
     def is_valid(self) -> bool:
-        """Whether the cache is right at this moment."""
+        """Whether the delegation is in force, so that the cache may be used."""
         return self._clock.uptime() < self._valid_until
 
     def set_lease(self, lease: int) -> None:
-        """The mount has a new lease, or with 0 none. The delegation has ended with the old one."""
+        """Switch to a new lease, or to none if it is 0. This ends the current delegation."""
         self._valid_until, self.deferred = 0, Deferred(self._calls, lease)
 
     async def acquire(self) -> bool:
-        """Try to make it valid. Returns whether it is."""
+        """Request the delegation if needed, and return whether it is valid."""
         self._used_at = self._clock.uptime()
         if not self.is_valid and not self._is_decided.is_set():
             self._is_wanted.set()
@@ -83,7 +83,10 @@ class Delegation:
             await asyncio.sleep(pause)
 
     async def _hold(self, root: int, deferred: Deferred) -> tuple[float, bool]:
-        """Returns the seconds until the next attempt, and whether the cluster may have granted the delegation."""
+        """Acquire and renew the delegation until it is recalled, idle or lost.
+
+        Return the seconds until the next attempt, and whether the cluster may have granted it.
+        """
         recall = None
         try:
             while deferred.lease and deferred is self.deferred:
@@ -107,7 +110,7 @@ class Delegation:
         return _RETRY_SECONDS, recall is not None
 
     async def _renew(self, root: int, deferred: Deferred) -> bool:
-        """Returns whether the delegation is of use."""
+        """Acquire or renew the delegation. Return whether it is usable."""
         asked_at, wall_time = self._clock.uptime(), self._clock.wall_time()
         granted = await self._calls.run_at_once(op.Delegate(root), Caller(), lease=deferred.lease)
         if not granted.is_unchanged:

@@ -23,7 +23,7 @@ _TYPE: Final = "fuse.quorate"
 _MS_RDONLY: Final = 1
 _MS_NOEXEC: Final = 8
 _MS_NOSUID_AND_NODEV: Final = 2 | 4
-"""Any client of the volume may claim to be root, so its files must give no rights on this machine."""
+"""Any client of the volume may claim to be root, so its files must not grant privileges on this machine."""
 _MNT_DETACH_AND_NOFOLLOW: Final = 2 | 8
 _FUSE_DEV_IOC_CLONE: Final = 0x8004E500
 
@@ -32,19 +32,22 @@ class Options(NamedTuple):
     """How a folder is mounted."""
 
     source: str
-    """What `df` and `mount` call it."""
+    """The source name shown by `df` and `mount`."""
     is_for_all_users: bool = False
     is_read_only: bool = False
     is_noexec: bool = False
 
     @property
     def of_fuse(self) -> list[str]:
-        """With `default_permissions` the kernel checks what the service is never asked, such as `open`."""
+        """The FUSE mount options. `default_permissions` covers checks that never reach the service, as in `open`."""
         return ["default_permissions", f"max_read={TRANSFER_BYTES}", *(["allow_other"] * self.is_for_all_users)]
 
 
 def prepare(folder: Path) -> Path:
-    """The full path of an empty folder to mount on. It is made if it is missing, and a dead mount is taken off it."""
+    """Return the resolved path of an empty mount point, creating it or removing a dead mount if needed.
+
+    Raises ConfigurationError.
+    """
     if not system.IS_LINUX:
         raise ConfigurationError("mounting needs Linux: use `quorate gateway nfs` or `quorate files`")
     if not os.path.exists(DEVICE):
@@ -65,7 +68,7 @@ def mount(folder: Path, options: Options) -> int:
 
 
 def mount_directly(folder: Path, options: Options) -> int:
-    """`mount` for root."""
+    """Mount with the system call, which requires root. Return the open device."""
     flags = ctypes.c_ulong(_MS_NOSUID_AND_NODEV | _MS_RDONLY * options.is_read_only | _MS_NOEXEC * options.is_noexec)
     try:
         device = os.open(DEVICE, os.O_RDWR)
@@ -79,7 +82,7 @@ def mount_directly(folder: Path, options: Options) -> int:
 
 
 def mount_through_helper(folder: Path, options: Options) -> int:
-    """`mount` for any user. The helper sets nosuid and nodev, and sends the device over a socket."""
+    """Mount through `fusermount3`, which sets nosuid and nodev. Return the device that it passes over a socket."""
     source = options.source.replace("\\", "\\\\").replace(",", "\\,")
     flags = ["ro" if options.is_read_only else "rw", "noexec" if options.is_noexec else "exec"]
     words = [f"fsname={source}", "subtype=quorate", *flags, *options.of_fuse]
@@ -93,7 +96,7 @@ def mount_through_helper(folder: Path, options: Options) -> int:
 
 
 def clone(mounted: int) -> io.FileIO:
-    """Another open device of the same mount. Closing one of several fails only the requests that were read from it."""
+    """Clone a mount's device descriptor. Closing one of several fails only the requests that were read from it."""
     other = io.FileIO(DEVICE, "r+")
     request = ctypes.c_ulong(_FUSE_DEV_IOC_CLONE)
     if reason := _call("ioctl", other.fileno(), request, ctypes.byref(ctypes.c_uint32(mounted))):
@@ -109,7 +112,7 @@ def is_mounted(folder: Path) -> bool:
 
 
 def unmount_if_dead(folder: Path) -> None:
-    """Unmount a volume that nobody serves any more, even if programs still use it. A live one is another process's."""
+    """Lazily unmount a volume whose server is gone. A live mount belongs to another process, and is left alone."""
     if not is_mounted(folder) or not _is_dead(folder):
         return
     if os.geteuid() != 0:
@@ -127,7 +130,7 @@ def _is_dead(folder: Path) -> bool:
 
 
 def _call(function: str, *arguments: object) -> str:
-    """Call the C library. Returns why it failed, or nothing."""
+    """Call a libc function. Return its error message, or "" on success."""
     has_failed = getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments)
     return os.strerror(ctypes.get_errno()) if has_failed else ""
 

@@ -1,4 +1,4 @@
-"""Writes to one file that the cluster does not have yet, packed into few calls. Pure."""
+"""Buffers ("gathers") the unsent writes to one file, and coalesces them into few calls. Pure."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ RUN_BATCHES: Final = 4
 
 
 class Author(NamedTuple):
-    """Who asks for a change, and when."""
+    """The caller of a change, and the lease epoch in which it was requested."""
 
     caller: Caller
     epoch: int
@@ -32,10 +32,10 @@ class Batch:
     """The offset and the data of each."""
     size: int = 0
     time: int | None = None
-    """Of the last write."""
+    """The time of the last write."""
 
     def add(self, offset: int, data: bytes) -> None:
-        """Add a write. One that continues the last becomes a part of it."""
+        """Add a write, merging it with the previous one if they are contiguous."""
         if self.pieces and self.pieces[-1][0] + len(self.pieces[-1][1]) == offset:
             self.pieces[-1][1].extend(data)
         else:
@@ -43,23 +43,23 @@ class Batch:
         self.size += len(data)
 
     def continues(self, other: Batch) -> bool:
-        """Whether each is one plain write of the same author, and this begins where the other ends."""
+        """Whether both batches are single plain writes by one author, and this one starts where *other* ends."""
         is_alike = self.author == other.author and self.reach is other.reach is Reach.ALL
         is_single = len(self.pieces) == len(other.pieces) == 1
         return is_alike and is_single and self.pieces[0][0] == other.pieces[0][0] + other.size
 
 
 class Unsent(NamedTuple):
-    """What is gathered of a range that a program reads. Offsets count from the range's start."""
+    """The buffered writes that overlap a read. Offsets are relative to the start of the read."""
 
     pieces: list[tuple[int, bytearray]]
     size: int
-    """The file reaches at least so far into the range."""
+    """The minimum length of the read's result, as implied by the buffered writes."""
     is_whole: bool
     """Whether one piece fills the range."""
 
     def over(self, sent: bytes) -> bytes:
-        """The range, given what the cluster has of it."""
+        """Overlay the buffered writes on *sent*, the cluster's data for the range."""
         if not self.size:
             return sent
         data = bytearray(sent.ljust(self.size, b"\0"))
@@ -69,7 +69,7 @@ class Unsent(NamedTuple):
 
 
 class Gathered:
-    """Batches of up to *batch_bytes*, oldest first."""
+    """A file's write buffer: batches of up to *batch_bytes*, oldest first."""
 
     def __init__(self, batch_bytes: int) -> None:
         self._batch_bytes: Final = batch_bytes
@@ -77,7 +77,7 @@ class Gathered:
 
     @property
     def is_full(self) -> bool:
-        """Whether it is time to send."""
+        """Whether the buffer should be flushed."""
         is_one_run = all(later.continues(earlier) for earlier, later in pairwise(self._batches))
         return not is_one_run or sum(batch.size for batch in self._batches) >= RUN_BATCHES * self._batch_bytes
 
@@ -91,7 +91,7 @@ class Gathered:
         return len(batch.pieces) > before
 
     def within(self, offset: int, count: int) -> Unsent | None:
-        """What a read has to show of these writes. None: only the cluster knows how much of them counts."""
+        """Return the buffered writes that overlap a read, or None if the cluster may clip some (see `Reach`)."""
         if any(batch.reach is not Reach.ALL for batch in self._batches):
             return None
         written, end = [piece for batch in self._batches for piece in batch.pieces], offset + count
@@ -108,7 +108,7 @@ class Gathered:
         return len(self._batches) == 1 and self._has_room(author, Reach.ALL, 0)
 
     def take(self) -> list[list[Batch]]:
-        """Remove all batches. They come in runs, in which each continues the one before."""
+        """Remove and return all batches, grouped into contiguous runs."""
         runs: list[list[Batch]] = []
         for batch in self._batches:
             if not runs or not batch.continues(runs[-1][-1]):

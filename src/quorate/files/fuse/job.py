@@ -1,4 +1,4 @@
-"""One request of the kernel while it is served, and the parts of the mount that it may use."""
+"""The context of one FUSE request while it is being handled."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _T = TypeVar("_T")
 
 
 class Volume(NamedTuple):
-    """What is mounted."""
+    """The shared state of a mounted volume."""
 
     root: Root
     cluster: Cluster
@@ -36,7 +36,7 @@ class Volume(NamedTuple):
 
 
 class Job:
-    """What every handler is given. A handler returns the result as bytes, or raises OSError."""
+    """The context passed to every FUSE handler. A handler returns its result as bytes, or raises OSError."""
 
     def __init__(
         self, request: wire.Request, volume: Volume, notify: Callable[[bytes], None], kernel: KernelCache
@@ -53,9 +53,9 @@ class Job:
         self._epoch = volume.lease.epoch
         self._asking: asyncio.Task[object] | None = None
         self.is_interrupted = False
-        """Whether the program has got a signal."""
+        """Whether the calling process has received a signal."""
         self.is_abandoned = False
-        """Whether the program has got EINTR, and waits no more."""
+        """Whether the request was answered with EINTR, so that nothing waits for its result."""
 
     @property
     def inode(self) -> int:
@@ -64,32 +64,32 @@ class Job:
 
     @property
     def is_only_asking(self) -> bool:
-        """Whether it waits for something that changes nothing."""
+        """Whether the request is waiting for read-only work, which is safe to cancel."""
         return self._asking is not None
 
     def inode_of(self, node: int) -> int:
-        """The file that the kernel means by a number."""
+        """Convert a FUSE node id to an inode number."""
         return self.root.inode if node == wire.ROOT_NODE else node
 
     @cached_property
     def author(self) -> Author:
-        """The user of the program. Groups make no difference to root."""
+        """The calling process's identity. Supplementary groups are not looked up for root."""
         request = self.request
         groups = programs.groups_of(request.pid) if request.uid else ()
         return Author(Caller(request.uid, request.gid, groups), self._epoch)
 
     async def ask(self, query: Query[R]) -> R:
-        """The result of a query."""
+        """Run a query. It is cancelled if the request is abandoned."""
         return await self.wait_for(lambda: self.ask_for_all(query))
 
     async def ask_for_all(self, query: Query[R]) -> R:
-        """The same for a query that may outlast this request, as others want its result too."""
+        """Run a query that may outlive this request, because other requests share its result."""
         if type(query) in (Read, GetAttributes):  # the kernel reads nothing beyond the size that it knows
             return await self.lease.ask(query, self.inode, self.author.caller)
         return await self._cluster.run(query, self.author.caller)
 
     async def wait_for(self, work: Callable[[], Awaitable[_T]]) -> _T:
-        """The result of work that changes nothing, and so can be abandoned."""
+        """Await read-only *work*, and cancel it if the request is abandoned."""
         if self.is_abandoned:
             raise refusal(errno.EINTR)
         self._asking = asyncio.current_task()
@@ -99,11 +99,11 @@ class Job:
             self._asking = None
 
     async def change(self, operation: Operation[R]) -> R:
-        """The result of an operation that changes something, once the cluster has committed it."""
+        """Run a mutating operation, and return its result once it is committed."""
         return await self.lease.change(operation, self.author)
 
     async def invalidate(self, file: OpenFile, parts: Invalidate, ctime: int) -> None:
-        """Bring parts of the kernel's cache up to the version with this ctime. The caller must not have the turn."""
+        """Invalidate *parts* of the kernel's cache for version *ctime*. The caller must not hold `file.turn`."""
         if Invalidate.SIZE in parts:
             await self._renew_size(file, ctime)
         if Invalidate.ATTRIBUTES in parts:
@@ -114,7 +114,10 @@ class Job:
             file.kernel.invalidated(Invalidate.PAGES, ctime)
 
     async def _renew_size(self, file: OpenFile, ctime: int) -> None:
-        """A failure raises only if the file has writers: a read-only mount has none, and takes no SETATTR."""
+        """Force the kernel to refresh the file size.
+
+        A failure raises only if the file has writers, because a read-only mount has none and rejects SETATTR.
+        """
         async with file.renewing:
             if not file.kernel.outdated(Invalidate.SIZE, ctime) or self.is_abandoned:
                 return
@@ -126,12 +129,18 @@ class Job:
                 raise refusal(errno.ENOLCK)
 
     async def drop_pages(self, offset: int = 0, size: int = 0) -> None:
-        """Let the kernel drop the file's pages. Meanwhile it may wait for reads and writes, so the loop has to go on,
-        and the caller must not have the file's turn."""
+        """Make the kernel drop the file's pages.
+
+        It may wait for reads and writes meanwhile, so the event loop must keep running, and the caller must not hold
+        the file's `turn` lock.
+        """
         await self.kernel.drop_pages(self.request.node, offset, size)
 
     def abandon(self) -> None:
-        """End a query. A change goes on: it may be executed anyway, and later ones must not overtake it."""
+        """Abandon the request, cancelling any query.
+
+        A change continues: it may be executed anyway, and later ones must not overtake it.
+        """
         self.is_interrupted = self.is_abandoned = True
         if self._asking is not None:
             self._asking.cancel()

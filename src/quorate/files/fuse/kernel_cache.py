@@ -1,7 +1,7 @@
-"""Makes the kernel drop a file's cached pages, or take its present size. Child processes do both (`notifier`).
+"""Makes the kernel drop a file's cached pages or refresh its size, through child processes (`notifier`).
 
-The kernel lets whoever asks for that wait, unkillably, until the mount has answered reads and writes of the file. A
-mount that asked itself, and was ended meanwhile, would keep its device open and wait for itself for ever.
+The kernel blocks the requesting process, unkillably, until the mount has answered the file's reads and writes. If the
+mount did this itself and was killed meanwhile, it would keep its device open and deadlock.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ from quorate.files.client import refusal
 from quorate.files.fuse import device, notifier, wire
 
 _NOTIFIERS_MAX: Final = 4
-"""More than one, so that a large mapping that is written back does not hold up the locks of other files."""
+"""Maximum number of notifiers. With only one, writing back a large mapping would delay locks on other files."""
 _LOCKED_PAGE_SECONDS: Final = 1.5
-"""A page that is not dropped in this time is taken for locked. Writing it back takes less."""
+"""Timeout after which a page that has not been dropped is assumed to be locked. A write-back takes less."""
 _ENDING_SECONDS: Final = 5
 _MOUNTS: Final = "/proc/self/mountinfo"
 _PYTHON: Final = os.path.realpath(sys.executable)
@@ -35,7 +35,7 @@ class _Notifier:
 
     def __init__(self, mounted: int, source: int) -> None:
         self.is_abandoned: Callable[[], bool] = bool
-        """Whether the program that it works for waits no more."""
+        """Returns whether the request that it is serving has been abandoned."""
         self._channel, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         self._channel.setblocking(False)
         with theirs, device.clone(mounted) as clone:
@@ -49,18 +49,18 @@ class _Notifier:
             )
 
     async def send(self, order: bytes) -> bytes:
-        """The answer to an order; empty if the process has ended."""
+        """Send a command and return its reply, or empty bytes if the process has exited."""
         with suppress(ConnectionError):
             self._channel.send(order)
             return await asyncio.get_running_loop().sock_recv(self._channel, 1)
         return b""
 
     def hang_up(self) -> None:
-        """The process ends after its present order."""
+        """Make the process exit after its current command."""
         self._channel.shutdown(socket.SHUT_WR)
 
     def close(self) -> None:
-        """For one that has no order."""
+        """Kill and reap the process, which must be idle."""
         self._channel.close()
         self.process.kill()
         with suppress(subprocess.TimeoutExpired):
@@ -68,12 +68,12 @@ class _Notifier:
 
 
 class KernelCache:
-    """What the kernel keeps of the mount on *folder*, whose open device is *mounted*."""
+    """Invalidates the kernel's caches for the mount on *folder*, whose open device is *mounted*."""
 
     def __init__(self, mounted: int, folder: Path) -> None:
         self._mounted = mounted
         self._source = os.open(notifier.__file__, os.O_RDONLY)
-        """It stays open, as Quorate may be upgraded or removed while the mount runs."""
+        """The notifier's source file, kept open because Quorate may be upgraded or removed while the mount runs."""
         self._folder = bytes(folder)
         devices = [one for one, place in notifier.mounts_of(_MOUNTS) if place == self._folder]
         self._device = devices[-1] if devices else 0
@@ -85,7 +85,7 @@ class KernelCache:
         self._is_closed = False
 
     def find_folder(self) -> Path:
-        """Where the mount is now. A folder above it may have been renamed."""
+        """Return the current mount point, which changes if a parent directory is renamed."""
         places = [place for one, place in notifier.mounts_of(_MOUNTS) if one == self._device]
         return Path(os.fsdecode(self._folder if self._folder in places or not places else places[0]))
 
@@ -94,13 +94,13 @@ class KernelCache:
         await self._order(notifier.NOTIFY + wire.encode_expiry(node, offset, size), bool)
 
     async def try_to_drop_page(self, node: int, offset: int) -> None:
-        """Drop a page, unless it is locked until the caller's request is answered. Only waiting tells which."""
+        """Drop a page, unless the caller's own request keeps it locked. That can only be detected by a timeout."""
         self._dropping.add(task := asyncio.gather(self.drop_pages(node, offset, 1), return_exceptions=True))
         task.add_done_callback(self._dropping.discard)
         await asyncio.wait([task], timeout=_LOCKED_PAGE_SECONDS)
 
     async def renew_size(self, node: int, pid: int, is_abandoned: Callable[[], bool]) -> bool:
-        """Make the kernel take the present size of a file that the program *pid* uses. False: no path leads to it.
+        """Force the kernel to refresh the size of a file used by process *pid*. Return False if it is unreachable.
 
         The kernel ignores an answer to GETATTR if a notice or a write to the file has come while it waited, and then
         reads and seeks by the old size. But it always takes the answer to SETATTR, so a notifier makes it send one."""
@@ -112,11 +112,11 @@ class KernelCache:
         return pid in self._busy
 
     def is_abandoned(self, pid: int) -> bool:
-        """Whether it does, and is of no use any more. It would keep the folder from being unmounted."""
+        """Whether *pid* is a notifier serving an abandoned request. It would prevent unmounting."""
         return pid in self._busy and self._busy[pid].is_abandoned()
 
     def inode_named(self, pid: int, name: bytes) -> int | None:
-        """The file that a notifier looks up; None: this is an ordinary lookup."""
+        """Return the inode number in a notifier's special lookup name, or None for an ordinary lookup."""
         is_special = pid in self._busy and name.startswith(notifier.PREFIX)
         return int(name.removeprefix(notifier.PREFIX)) if is_special else None
 
@@ -144,7 +144,7 @@ class KernelCache:
         return answer
 
     def close_device(self) -> None:
-        """Close the device, and end the processes. One that was killed cannot fail the requests that it waits for."""
+        """Close the device and stop the notifiers. Fail their pending requests, as a killed one cannot do so itself."""
         self._is_closed = True
         os.close(self._source)
         while self._idle:

@@ -32,7 +32,7 @@ class Reply(Enum):
 
 
 class KernelInode:
-    """Lives from a file's first `open` to its last `close`."""
+    """Tracks the kernel's cached view of a file, from its first `open` to its last `close`."""
 
     def __init__(self) -> None:
         self.attributes: Attributes | None = None
@@ -44,12 +44,12 @@ class KernelInode:
         """The ctime at which each part was last invalidated."""
 
     def on_create(self, file: Attributes) -> None:
-        """The reply to CREATE carries the attributes, so nothing has to be invalidated."""
+        """Record a new file's attributes. The CREATE reply carries them, so nothing needs invalidating."""
         self.attributes, self._compared = file, (file.size, file.mtime)
         self._versions.setdefault(Invalidate.ATTRIBUTES, file.ctime)
 
     def on_open(self, file: Attributes, *, is_shared: bool, has_writers: bool) -> Invalidate:
-        """Whoever opens a file sees this version. The kernel drops the pages itself when it has the reply."""
+        """Return what to invalidate so that `open` sees this version. The kernel drops the pages by itself."""
         self.attributes = self.attributes or file
         if not is_shared:
             self.invalidated(Invalidate.PAGES, file.ctime)
@@ -60,11 +60,14 @@ class KernelInode:
         return Invalidate.NOTHING
 
     def on_lock(self, file: Attributes) -> Invalidate:
-        """Whoever gets a lock sees this version, also through mappings and `sendfile`, which ask for no attributes."""
+        """Return what to invalidate so that a new lock holder sees this version.
+
+        This must cover mappings and `sendfile`, which do not request attributes.
+        """
         return Invalidate.ATTRIBUTES | self.outdated(Invalidate.SIZE | Invalidate.PAGES, file.ctime)
 
     def on_attributes(self, file: Attributes, *, is_for_read: bool) -> Reply:
-        """The kernel asks for attributes: for a program, or for itself before it reads pages."""
+        """Record attributes requested for `stat` or before a read, and return how to report them to the kernel."""
         if self.attributes is not None and self.attributes.ctime != file.ctime:
             self._has_hidden_change |= self._compared in (None, (file.size, file.mtime))
         self.attributes, self._compared = file, (file.size, file.mtime)
@@ -74,7 +77,7 @@ class KernelInode:
         return Reply.WRONG_MTIME if is_for_read else Reply.UNCACHED
 
     def outdated(self, parts: Invalidate, ctime: int) -> Invalidate:
-        """Those of the parts that may be older than this version."""
+        """Return those *parts* that may be older than version *ctime*."""
         for part, version in self._versions.items():
             if version >= ctime:
                 parts &= ~part

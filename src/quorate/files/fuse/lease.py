@@ -1,8 +1,8 @@
-"""A mount's lease, with the files that it holds and the locks that programs have under it.
+"""A mount's lease, with the open files and the locks held under it.
 
-Every change names the lease. If the lease has ended, because the mount was frozen or cut off, a new one takes its
-place, and programs notice nothing. But if a program had a lock, others may have taken it since, and nobody knows which
-files it guards. Then the mount changes nothing, and reads no locked file, until every lost lock is given up.
+Every change names the lease. If it expires, because the mount was frozen or partitioned, it is replaced transparently.
+If a process held a lock, however, others may have acquired it since, and it could guard any file. The mount then
+refuses all changes, and reads of locked files, until every lost lock has been released.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class Locker(NamedTuple):
 
 
 class Lease:
-    """Lasts *seconds* after each renewal. Until `begin` there is none, and the mount can only read."""
+    """A mount's lease, valid for *seconds* after each renewal. Before `begin`, the mount can only read."""
 
     def __init__(self, cluster: Cluster, seconds: int) -> None:
         self.clock: Final = cluster.clock
@@ -45,18 +45,20 @@ class Lease:
         self._has_begun = False
         self._replacing = asyncio.Lock()
         self._held: set[int] = set()
-        """Also those whose holds are deferred."""
+        """The held inodes, including those with deferred holds."""
         self._removals = 0
         """How many calls are under way that may remove a file's last name."""
         self._lockers: dict[int, dict[Locker, int]] = {}
         """By inode: who has locks on it, and through which handle."""
         self.number = 0
-        """0: there is none now."""
+        """The lease number, or 0 if there is no lease."""
         self.changes = 0
-        """How many calls have ended that may have changed or locked a file."""
+        """Number of finished calls that may have changed or locked a file."""
         self.epoch = 0
-        """It grows when locks are lost, and when the last of them is given up. A change that was asked for in one epoch
-        is never made in another."""
+        """Incremented when locks are lost, and when the last lost lock is released.
+
+        A change requested in one epoch is never made in another.
+        """
 
     async def begin(self) -> None:
         """Begin a lease, and hold the open files under it, as far as they still exist."""
@@ -81,7 +83,7 @@ class Lease:
                         await self._current()  # until then, another mount can remove the files that are open here
 
     async def end(self) -> None:
-        """Give up all files and locks."""
+        """End the lease, releasing all holds and locks."""
         number, self.number, self._has_begun = self.number, 0, False
         self._delegation.set_lease(0)
         if number:
@@ -89,12 +91,12 @@ class Lease:
                 await self._cluster.run_at_once(op.EndLease(), MOUNT, lease=number)
 
     async def change(self, operation: op.Operation[R], author: Author, after: Steps = ()) -> R:
-        """The result of a call that changes something. Raises EIO if its author may count on a lost lock."""
+        """Run a mutating call under the lease. Raises EIO if its author may be relying on a lost lock."""
         async with self._holding_removed(operation):
             return (await self._run(operation, author, after))[0]
 
     async def ask(self, query: op.Query[R], inode: int, caller: Caller) -> R:
-        """The result of a query about a file. Raises EIO if a lock on it is lost, as others may have written since."""
+        """Run a query on a file. Raises EIO if a lock on it was lost, as others may have written since."""
         while inode in self._lockers:
             if not (number := self.number):
                 raise refusal(errno.EIO)
@@ -109,7 +111,7 @@ class Lease:
     # ---------------------------------------------------------------------------------------------- open files
 
     async def hold(self, inode: int) -> Attributes:
-        """Let a file outlive its last name, if there is a lease."""
+        """Hold a file so that it survives being unlinked, if there is a lease. Return its attributes."""
         if inode in self._held or not await self._current():
             file = await self._cluster.run(op.GetAttributes(inode))
             self._held.add(inode)
@@ -136,7 +138,7 @@ class Lease:
 
     @asynccontextmanager
     async def _holding_removed(self, operation: op.Operation[Result]) -> AsyncIterator[None]:
-        """If the operation in the block may remove an open file, the cluster has to know of its hold first."""
+        """Before an operation that may unlink an open file, send that file's deferred hold to the cluster."""
         match operation:
             case op.Unlink(directory, name) | op.Rename(new_directory=directory, new_name=name):
                 victims = self._cluster.cache.named(directory, name) if self._delegation.is_valid else {ANY}
@@ -161,7 +163,7 @@ class Lease:
         return file
 
     async def release(self, inode: int) -> None:
-        """Hold a file no more."""
+        """Release the hold on a file."""
         if inode in self._held:
             self._held.remove(inode)
             with suppress(OSError):  # then the hold has ended already
@@ -173,11 +175,11 @@ class Lease:
     # --------------------------------------------------------------------------------------------------- locks
 
     def lockers(self, inode: int) -> dict[Locker, int]:
-        """Who may have locks on a file, and through which handle."""
+        """Return the possible lock owners of a file, each with the handle that it used."""
         return dict(self._lockers.get(inode, {}))
 
     async def lock(self, inode: int, lock: op.LockRange, handle: int) -> Attributes:
-        """Take a lock, or raise EAGAIN. Returns how the file is then."""
+        """Acquire a lock and return the file's attributes at that moment. Raises EAGAIN on a conflict."""
         file = await self._lock_locally(inode, lock) or await self._lock_in_cluster(inode, lock)
         self._lockers.setdefault(inode, {})[Locker(lock.owner, lock.is_flock)] = handle
         return file
@@ -199,7 +201,7 @@ class Lease:
         return self._delegation.is_valid and self._delegation.deferred.can_grant(inode, lock)
 
     async def conflict(self, inode: int, lock: op.LockRange, caller: Caller) -> HeldLock | None:
-        """What is in the way of a lock. It raises as `ask` does."""
+        """Return a lock that conflicts with *lock*, or None. Raises EIO like `ask`."""
         if self._can_grant(inode, lock):
             return None
         await self._delegation.deferred.send_locks(inode)
@@ -218,17 +220,17 @@ class Lease:
                 return file
 
     async def wait(self, inode: int, lock: op.LockRange, *, is_waiting: bool) -> None:
-        """Take or renew a place in the queue for a lock, or give it up."""
-        with suppress(OSError):  # a waiter can do without a place, and has to before state format 4
+        """Join or stay in the wait queue for a lock, or leave it if not *is_waiting*."""
+        with suppress(OSError):  # queueing is optional, and unavailable before state format 4
             await self.change(op.WaitForLock(inode, lock, is_waiting), Author(MOUNT, self.epoch))
 
     async def blocker(self, inode: int, lock: op.LockRange) -> HeldLock | None:
-        """What keeps a waiter from its lock. Unlike `ask` it always names the lease, which identifies the place."""
+        """Return the lock that blocks a waiter. Unlike `ask`, always send the lease, which identifies the waiter."""
         await self._delegation.deferred.send_locks(inode)
         return (await self.change(op.GetLock(inode, lock), Author(MOUNT, self.epoch))).lock
 
     async def unlock(self, inode: int, locker: Locker, first: int = 0, last: int = FILE_BYTES_MAX) -> None:
-        """Give up a range. Only one who gives up the whole file is known to have no lock left."""
+        """Unlock a range. The owner is known to have no locks left only after it unlocks the whole file."""
         if locker not in self._lockers.get(inode, ()):
             return
         lock = op.LockRange(locker.owner, op.LockKind.UNLOCK, first, last, locker.is_flock)
@@ -254,7 +256,7 @@ class Lease:
     # ------------------------------------------------------------------------------------------- a lease ends
 
     async def _run(self, operation: op.Operation[R], author: Author, after: Steps = ()) -> tuple[R, int]:
-        """The result, and the lease under which the call ran."""
+        """Run a call, retrying under a new lease if needed. Return the result and the lease number used."""
         while (number := await self._current()) and author.epoch == self.epoch:
             try:
                 return await self._cluster.run(operation, author.caller, after, number), number
@@ -267,7 +269,7 @@ class Lease:
         raise refusal(errno.EIO)
 
     async def _current(self) -> int:
-        """The lease's number, after replacing one that has ended; 0: nothing may be changed."""
+        """Return the lease number, replacing an ended lease if possible. 0 means that no changes are allowed."""
         async with self._replacing:
             if self._has_begun and not self.number and not self._lockers:
                 await self.begin()

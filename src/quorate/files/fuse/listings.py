@@ -1,4 +1,4 @@
-"""The directories that programs are reading. Pure."""
+"""Buffers directory listings for open directory handles. Pure."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from quorate.files.protocol.operations import Opened, ReadDirectory
 from quorate.files.protocol.results import Entry, Listing
 
 PAGE_ENTRIES: Final = 512
-"""With the longest names and their attributes, a page still fits into the answer to a READ (RO-8)."""
+"""Entries per page. Even with the longest names and attributes, a page fits into the reply to a READ (RO-8)."""
 PAGES_MAX: Final = 64
 
 
@@ -28,7 +28,7 @@ class Listings:
         """By handle, the oldest first: a cookie and the page after it."""
 
     def buffered(self, handle: int, cookie: int) -> list[Entry] | None:
-        """The entries after a cookie. None: they have to be fetched, as always after `rewinddir`."""
+        """Return the buffered entries after *cookie*, or None if they must be fetched, as after `rewinddir`."""
         if not cookie or handle not in self._pages:
             return None
         start, page = self._pages[handle]

@@ -29,7 +29,7 @@ from quorate.files.protocol.results import HeldLock
 from quorate.waiters import LEAVE_SECONDS, RENEWAL_SECONDS
 
 WAITERS_MAX: Final = 4096
-"""So many programs may wait for locks. That leaves the server room for the requests of those who hold them."""
+"""Maximum number of requests waiting for locks. This leaves capacity for the requests of the lock holders."""
 _LOCK_IN: Final = Struct("=QQQQIII")
 _LOCK_OUT: Final = Struct("=QQII")
 _IS_FLOCK: Final = 1
@@ -39,7 +39,7 @@ _CLOSING_PAUSES_SECONDS: Final = (0.0, 0.02, 0.08)
 
 
 def is_unlock(request: Request) -> bool:
-    """Whether a program gives a lock up."""
+    """Whether the request releases a lock."""
     return request.opcode in (Opcode.SETLK, Opcode.SETLKW) and _LOCK_IN.unpack_from(request.body)[4] == LockKind.UNLOCK
 
 
@@ -48,7 +48,7 @@ async def get_lock(job: Job) -> bytes:
     held = await _conflict(job, wanted)
     if held is None:
         return _LOCK_OUT.pack(0, 0, LockKind.UNLOCK, 0)
-    pid = held.pid if held.lease == job.lease.number else 0  # that of another machine would mislead
+    pid = held.pid if held.lease == job.lease.number else 0  # a pid from another machine would mislead
     return _LOCK_OUT.pack(held.first, held.last, LockKind.EXCLUSIVE if held.is_exclusive else LockKind.SHARED, pid)
 
 
@@ -57,8 +57,11 @@ async def _conflict(job: Job, wanted: LockRange) -> HeldLock | None:
 
 
 async def set_lock(job: Job) -> bytes:
-    """The kernel tells a mount that a `flock` or an open file's lock has ended only after `close` has returned. So a
-    lock on a whole file is not refused at once. One on a range is: databases are refused those all the time."""
+    """Handle SETLK, briefly retrying a conflict on a whole-file lock.
+
+    The kernel reports the release of a `flock` or an open file description lock only after `close` has returned. Range
+    locks fail at once, because databases hit such conflicts constantly.
+    """
     wanted = _decode(job)[1]
     try:
         return await _set_at_once(job)
@@ -72,7 +75,7 @@ async def set_lock(job: Job) -> bytes:
             held = await _conflict(job, wanted)
         if held is None:
             return await _set_at_once(job)
-        if held.lease == job.lease.number and not is_closing:  # the kernel holds no `close` back then
+        if held.lease == job.lease.number and not is_closing:  # no delayed `close` can be pending in the kernel
             break
     raise refusal(errno.EAGAIN)
 
@@ -120,8 +123,7 @@ async def _until_admitted(job: Job, admitted: Future[None]) -> None:
 
 
 async def _take_in_turn(job: Job, file: OpenFile, wanted: LockRange) -> bytes:
-    """Keep a place in the queue, and poll: more often while the lock changes hands. Any signal ends the wait, as on a
-    local disk."""
+    """Wait in the lock's queue and poll, faster while it changes hands. Any signal interrupts, as on a local disk."""
     keep_place = partial(job.lease.wait, job.inode, wanted, is_waiting=True)
     async with file.locking:  # so that programs join in the order in which they asked
         await job.wait_for(keep_place)
@@ -154,7 +156,7 @@ async def _take(job: Job) -> None:
         try:
             file = await job.lease.lock(job.inode, lock, handle)
         except BlockingIOError:
-            if lock.is_flock:  # as in Linux; else two who share a lock, and both want it alone, would wait for ever
+            if lock.is_flock:  # as in Linux; otherwise two holders that both upgrade would deadlock
                 await job.lease.unlock(job.inode, locker)
             raise
     try:

@@ -1,4 +1,4 @@
-"""The life of a mount: it finds its volume, serves it, and leaves nothing behind."""
+"""A mount's lifecycle: opening the volume, serving it, and shutting down cleanly."""
 
 from __future__ import annotations
 
@@ -30,10 +30,10 @@ from quorate.files.protocol.operations import GetRoot, GetSpace, ListVolumes, Lo
 from quorate.files.protocol.results import Attributes
 
 _QUICK_SECONDS: Final = 0.2
-"""An end that takes longer is announced."""
+"""A shutdown that takes longer than this is logged."""
 _GATHERING_SECONDS: Final = 1
 _CALL_OVERHEAD_BYTES: Final = 16 << 10
-"""Room for all that a call has besides data, with the longest list of groups."""
+"""Upper bound on the size of a call excluding its data, with the longest group list."""
 
 
 class Wanted(NamedTuple):
@@ -113,8 +113,11 @@ async def serve(volume: Volume, wanted: Wanted, announce: Callable[[device.Optio
 
 
 async def _serve_until_cancelled(server: Server, volume: Volume, kernel: KernelCache) -> None:
-    """Serve the kernel's requests. After the cancellation, go on until it has written back what programs have stored in
-    mappings. Raises RequestFailed if it has not in time."""
+    """Serve the kernel's requests.
+
+    On cancellation, continue until dirty mapped pages are written back. Raises RequestFailed if that fails or times
+    out.
+    """
     serving = asyncio.create_task(server.serve())
     try:
         await asyncio.shield(serving)
@@ -131,7 +134,7 @@ async def _serve_until_cancelled(server: Server, volume: Volume, kernel: KernelC
 
 
 async def _flush_now_and_then(open_files: OpenFiles) -> None:
-    """What a program never syncs reaches the other mounts all the same."""
+    """Flush buffered writes periodically, so that other mounts see them even without an `fsync`."""
     while True:
         await asyncio.sleep(_GATHERING_SECONDS)
         await open_files.flush_all()
@@ -152,7 +155,7 @@ async def _say_farewell(volume: Volume, server: Server | None) -> None:
 
 
 async def _wait_while_answered(work: asyncio.Future[Any], cluster: Cluster) -> None:
-    """Until *work* is done, the cluster is silent, or the user will not wait. It is not cancelled."""
+    """Wait until *work* is done, the cluster stops responding, or the user interrupts. *work* is not cancelled."""
     with suppress(asyncio.CancelledError):
         await asyncio.wait([work], timeout=_QUICK_SECONDS)
         if not work.done():

@@ -1,9 +1,9 @@
-"""Lookups that race with this mount's own renames.
+"""Handles lookups that race with this mount's own renames.
 
-The kernel checks each name that it knows by a lookup, and holds no lock meanwhile. If that answer says "gone" after a
-rename, the kernel takes the directory for removed under its new name too: `getcwd` fails in it, and what is mounted
-below it is detached. So such a lookup counts as before the rename. It cannot be one for a name that the kernel does not
-know, as those wait for the rename's lock.
+The kernel revalidates each cached name with a lookup, without holding a lock. If that returns ENOENT after a rename,
+the kernel treats the directory as removed under its new name too: `getcwd` fails in it, and mounts below it are
+detached. Such a lookup is therefore answered as if it preceded the rename. Lookups of uncached names cannot race, as
+they wait for the rename's lock.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ Name = tuple[int, bytes]
 
 @dataclass(eq=False)
 class Race:
-    """One lookup."""
+    """A lookup in progress, and the name's destination if it is renamed meanwhile."""
 
     moved_to: Name | None = None
 
@@ -33,7 +33,7 @@ class Moves:
 
     @contextmanager
     def looking_up(self, name: Name) -> Iterator[Race]:
-        """The race learns where the name is moved during the block."""
+        """Track a lookup of *name*, yielding a record of any rename that happens during the block."""
         self._lookups.setdefault(name, set()).add(race := Race())
         try:
             yield race
@@ -43,12 +43,12 @@ class Moves:
                 del self._lookups[name]
 
     def rename_of(self, name: Name) -> asyncio.Event | None:
-        """What is set when the rename that is under way has ended."""
+        """Return an event that is set when the current rename of *name* ends, or None if there is none."""
         return self._renames.get(name)
 
     @contextmanager
     def renaming(self, names: list[Name]) -> Iterator[None]:
-        """The block may move these names."""
+        """Mark *names* as being renamed for the duration of the block."""
         ended = asyncio.Event()
         self._renames.update(dict.fromkeys(names, ended))
         try:
@@ -60,6 +60,6 @@ class Moves:
                     del self._renames[name]
 
     def note(self, name: Name, moved_to: Name) -> None:
-        """The kernel is about to learn of a rename."""
+        """Record a rename in the pending lookups of *name*, before the kernel gets its reply."""
         for race in self._lookups.get(name, ()):
             race.moved_to = race.moved_to or moved_to

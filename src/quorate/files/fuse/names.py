@@ -42,8 +42,10 @@ async def lookup(job: Job) -> bytes:
 
 
 async def _find(job: Job, name: bytes) -> Attributes:
-    """The file with this name, or the directory that had it when the lookup began (`moves`). The service checks the
-    user too, as the kernel may go by an old mode."""
+    """Look up *name*, following a directory that is renamed during the lookup (`moves`).
+
+    The service checks permissions too, as the kernel may have a stale mode.
+    """
     found: Attributes | FileNotFoundError
     with job.open_files.moves.looking_up((job.inode, name)) as race:
         try:
@@ -72,12 +74,15 @@ async def release_directory(job: Job) -> bytes:
 
 
 async def do_nothing(job: Job) -> bytes:
-    """For syncing a directory. Its changes were committed when they were answered."""
+    """Handle FSYNCDIR as a no-op, since directory changes are committed before they are acknowledged."""
     return b""
 
 
 async def read_directory(job: Job) -> bytes:
-    """The kernel's offset is the cookie. Newer names are left out, or a program that renames each would never end."""
+    """Handle READDIR, with cookies as offsets.
+
+    Entries added during the listing are omitted, or a program that renames each entry would never finish.
+    """
     handle, cookie, room = _READDIR.unpack_from(job.request.body)
     listings = job.open_files.listings
     entries = listings.buffered(handle, cookie)

@@ -1,8 +1,7 @@
-"""The program that `kernel_cache` starts. Its input is a socket that brings orders, and its output is a clone of the
-mount's device.
+"""The helper process of `kernel_cache`. Its stdin is a command socket, and its stdout a clone of the FUSE device.
 
-If the mount ends while the kernel works on an order, it fails the kernel's requests until that work is over. It uses
-only the standard library, so that it starts at once.
+If the mount exits during a command, the helper fails the kernel's requests until that command finishes. It uses only
+the standard library, so that it starts quickly.
 """
 
 import codecs
@@ -17,17 +16,17 @@ from contextlib import suppress
 from typing import Final
 
 NOTIFY: Final = b"n"
-"""The order to write the bytes that follow to the device."""
+"""Command: write the following bytes to the device."""
 TOUCH: Final = b"t"
-"""The order to set no attribute of a file. Its inode, its device, a program that uses it, and the folder follow."""
+"""Command: trigger a no-op SETATTR on a file. Followed by its inode, device, a user's pid and the mount point."""
 DONE: Final = b"1"
 PREFIX: Final = b".quorate-inode-"
-"""With its number behind this, a notifier finds any file in any directory. For others this name means nothing."""
+"""Followed by an inode number, this name resolves to that file in any directory, but only for a notifier."""
 _MOUNT: Final = 0
 _DEVICE: Final = 1
 _MESSAGE_BYTES_MAX: Final = 256 << 10
 _HEADER: Final = struct.Struct("=IiQ")
-"""Of a reply: its length, an error, and the request's number, which stands at the same place in the request."""
+"""A reply header: length, error and request id. The id is at the same offset in a request."""
 _PAUSE_SECONDS: Final = 0.001
 
 
@@ -44,7 +43,7 @@ def fail_requests(device: int, goes_on: Callable[[], bool]) -> None:
 
 
 def mounts_of(table: str) -> Iterator[tuple[int, bytes]]:
-    """The devices and folders in a `mountinfo`; none if that cannot be read."""
+    """Yield (device, mount point) for each line of the `mountinfo` file *table*, or nothing if it is unreadable."""
     with suppress(OSError), open(table, "rb") as lines:
         for line in lines:
             _, _, device, _, folder, *_ = line.split(b" ")
@@ -53,7 +52,7 @@ def mounts_of(table: str) -> Iterator[tuple[int, bytes]]:
 
 
 def _directories(device: int, pid: int, folder: bytes) -> Iterator[bytes]:
-    """Where the mount may be. It may have been moved, or be known only to the program."""
+    """Yield candidate paths into the mount, which may have moved or be visible only to process *pid*."""
     yield folder
     for process in ("self", pid):
         root = f"/proc/{process}/root".encode()
@@ -62,13 +61,16 @@ def _directories(device: int, pid: int, folder: bytes) -> Iterator[bytes]:
 
 
 def _touch(inode: int, device: int, pid: int, folder: bytes) -> bool:
-    """Whether the file was reached. After `umount -l` only the program's descriptors may lead to it."""
+    """Trigger a no-op SETATTR on a file, and return whether it was reached.
+
+    After `umount -l`, it may be reachable only through the descriptors of process *pid*.
+    """
     is_read_only = False
     for directory in _directories(device, pid, folder):
         try:
             os.lchown(b"%b/%b%d" % (directory, PREFIX, inode), -1, -1)
         except OSError as error:
-            if error.errno == errno.EINTR:  # the program waits no more
+            if error.errno == errno.EINTR:  # the request was abandoned
                 return False
             is_read_only |= error.errno == errno.EROFS
         else:
@@ -103,7 +105,7 @@ def _stand_in_for_the_mount() -> None:
 
 
 def _main() -> None:
-    """The main thread carries the orders out, as the mount knows its requests by the id of the process."""
+    """Execute commands on the main thread, because the mount recognizes a notifier's requests by its pid."""
     signal.signal(signal.SIGTERM, signal.SIG_IGN)  # a service manager sends it to all processes of the mount
     threading.Thread(target=_stand_in_for_the_mount, daemon=True).start()
     with suppress(ConnectionError):

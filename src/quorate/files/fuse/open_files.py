@@ -1,4 +1,4 @@
-"""The files that programs have open, and their writes on the way to the cluster."""
+"""Open file handles and their buffered writes."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ from quorate.files.protocol.results import Attributes
 
 HANDLES_MAX: Final = 65_536
 GATHERED_BYTES_MAX: Final = 32 << 20
-"""Above this, in all files together, each write waits for the cluster."""
+"""Limit on buffered bytes across all files. Above it, each write waits for the cluster."""
 _KEPT_SECONDS: Final = 5.0
-"""So long a file is held after a lookup, for the `open` that may follow."""
+"""How long a file stays held after a lookup, in case an `open` follows."""
 _SERIAL_TIME: Final = 60 * SECOND
 """How long writes are sent one at a time after the cluster has refused `CheckSize`, which needs state format 4."""
 
@@ -46,25 +46,26 @@ class Snapshot(NamedTuple):
 
 @dataclass(eq=False)
 class OpenFile:
-    """What all handles of one file share."""
+    """The state shared by all handles of one file."""
 
     inode: int
     gathered: Gathered
     cache: Cache
     handles: set[Handle] = field(default_factory=set)
     turn: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """The cluster executes concurrent calls in any order. So whoever changes the file, its hold or its locks takes
-    turns."""
+    """Serializes changes to the file, its hold and its locks, as the cluster runs concurrent calls in any order."""
     locking: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """Those who want a lock ask one at a time. Otherwise all would find it free, and queue for turns before the writes
-    of the one who got it."""
+    """Serializes lock attempts.
+
+    Otherwise all waiters would see the lock free, and queue on `turn` ahead of the winner's writes.
+    """
     kernel: KernelInode = field(default_factory=KernelInode)
     at_open: Snapshot | None = None
-    """For the `fstat` with which most programs follow `open`."""
+    """The attributes at `open`, reused for the `fstat` that usually follows."""
     owner: int | None = None
-    """Whom this mount has given it to since the kernel last asked for its attributes."""
+    """The owner that this mount has set since the kernel last requested the attributes."""
     renewing: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """The kernel is made to learn the size once for all who wait."""
+    """Serializes size refreshes, so that one serves all waiters."""
     pages: CachedPages = field(default_factory=CachedPages)
     write_calls: WriteCalls = field(default_factory=WriteCalls)
     latest_write: asyncio.Event | None = None
@@ -78,18 +79,18 @@ class OpenFile:
 
 @dataclass(eq=False)
 class Handle:
-    """One `open`."""
+    """A file handle, created by one `open`."""
 
     number: int
     file: OpenFile
     may_write: bool
     failure: int = 0
-    """The errno of a gathered write to the file that failed, until `fsync` has told it."""
+    """The errno of a failed buffered write, until `fsync` has reported it."""
     fails_next_write: bool = False
 
 
 class OpenFiles:
-    """The table of handles. A call carries up to *batch_bytes* of gathered writes."""
+    """The table of open handles. A call carries up to *batch_bytes* of buffered writes."""
 
     def __init__(self, lease: Lease, batch_bytes: int, streams_max: int = STREAMS_MAX) -> None:
         self._lease = lease
@@ -100,12 +101,14 @@ class OpenFiles:
         self._extents = Extents(streams_max)
         self._serial_until = 0
         self.unwritten: Final[dict[int, int]] = {}
-        """By inode: the bytes that programs have written and the cluster has not answered."""
+        """By inode: the number of written bytes that the cluster has not yet acknowledged."""
         self.unwritten_pieces = 0
         self.failed_bytes = 0
         self.untold: Final[dict[int, int]] = {}
-        """By inode, the oldest first: the errno of a failed write that no `write` or `fsync` has told. It outlasts the
-        handles, so that `sync FILE` finds what a shell's `>` has ignored."""
+        """By inode, oldest first: the errno of a failed write that no `write` or `fsync` has reported.
+
+        It outlives the handles, so that `sync FILE` reports an error that a shell's `>` ignored.
+        """
         self.listings: Final = Listings()
         self.second_tries: Final = SecondTries()
         self.moves: Final = Moves()
@@ -116,18 +119,18 @@ class OpenFiles:
         self.closing = 0
         """How many handles are being removed."""
         self.are_direct = False
-        """Whether `read` and `write` go around the kernel's cache. Before Linux 6.6 that forbids mappings."""
+        """Whether `read` and `write` bypass the page cache. Before Linux 6.6 that rules out mappings."""
 
     def __getitem__(self, number: int) -> Handle:
         return self._handles[number]
 
     @property
     def is_overfull(self) -> bool:
-        """Whether all files together have gathered too much."""
+        """Whether the buffered writes of all files exceed `GATHERED_BYTES_MAX`."""
         return sum(self.unwritten.values()) > GATHERED_BYTES_MAX
 
     def find(self, inode: int) -> OpenFile | None:
-        """None: the file is not open."""
+        """Return the state of an open file, or None if it is not open."""
         return self._files.get(inode)
 
     def open_for_writing(self) -> list[int]:
@@ -140,11 +143,11 @@ class OpenFiles:
             raise refusal(errno.ENFILE)
 
     def new_number(self) -> int:
-        """For a handle of a file or a directory."""
+        """Allocate a file or directory handle number."""
         return next(self._numbers)
 
     def add(self, inode: int, *, may_write: bool) -> Handle:
-        """A new handle."""
+        """Create and register a handle for *inode*."""
         if inode not in self._files:
             self._files[inode] = OpenFile(inode, Gathered(self._batch_bytes), Cache(self._extents))
         handle = Handle(self.new_number(), self._files[inode], may_write)
@@ -153,7 +156,7 @@ class OpenFiles:
         return handle
 
     async def remove(self, handle: Handle) -> None:
-        """End a handle with the locks that were taken through it. The hold ends with the file's last handle."""
+        """Close a handle and release the locks taken through it. The file's last handle also releases its hold."""
         file = handle.file
         self.closing += 1
         async with self.turn(file.inode):
@@ -171,7 +174,7 @@ class OpenFiles:
                     file.cache.clear()
 
     def remove_later(self, handle: Handle) -> None:
-        """End a handle that the kernel does not know."""
+        """Close an internal handle, which the kernel will not release, after `_KEPT_SECONDS`."""
 
         async def remove() -> None:
             await asyncio.sleep(_KEPT_SECONDS)
@@ -181,50 +184,51 @@ class OpenFiles:
         task.add_done_callback(self._removing.discard)
 
     def note_owner(self, now: Attributes) -> None:
-        """A file has a new owner."""
+        """Record a file's owner after SETATTR."""
         if (file := self._files.get(now.inode)) is not None:
             file.owner = now.uid
 
     def note_attributes(self, now: Attributes, *, is_for_read: bool = False) -> Reply:
-        """The kernel is about to learn these attributes. Returns how to give them to it."""
+        """Record attributes that are about to be sent to the kernel, and return how to report them."""
         file = self._files.get(now.inode)
         if file is None:
             return Reply.CACHED
-        if file.kernel.attributes != now:  # a read shows at least what `stat` has shown
+        if file.kernel.attributes != now:  # later reads must be at least as recent as `stat`
             file.cache.doubt()
         file.at_open = file.owner = None
         return file.kernel.on_attributes(now, is_for_read=is_for_read)
 
     async def write(self, file: OpenFile, author: Author, offset: int, data: bytes) -> None:
-        """Gather a write. It waits for the cluster only if enough has been gathered."""
+        """Buffer a write, and flush if the buffer is full."""
         self.gather(file, author, offset, data, Reach.ALL)
         await self.flush_if_full(file)
 
     def gather(self, file: OpenFile, author: Author, offset: int, data: bytes, reach: Reach) -> None:
-        """Add a write after all earlier ones."""
+        """Append a write to the file's buffer."""
         self.unwritten_pieces += file.gathered.add(author, offset, data, self._lease.clock.now(), reach)
         self.unwritten[file.inode] = self.unwritten.get(file.inode, 0) + len(data)
 
     async def flush_if_full(self, file: OpenFile) -> None:
-        """Send a file's writes if enough has been gathered."""
+        """Flush a file if its buffer, or the total of all buffers, is full."""
         if file.gathered.is_full or self.is_overfull:
             await self.flush(file.inode)
 
     async def flush(self, inode: int) -> None:
-        """Wait until the cluster has answered all writes to a file so far. Its handles learn of a failure."""
+        """Send a file's buffered writes and wait for the replies. Errors are recorded on its handles."""
         if inode in self.unwritten:
             async with self.turn(inode):
                 pass
 
     async def flush_all(self) -> None:
-        """The same for all files."""
+        """Flush every file with buffered writes."""
         await asyncio.gather(*map(self.flush, list(self.unwritten)))
 
     @asynccontextmanager
     async def turn(self, inode: int) -> AsyncIterator[None]:
-        """Do something to a file after all that was asked of it before, gathered writes included.
+        """Lock a file and flush its buffered writes, so that the block runs after all earlier operations on it.
 
-        The next read asks the cluster again. So it shows this change, and after `open` or a lock those of other mounts.
+        The next read revalidates with the cluster. It therefore sees this change and, after `open` or a lock, those of
+        other mounts.
         """
         file = self._files.get(inode)
         if file is None:
@@ -238,7 +242,7 @@ class OpenFiles:
                 file.cache.doubt()
 
     async def change(self, inode: int, operation: Operation[R], author: Author) -> R:
-        """Change a file in its turn, if possible in one call with its gathered writes."""
+        """Run *operation* under the file's lock, in the same call as its buffered writes if possible."""
         file = self._files.get(inode)
         if file is None:
             return await self._lease.change(operation, author)

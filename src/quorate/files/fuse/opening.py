@@ -1,7 +1,7 @@
-"""Opens files whose names other programs may be changing.
+"""Opens files whose names may be changing concurrently.
 
-The kernel looks a name up, and then opens the inode. If that is gone meanwhile it gets ESTALE, and tries the whole path
-once more, but only once. So the second try must not lose the same race: its file is held from the lookup on.
+The kernel looks up a name, then opens the inode. If the inode is gone by then, it gets ESTALE and retries the whole
+path, but only once. To keep the retry from losing the same race, its file is held from the lookup on.
 """
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ from quorate.files.protocol import operations as op
 from quorate.files.protocol.results import Attributes
 
 TRIES: Final = 64
-"""So often the mount itself tries again. Each try that fails is another program's success."""
+"""Maximum number of attempts by the mount itself. Each failure means that another process made progress."""
 
 
 def new_handle(job: Job, inode: int, flags: int) -> Handle:
-    """One for the flags of `open`."""
+    """Create a handle with the access mode in the `open` flags."""
     return job.open_files.add(inode, may_write=flags & os.O_ACCMODE != os.O_RDONLY)
 
 
 async def open_inode(job: Job, inode: int, flags: int) -> tuple[Handle, Attributes]:
-    """A handle of a file that is held. Raises ESTALE if it is gone."""
+    """Open and hold an inode, and return its handle and attributes. Raises ESTALE if it is gone."""
     job.open_files.need_room()
     handle = new_handle(job, inode, flags)
     try:
@@ -41,7 +41,7 @@ async def open_inode(job: Job, inode: int, flags: int) -> tuple[Handle, Attribut
 
 
 async def open_name(job: Job, name: bytes, flags: int) -> tuple[Handle, Attributes]:
-    """The same for whatever has this name in the job's directory."""
+    """Look up *name* in the job's directory and open it, retrying if it is replaced meanwhile."""
     for _ in range(TRIES):
         inode = (await job.ask(op.Lookup(job.inode, name))).file.inode
         try:

@@ -1,11 +1,11 @@
-"""What the kernel may have in the cached pages of a file. Pure.
+"""Tracks what the kernel's page cache may hold for a file. Pure.
 
-A mapping writes whole pages back, so bytes that the kernel only believes to be in the file could replace real ones:
+A mapping writes back whole pages, so stale bytes in them could overwrite real data:
 
-- Padding: the zeros with which it fills a page up where it takes the file to end. An append goes around the cache, so
-  the file may grow while such a page stays. The padding is left out of write-backs.
-- Pages that were read just before a `write` went around them. Its range is left out until they are dropped.
-- Pages behind the end, after another mount has truncated the file. They are dropped before it grows (`contents`).
+- Padding: the zeros that fill a page past the kernel's end of file. Appends bypass the cache, so the file may grow
+  while such a page remains. Padding is excluded from write-backs.
+- Pages read just before a `write` bypassed them. The written range is excluded until they are dropped.
+- Pages past the end, after another mount truncated the file. They are dropped before it grows (`contents`).
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from mmap import PAGESIZE
 from typing import Final
 
 PAGES_MAX: Final = 64
-"""Of so many pages of a file the padding is remembered: those in which it has ended last."""
+"""Maximum number of pages per file whose padding is tracked: those that most recently held the end of file."""
 READ_PAGES_MAX: Final = 4096
-"""If the kernel has read more pages of a file, it is taken to have all up to the last."""
+"""Maximum number of read pages tracked individually. Beyond it, all pages up to the last count as cached."""
 
 
 class CachedPages:
@@ -26,11 +26,11 @@ class CachedPages:
 
     def __init__(self) -> None:
         self.until = 0
-        """The size that the file needs to have, or else some cached bytes or whole pages are behind its end."""
+        """The smallest file size at which no cached data or whole page lies past the end."""
         self.read_until = 0
-        """The end of the last page that the kernel has read. Behind it are only pages that programs have written."""
+        """The end of the last page that the kernel has read. Any later cached pages come from writes."""
         self._starts: dict[int, int] = {}
-        """Of the padding, by the end of each page that has some."""
+        """The start offset of each page's padding, keyed by the page's end offset."""
         self._is_bypassed = False
         """Whether the last write of a program went around the cache."""
         self._read: set[int] | None = set()
@@ -38,11 +38,13 @@ class CachedPages:
         self._newer: list[range] = []
         """The bytes of writes under way that cached pages may lack."""
         self._write_backs: dict[object, list[tuple[int, bytes]]] = {}
-        """The pieces of the write-backs that are not gathered yet."""
+        """The pieces of the write-backs that are not yet buffered."""
 
     def note_read(self, offset: int, count: int, size: int) -> None:
-        """The kernel has asked for *count* bytes to fill pages with, and has got *size*. It takes zeros for the rest,
-        even in whole pages behind the end."""
+        """Record a page cache read of *count* bytes that returned *size*.
+
+        The kernel fills the rest with zeros, even whole pages past the end.
+        """
         self.until = max(self.until, offset + size, offset + count - PAGESIZE + 1)
         self.read_until = max(self.read_until, offset + count)
         self._starts = {end: start for end, start in self._starts.items() if not offset < end <= offset + size}
@@ -53,7 +55,7 @@ class CachedPages:
 
     @contextmanager
     def overtaken(self, offset: int, size: int) -> Iterator[bool]:
-        """A write goes around the cache. Gives whether pages of its range may be cached, and have to be dropped."""
+        """Exclude a write's range from concurrent write-backs. Yield whether pages in it may need dropping."""
         pages, written = _pages_of(offset, size), range(offset, offset + size)
         are_cached = offset < self.read_until if self._read is None else not self._read.isdisjoint(pages)
         if self._read:
@@ -67,7 +69,7 @@ class CachedPages:
             self._newer.remove(written)
 
     def note_write(self, offset: int, size: int, *, is_cached: bool) -> None:
-        """A program writes so many bytes."""
+        """Record an application's write. *is_cached* tells whether it went through the page cache."""
         self._is_bypassed = not is_cached
         if is_cached:
             self.until = max(self.until, offset + size)
@@ -77,7 +79,7 @@ class CachedPages:
 
     @contextmanager
     def dropping(self) -> Iterator[None]:
-        """The kernel drops them all, unless that fails. What it reads meanwhile counts as cached."""
+        """Mark all pages as dropped, unless the block raises OSError. Pages read meanwhile count as cached."""
         until, read_until = self.until, self.read_until
         self.until = self.read_until = 0
         try:
@@ -88,7 +90,7 @@ class CachedPages:
 
     @contextmanager
     def writing_back(self, offset: int, data: bytes) -> Iterator[list[tuple[int, bytes]]]:
-        """Gives the pieces of a write-back. A `write` that begins during the block is newer, and is cut out of them."""
+        """Yield the valid pieces of a write-back. A `write` that starts during the block is cut out of them."""
         key = object()
         self._write_backs[key] = self._strip(offset, data)
         try:
@@ -97,7 +99,7 @@ class CachedPages:
             del self._write_backs[key]
 
     def _strip(self, offset: int, data: bytes) -> list[tuple[int, bytes]]:
-        """The pieces of pages that are written back, with their offsets, and without what the kernel only believes."""
+        """Split a write-back into (offset, data) pieces, excluding padding and the ranges of newer writes."""
         pieces, position, stop = [], offset, offset + len(data)
         for end, start in sorted(self._starts.items()):
             if offset <= start < min(end, stop):

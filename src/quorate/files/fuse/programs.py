@@ -1,4 +1,4 @@
-"""What `/proc` tells about the thread behind a request, and FUSE does not."""
+"""Reads from `/proc` the details of a request's thread that FUSE does not provide."""
 
 from __future__ import annotations
 
@@ -9,8 +9,11 @@ from typing import Final
 from quorate.files.protocol.limits import GROUPS_MAX
 
 _ENDING_SIGNALS: Final = sum(1 << (number - 1) for number in (SIGINT, SIGQUIT, SIGKILL, SIGTERM))
-"""Any other signal that is fatal shows as SIGKILL. A program that handles SIGHUP usually goes on, and would repeat
-its call."""
+"""Mask of the termination signals.
+
+Other fatal signals appear as SIGKILL. SIGHUP is excluded, because a program that handles it usually continues, and
+would repeat its call.
+"""
 _PF_SIGNALED: Final = 0x400
 
 
@@ -20,7 +23,7 @@ def groups_of(pid: int) -> tuple[int, ...]:
 
 
 def is_asked_to_end(pid: int) -> bool | None:
-    """Whether the signal that has interrupted a thread is one like Ctrl-C. None: the thread cannot be seen."""
+    """Whether the thread has a termination signal pending, or None if the thread is not visible."""
     status = _status(pid)
     if not status:
         return None
@@ -29,7 +32,7 @@ def is_asked_to_end(pid: int) -> bool | None:
 
 
 def was_killed(pid: int) -> bool:
-    """Whether a signal has ended the thread, so that it only has to close its files."""
+    """Whether the thread was killed by a signal and is only closing its files."""
     # Only a thread that is ending has no memory. Reading `stat` of another would wait for its `exec`, and that may be
     # waiting for the mount.
     if b"VmSize" in _status(pid):

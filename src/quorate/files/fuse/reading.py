@@ -1,7 +1,7 @@
-"""What the mount has read of open files, and reads ahead. It stands in for the kernel's cache.
+"""The mount's read cache and read-ahead for open files, which replace the kernel's page cache.
 
-That cache keeps a file's size apart from its pages, and fills a page up with zeros where the file ends. When another
-mount changes the size, programs get these zeros. Here each answer of the cluster keeps its own end.
+The page cache stores a file's size separately from its pages, and zero-fills the last page. If another mount changes
+the size, programs would read those zeros. Here each cached reply keeps its own length.
 """
 
 from __future__ import annotations
@@ -23,18 +23,18 @@ KEPT_BYTES_MAX: Final = 64 << 20
 _UNIT: Final = 16 << 10
 """Extents are multiples of this. It is small, so that a read at a random place fetches little."""
 _UNITS_MAX: Final = TRANSFER_BYTES // _UNIT
-"""Extents end at multiples of this, and so with a block of the store."""
+"""Maximum extent length in units. Extents do not cross its multiples, which aligns them with store blocks."""
 _AHEAD_BYTES_MAX: Final = 1 << 20
 STREAMS_MAX: Final = 4
 """Maximum number of files that are read in large extents. With more, what is read ahead would be evicted unread."""
 _STREAM_AFTER_BYTES: Final = 2 << 20
 _STREAM_AHEAD_BYTES: Final = 6 << 20
 _AWAITED_MAX: Final = 24
-"""With so many extents on their way, nothing is read ahead. That leaves room for the calls that programs wait for."""
+"""Number of extents in flight at which read-ahead stops, to leave capacity for foreground calls."""
 
 
 class _Sighting(NamedTuple):
-    """What an answer showed of the whole file."""
+    """A file's ctime and size according to one reply, and when that was requested."""
 
     asked_at: float
     ctime: int
@@ -43,7 +43,7 @@ class _Sighting(NamedTuple):
 
 @dataclass(eq=False)
 class _Extent:
-    """A range of a file, or the wait for it."""
+    """A range of a file that is cached or being fetched."""
 
     cache: Cache
     units: range
@@ -52,18 +52,18 @@ class _Extent:
 
 
 class Extents:
-    """Those of all files. Beyond the limit, the oldest go."""
+    """Accounts for the cached extents of all files, and evicts the oldest beyond `KEPT_BYTES_MAX`."""
 
     def __init__(self, streams_max: int = STREAMS_MAX) -> None:
         self.streams_max: Final = streams_max
         self.streams: Final[set[Cache]] = set()
-        """The files of which much has been read in sequence, without a change in between."""
+        """The files in a long sequential read that no change has interrupted."""
         self.awaited = 0
         self._kept: dict[_Extent, None] = {}
         self._bytes = 0
 
     def keep(self, extent: _Extent) -> None:
-        """Count an extent that has arrived."""
+        """Account for a fetched extent, evicting older ones if needed."""
         self._kept[extent] = None
         self._bytes += len(extent.units) * _UNIT
         while self._bytes > KEPT_BYTES_MAX:
@@ -71,14 +71,14 @@ class Extents:
             oldest.cache.drop(oldest)
 
     def forget(self, extent: _Extent) -> None:
-        """Count it no more."""
+        """Remove an extent from the accounting."""
         if extent in self._kept:
             del self._kept[extent]
             self._bytes -= len(extent.units) * _UNIT
 
 
 class Cache:
-    """The extents of one file. One is good for a second, and then while other answers show the file unchanged."""
+    """One file's read cache. An extent is valid for a second, and longer while newer replies show the same ctime."""
 
     def __init__(self, extents: Extents) -> None:
         self._extents = extents
@@ -86,31 +86,31 @@ class Cache:
         self._doubted_at = 0.0
         self._latest = _Sighting(0.0, 0, 0)
         self._run = range(0)
-        """The bytes that were last read one after the other."""
+        """The byte range of the current sequential read."""
         self._streamed = 0
-        """How many of them were read since the last doubt."""
+        """Number of bytes read sequentially since the last `doubt`."""
 
     def doubt(self) -> None:
-        """The file may have changed. Later reads rely on nothing that was asked before now."""
+        """Mark the cache as possibly stale, so that later reads revalidate it."""
         self._doubted_at = monotonic()
         self._end_stream()
 
     def clear(self) -> None:
-        """When no program reads any more."""
+        """Drop all extents and cancel their fetches, once the file has no readers."""
         self._end_stream()
         for extent in set(self._by_unit.values()):
             self.drop(extent)
             extent.answer.cancel()
 
     def drop(self, extent: _Extent) -> None:
-        """Forget an extent. Whoever waits for it still gets it."""
+        """Evict an extent. Readers that are already waiting for it still receive it."""
         self._extents.forget(extent)
         for unit in extent.units:
             if self._by_unit.get(unit) is extent:
                 del self._by_unit[unit]
 
     async def read(self, offset: int, count: int, ask: Ask) -> bytes:
-        """Fewer bytes than *count* mean that the file ended there."""
+        """Read through the cache, fetching misses with *ask*. A short result means end of file."""
         since, end = max(self._doubted_at, monotonic() - CACHE_SECONDS), min(offset + count, FILE_BYTES_MAX)
         ahead, parts = self._plan_ahead(offset, end), []
         while offset < end:
@@ -146,7 +146,7 @@ class Cache:
         self._extents.streams.discard(self)
 
     def _is_stale(self, extent: _Extent, since: float) -> bool:
-        """Whether a read cannot use it that must show the file as it was at *since*, or later."""
+        """Whether *extent* has failed, or is too old for a read that must reflect the file as of *since*."""
         if not extent.answer.done():
             return False
         if extent.answer.cancelled() or extent.answer.exception():
@@ -155,7 +155,7 @@ class Cache:
         return extent.asked_at < since and not is_unchanged
 
     def _read_ahead(self, offset: int, count: int, since: float, ask: Ask) -> None:
-        """An old extent is replaced only after a new answer, which may show that it is still good."""
+        """Prefetch a range. An old extent is refetched only after a fresh reply, which may revalidate it instead."""
         end = min(offset + count, self._latest.size)
         while offset < end and self._extents.awaited < _AWAITED_MAX:
             extent = self._by_unit.get(offset // _UNIT)
@@ -164,7 +164,7 @@ class Cache:
             offset = extent.units.stop * _UNIT
 
     def _fetch(self, offset: int, end: int, since: float, ask: Ask) -> _Extent:
-        """Ask for the unit at *offset*, and for those after it that are missing."""
+        """Start fetching an extent: the unit at *offset*, and the missing or stale units that follow."""
         first = offset // _UNIT
         width = TRANSFER_BYTES_MAX // _UNIT if self in self._extents.streams else _UNITS_MAX
         stop, limit = first + 1, min(-(-end // _UNIT), first - first % width + width)

@@ -1,5 +1,8 @@
-"""How much may be gathered. Near the end of a volume or a quota nothing is, so that `write` itself fails, as on a local
-disk: many programs never look at `close`, or do not sync."""
+"""Estimates free space, to decide whether a write may be buffered.
+
+Near a volume or quota limit, writes are not buffered, so that `write` itself fails as on a local disk. Many programs
+never check `close`, or do not sync.
+"""
 
 from __future__ import annotations
 
@@ -16,16 +19,16 @@ USERS_MAX: Final = 1024
 FRESH_SECONDS: Final = 1.0
 _PATIENCE_SECONDS: Final = 2.0
 _SLACK_BYTES: Final = 68 << 10
-"""A block counts up to its last written byte, and is rounded up. So a write may cost so much beyond its size."""
+"""Maximum quota cost of a write beyond its size. A block is charged up to its last written byte, rounded up."""
 
 
 def cost_of(size: int, pieces: int = 1) -> int:
-    """The most that so many bytes may cost, in so many separate pieces."""
+    """Return the worst-case quota cost of writing *size* bytes in *pieces* separate ranges."""
     return size + pieces * _SLACK_BYTES
 
 
 class _Share(NamedTuple):
-    """Half of what was free for a user's files. The other half is left to other mounts."""
+    """This mount's budget for one user: half of the free space. The other half is left to other mounts."""
 
     size: int
     taken_before: int
@@ -40,12 +43,11 @@ class Room:
         self._root = root
         self._shares: dict[int, _Share] = {}
         self._taken = 0
-        """What all writes so far may have cost."""
+        """The worst-case cost of all writes so far."""
         self._committing = 0
 
     async def take(self, owner: int, size: int, unwritten: int) -> bool:
-        """Count a write to a file of this user. Returns whether it will very probably fit, after gathered ones
-        that may cost *unwritten*."""
+        """Charge a write to *owner*. Return whether it very likely fits after buffered writes costing *unwritten*."""
         cost, share = cost_of(size), self._shares.get(owner)
         if share is None or monotonic() - share.asked_at > FRESH_SECONDS or self._left(share) < cost <= share.size:
             share = await self._ask(owner, unwritten + self._committing)
@@ -54,7 +56,7 @@ class Room:
 
     @contextmanager
     def committing(self, size: int) -> Iterator[None]:
-        """A write that is not gathered is under way, so the cluster's answers may not count it yet."""
+        """Account for an unbuffered write in flight, which the cluster's free space may not reflect yet."""
         self._committing += cost_of(size)
         try:
             yield
@@ -62,14 +64,14 @@ class Room:
             self._committing -= cost_of(size)
 
     def forget(self, owner: int) -> None:
-        """A file has gone to this user's quota."""
+        """Discard a user's cached budget, after a file was transferred to that user."""
         self._shares.pop(owner, None)
 
     def _left(self, share: _Share) -> int:
         return share.size - (self._taken - share.taken_before)
 
     async def _ask(self, owner: int, under_way: int) -> _Share:
-        """Without an answer, what is left of the last one stays."""
+        """Refresh a user's budget from the cluster. If that fails, keep the remainder of the old one."""
         share, taken = self._shares.get(owner, _Share(0, self._taken, 0)), self._taken
         with suppress(OSError):  # TimeoutError is one
             asked = asyncio.gather(*(self._cluster.run(GetSpace(self._root, uid)) for uid in (None, owner)))

@@ -15,7 +15,7 @@ _PATIENCE_SECONDS: Final = 2
 
 
 class Root:
-    """Gives the cluster's answer, or after a while the last one."""
+    """The root directory's attributes and free space, falling back to the last known values after a timeout."""
 
     def __init__(self, cluster: Cluster, attributes: Attributes, space: Space) -> None:
         self.inode: Final = attributes.inode
@@ -25,7 +25,10 @@ class Root:
         self._space = space
 
     async def attributes(self, uid: int) -> tuple[Attributes, bool]:
-        """`stat`, and whether it is current. A user who cannot unmount waits: an old mode may let them in or not."""
+        """Return the root's attributes, and whether they are current.
+
+        Users who cannot unmount get no fallback, as a stale mode could wrongly grant or deny them access.
+        """
         patience = _PATIENCE_SECONDS if uid in (0, os.getuid()) else None
         try:
             self.note(await asyncio.wait_for(self._cluster.run(GetAttributes(self.inode)), patience))
@@ -36,12 +39,12 @@ class Root:
         return self._attributes, True
 
     def note(self, file: Attributes) -> None:
-        """The cluster has told the attributes of a file, which may be the root."""
+        """Update the cached attributes if *file* is the root."""
         if file.inode == self.inode:
             self._attributes = file
 
     async def space(self) -> Space:
-        """`df`."""
+        """Return the volume's usage and limits, or the last known ones if the cluster does not respond."""
         with suppress(OSError):
             self._space = await asyncio.wait_for(self._cluster.run(GetSpace(self.inode)), _PATIENCE_SECONDS)
         return self._space

@@ -1,7 +1,7 @@
-"""Reads the kernel's requests, runs a task for each, and lets programs go that shall end.
+"""The FUSE request loop: runs a task per request, and interrupts the requests of processes being terminated.
 
-The kernel cannot even kill a program whose request the mount has read. But programs do not expect EINTR from a disk,
-and would repeat a change that is still under way. So only a signal like Ctrl-C ends a wait, and only a long one.
+The kernel cannot kill a process once the mount has read its request. But programs do not expect EINTR from a disk, and
+would repeat a change that is still in flight. So only a termination signal interrupts a request, and only a slow one.
 """
 
 from __future__ import annotations
@@ -57,13 +57,18 @@ HANDLERS: Final[dict[int, Callable[[Job], Awaitable[bytes]]]] = {
 }
 
 JOBS_MAX: Final = 65_536
-"""Further requests get ENOMEM. Leaving them unread would also leave the interrupts unread. Each has a thread that
-waits, or had one that was killed."""
+"""Maximum number of requests in progress, each for a waiting or killed thread.
+
+Further ones get ENOMEM, because leaving them unread would also leave interrupts unread.
+"""
 _CLOSING: Final = (Opcode.FLUSH, Opcode.RELEASE, Opcode.RELEASEDIR)
-"""Nobody repeats these, nor an unlock. So they have room of their own."""
+"""Requests that, like unlocks, are never retried, and so have reserved capacity."""
 _CLOSING_JOBS_MAX: Final = 65_536
 _ANSWERED_AT_ONCE: Final = (Opcode.RELEASE,)
-"""No program waits for these. While 64 are unanswered the kernel holds the next back, and with it the end of a lock."""
+"""Requests acknowledged before they are handled, as no process waits for them.
+
+With 64 unanswered, the kernel would delay the next one, and the lock release that it implies.
+"""
 _REQUESTS_A_TURN: Final = 64
 _PATIENCE_SECONDS: Final = 0.5
 _LET_GO_MAX: Final = 256
@@ -79,8 +84,10 @@ class Server:
         self._jobs: dict[int, Job] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._let_go: deque[int] = deque(maxlen=_LET_GO_MAX)
-        """Threads that got EINTR. They are about to close their files, and shall not need another Ctrl-C for each. One
-        that asks for anything else has gone on."""
+        """Threads that got EINTR and are about to close their files, which should not take another Ctrl-C each.
+
+        Any other request from such a thread removes it.
+        """
         self._is_serving = True
 
     async def serve(self) -> None:

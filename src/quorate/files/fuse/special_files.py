@@ -1,4 +1,4 @@
-"""FIFOs, sockets and devices. The kernel opens them without asking, so the mount cannot hold them as it holds files."""
+"""Remembers FIFOs, sockets and devices. The kernel opens them without a request, so the mount cannot hold them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ KNOWN_MAX: Final = 65_536
 
 
 class SpecialFiles:
-    """The attributes that the kernel was told last. They answer `fstat` after `mkfifo p; exec 3<>p; rm p`."""
+    """The last reported attributes of special files. They serve `fstat` after `mkfifo p; exec 3<>p; rm p`."""
 
     def __init__(self) -> None:
         self._known: dict[int, Attributes] = {}
@@ -28,6 +28,6 @@ class SpecialFiles:
         return file
 
     def removed(self, inode: int) -> Attributes | None:
-        """The attributes of a file that the cluster has no more; None: it is not known as special."""
+        """Return the last known attributes of a deleted special file, or None if it is unknown."""
         file = self._known.get(inode)
         return None if file is None else replace(file, links=0)

@@ -26,9 +26,9 @@ from quorate.files.protocol.results import Attributes, Result
 
 BYTES_MAX: Final = 128 << 20
 QUERIES: Final = (op.GetAttributes, op.Lookup, op.ReadDirectory, op.Read, op.ReadLink, op.ListXattrs)
-"""Those that are cached."""
+"""The cacheable query types."""
 ANY: Final = -1
-"""In a set of inodes: one that is not known, so it may be any."""
+"""A wildcard in a set of inodes, for one whose number is unknown."""
 _DOTS: Final = (b".", b"..")
 _CREATIONS: Final = (op.Create, op.MakeDirectory, op.MakeSymlink, op.MakeSpecial, op.Link)
 _REMOVALS: Final = (op.Unlink, op.RemoveDirectory)
@@ -51,7 +51,7 @@ class Pending:
 
 
 class VolumeCache:
-    """Beyond `BYTES_MAX`, the least recently used inodes are evicted."""
+    """An LRU cache of a volume's inodes, limited to `BYTES_MAX`."""
 
     def __init__(self) -> None:
         self.bytes_used = 0
@@ -68,11 +68,11 @@ class VolumeCache:
                 pending.changes.add(ANY)
 
     def attributes(self, inode: int) -> Attributes | None:
-        """None: they are not cached."""
+        """Return an inode's cached attributes, or None on a miss."""
         return None if (cached := self._get(inode)) is None else cached.attributes
 
     def answer(self, query: op.Operation[Result], caller: Caller) -> Result | Errno | None:
-        """The outcome of a query; None: the cluster has to be asked."""
+        """Return a query's result or errno from the cache, or None on a miss."""
         match query:
             case op.GetAttributes(inode):
                 return self.attributes(inode)
@@ -97,7 +97,7 @@ class VolumeCache:
         return len(cached.names) < cached.attributes.size <= PAGE_ENTRIES - len(_DOTS)
 
     def named(self, directory: int, name: bytes) -> set[int]:
-        """The inode that has a name, or `ANY`, or nothing."""
+        """Return a set with the inode of *name*: `ANY` if it is unknown, and empty if the name does not exist."""
         if (cached := self._get(directory)) is None:
             return {ANY}
         return set() if cached.lacks(name) else {cached.names.get(name, ANY)}
@@ -190,7 +190,7 @@ class VolumeCache:
         return self._inodes[inode]
 
     def _add(self, pending: Pending, *files: Attributes) -> None:
-        """A file without a name is left out, as it is deleted without a recall."""
+        """Cache the attributes of *files*. Unlinked files are excluded, as they are deleted without a recall."""
         for file in files:
             cached = self._inodes.get(file.inode)
             if pending.is_current(file.inode) and (cached is None or cached.attributes != file):
@@ -212,7 +212,7 @@ class VolumeCache:
 
 
 def _without_attributes(listing: results.Listing) -> results.Listing:
-    """The attributes of the entries can change while the directory does not."""
+    """Strip the entries' attributes from a listing, as they can change while the directory does not."""
     return replace(listing, entries=[replace(entry, file=None) for entry in listing.entries])
 
 
@@ -223,7 +223,7 @@ def _key(query: op.Operation[Result], caller: Caller) -> Hashable:
 
 
 def _may_look_up(cached: CachedInode, name: bytes, caller: Caller) -> bool:
-    """Every refusal but ENOENT is left to the cluster."""
+    """Whether a lookup may be served from the cache. All errors but ENOENT are left to the cluster."""
     directory = cached.attributes
     may_search = S_ISDIR(directory.mode) and caller.rights(directory.mode, directory.uid, directory.gid) & S_IXOTH
     return bool(may_search) and len(name) <= NAME_BYTES_MAX and name not in _DOTS

@@ -1,4 +1,4 @@
-"""The kernel's FUSE protocol as bytes, in version 7.39 (`linux/fuse.h`). Pure."""
+"""Encodes and decodes the FUSE protocol, version 7.39 (`linux/fuse.h`). Pure."""
 
 from __future__ import annotations
 
@@ -13,20 +13,22 @@ from quorate.files.protocol.limits import NAME_BYTES_MAX, UNIT_BYTES
 from quorate.files.protocol.results import Attributes, Entry, Space
 
 ROOT_NODE: Final = 1
-"""What the kernel calls the root of a mount. Every other file goes by its inode number."""
+"""The node id of the mount's root. For all other files it is the inode number."""
 TRANSFER_BYTES: Final = 128 << 10
-"""The most bytes of one READ or WRITE. Replicas answer a read of this size without ordering it."""
+"""Maximum size of one READ or WRITE. Replicas answer a read of this size without ordering it."""
 REQUEST_BYTES_MAX: Final = TRANSFER_BYTES + 4096
 CACHE_SECONDS: Final = 1
-"""How long the kernel keeps attributes. It keeps no names: with an old one, a program would overwrite a file that
-another mount has moved aside."""
+"""How long the kernel caches attributes.
+
+Names are not cached: a stale one could make a program overwrite a file that another mount has renamed.
+"""
 SECOND: Final = 10**9
 HANDLE: Final = Struct("=Q")
-"""What a request about an open file or directory begins with."""
+"""The handle number at the start of a request on an open file or directory."""
 
 
 class Opcode(IntEnum):
-    """The requests that a mount knows. The kernel does without the others after their first ENOSYS."""
+    """The supported FUSE requests. The kernel stops sending any other after its first ENOSYS."""
 
     LOOKUP = 1
     FORGET = 2
@@ -67,8 +69,11 @@ class Opcode(IntEnum):
 
 
 class Feature(IntEnum):
-    """What a mount asks of the kernel. The write-back cache is left out: it hides that another mount made a file
-    grow. So is ASYNC_READ: of several answers that are under way, the kernel takes the file's end only from one."""
+    """The INIT flags that a mount requests.
+
+    The write-back cache is omitted, as it hides file growth from other mounts. So is ASYNC_READ: with several reads in
+    flight, the kernel takes the end of file from only one.
+    """
 
     POSIX_LOCKS = 1 << 1
     BIG_WRITES = 1 << 5
@@ -105,7 +110,7 @@ _PAGES_A_REQUEST: Final = 256
 
 
 class Request(NamedTuple):
-    """What the kernel asks, and for whom."""
+    """A FUSE request: its header fields and raw body."""
 
     opcode: int
     unique: int
@@ -113,36 +118,37 @@ class Request(NamedTuple):
     uid: int
     gid: int
     pid: int
-    """Of the thread that waits; 0: there is none, or it is in a namespace that the mount cannot see."""
+    """The calling thread's id, or 0 if there is none or it is in a namespace that the mount cannot see."""
     body: bytes
 
     def names(self, after: int = 0) -> list[bytes]:
-        """The names that follow so many bytes of other arguments."""
+        """Return the NUL-terminated names that start at offset *after* in the body."""
         return self.body[after:-1].split(b"\0")
 
 
 def decode_request(message: bytes) -> Request:
-    """What one read of the device returned."""
+    """Decode one message read from the device."""
     return Request._make((*_IN_HEADER.unpack_from(message), message[_IN_HEADER.size :]))
 
 
 def encode_reply(unique: int, outcome: bytes | int) -> bytes:
-    """The reply with a result, or with an errno."""
+    """Encode the reply to request *unique*. *outcome* is a result body or an errno."""
     error, body = (outcome, b"") if isinstance(outcome, int) else (0, outcome)
     return _OUT_HEADER.pack(_OUT_HEADER.size + len(body), -error, unique) + body
 
 
 def encode_expiry(node: int, pages_from: int = -1, pages_size: int = 0) -> bytes:
-    """The notice that a file's cached attributes are out of date, and its pages from an offset on; size 0: all.
+    """Encode a notification that invalidates a file's attributes and, optionally, pages (size 0: to the end).
 
-    For the cached pages the kernel waits, unkillably, for reads that the mount has yet to answer. If they are spared,
-    they go with the next `read`, if the new attributes show a change."""
+    To drop pages, the kernel waits unkillably for outstanding reads. Pages that are kept are dropped at the next `read`
+    if the new attributes show a change.
+    """
     body = _INVALIDATE_INODE.pack(node, pages_from, pages_size)
     return _OUT_HEADER.pack(_OUT_HEADER.size + len(body), _NOTIFY_INVALIDATE_INODE, 0) + body
 
 
 def features(request: Request) -> int:
-    """Those that INIT offers and the mount wants."""
+    """Return the feature flags that INIT offers and the mount wants."""
     offered: int = _INIT_IN.unpack_from(request.body)[1]
     if offered & Feature.INIT_EXT:
         offered |= _MORE_FEATURES.unpack_from(request.body)[0] << 32
@@ -150,7 +156,7 @@ def features(request: Request) -> int:
 
 
 def welcome(request: Request) -> bytes:
-    """The result of INIT."""
+    """Encode the reply to INIT."""
     read_ahead, _ = _INIT_IN.unpack_from(request.body)
     second, first = divmod(features(request), 1 << 32)
     background = (_BACKGROUND_REQUESTS, _BACKGROUND_REQUESTS * 3 // 4)
@@ -158,7 +164,7 @@ def welcome(request: Request) -> bytes:
 
 
 def entry(file: Attributes, cache_seconds: int = CACHE_SECONDS) -> bytes:
-    """The result that tells what a name stands for."""
+    """Encode the reply to LOOKUP, or to a request that creates a name."""
     return _ENTRY_OUT.pack(file.inode, 0, cache_seconds) + _attributes(file)
 
 
@@ -168,8 +174,11 @@ def attributes(file: Attributes, cache_seconds: int = CACHE_SECONDS) -> bytes:
 
 
 def misleading_attributes(file: Attributes) -> bytes:
-    """The same with a wrong mtime, which the kernel may not keep. Only `AT_STATX_DONT_SYNC` shows it. But the kernel
-    finds a change, now or when it asks again, and drops the file's cached contents. No write brings an earlier one."""
+    """Encode uncacheable attributes with an mtime 1 ns too early, to make the kernel drop the file's cached pages.
+
+    The kernel sees a change either now or at its next request, since no write produces an earlier mtime. The wrong
+    value is visible only with `AT_STATX_DONT_SYNC`.
+    """
     return attributes(replace(file, mtime=file.mtime - 1), cache_seconds=0)
 
 
@@ -179,7 +188,7 @@ def opened(handle: int, flags: int = 0) -> bytes:
 
 
 def size(count: int) -> bytes:
-    """The result that is only a number of bytes."""
+    """Encode a reply that consists of a byte count."""
     return _SIZE_OUT.pack(count)
 
 
@@ -203,7 +212,7 @@ def listing(entries: Iterable[Entry], room: int) -> bytes:
 
 
 def decode_device(number: int) -> tuple[int, int]:
-    """The major and the minor number."""
+    """Split a kernel device number into major and minor."""
     return number >> 8 & 0xFFF, number & 0xFF | number >> 12 & 0xFFF00
 
 

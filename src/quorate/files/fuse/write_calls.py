@@ -1,7 +1,7 @@
-"""The `write` calls on one file, as far as the kernel's idea of its size depends on them.
+"""Tracks a file's `write` calls, to tell when the kernel has updated its size.
 
-The kernel takes the new size when the writing program runs again. Until then it may ignore a size that the mount gives
-it, and still show it to `stat`. A mapping of that size would give SIGBUS, and the next `stat` a smaller one.
+The kernel applies the new size only when the writing process resumes. Until then it may ignore a size from the mount,
+yet show it to `stat`. A mapping of that size would get SIGBUS, and the next `stat` a smaller size.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from contextlib import contextmanager, suppress
 from typing import Final
 
 _WAKING_SECONDS: Final = 0.05
-"""A program is taken to have run again so long after its answer."""
+"""Time after a reply by which the writing process is assumed to have resumed."""
 
 
 class WriteCalls:
-    """Counts them. The kernel makes one after the other."""
+    """Counts the started and the answered `write` calls on a file. The kernel issues them sequentially."""
 
     def __init__(self) -> None:
         self.begun = self.answered = 0
@@ -24,7 +24,7 @@ class WriteCalls:
 
     @contextmanager
     def one(self) -> Iterator[None]:
-        """The mount handles a `write`."""
+        """Count a `write` as in progress for the duration of the block."""
         self.begun += 1
         self._tell()
         try:
@@ -34,7 +34,7 @@ class WriteCalls:
             self._tell()
 
     async def until_taken_in(self) -> None:
-        """Wait until the kernel knows of all that have begun: they are answered, and the next one has come."""
+        """Wait until all writes so far are answered, and then for the next write or `_WAKING_SECONDS`."""
         begun = self.begun
         while self.answered < begun:
             await self._change()
