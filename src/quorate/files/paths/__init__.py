@@ -1,1 +1,1 @@
-"""Files by their paths, without a mount: what `quorate files` and the file system for fsspec share."""
+"""Path-based file access without a mount, shared by `quorate files` and the fsspec file system."""

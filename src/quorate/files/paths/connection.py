@@ -1,4 +1,4 @@
-"""Calls of the file service for threads, several of which may be under way at once."""
+"""A blocking connection to the file service that supports concurrent calls."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _UNORDERED_READ_BYTES: Final = 128 << 10
 
 
 class Connection(Client):
-    """A blocking client of the file service. As any, it may be shared by threads and outlasts a fork."""
+    """A blocking client of the file service. Like any `Client`, it is thread-safe and survives a fork."""
 
     def __init__(self, folder: str | os.PathLike[str], wait_seconds: float, timeout: float | None) -> None:
         super().__init__(folder, ClientLimits().sessions, wait_seconds=0)
@@ -47,10 +47,11 @@ class Connection(Client):
             raise
 
     def start(self, operation: Operation[R], after: Steps = ()) -> Job[R]:
-        """Begin a call for the user of this process. The result raises OSError for a refusal.
+        """Start a call as this process's user. Its result raises OSError if the service refuses it.
 
-        A failure of the cluster stays a `RequestFailed`. As an OSError it would be taken for one file's fault by
-        whoever walks a tree, and the rest would be left out in silence."""
+        Cluster failures remain `RequestFailed`. A tree walk would treat an OSError as affecting one file, and silently
+        skip the rest.
+        """
         caller = this_process()
 
         async def call(client: AsyncClient) -> R:
@@ -64,7 +65,7 @@ class Connection(Client):
         return self._begin(call)
 
     def run(self, operation: Operation[R], after: Steps = ()) -> R:
-        """The result of a call."""
+        """Run a call and wait for its result."""
         job = self.start(operation, after)
         try:
             return result_of(job)
@@ -81,14 +82,17 @@ def result_of(job: Job[R]) -> R:
 
 
 def detached(error: BaseException) -> BaseException:
-    """The error without its traceback. One that is both kept and raised forms a cycle with the callers' frames, and
-    keeps a file open that they drop."""
+    """Copy an error without its traceback.
+
+    An error that is both stored and raised forms a reference cycle with the callers' frames, which keeps their files
+    open.
+    """
     return copy(error) if isinstance(error, OSError | RequestFailed) else error
 
 
 @contextmanager
 def about(path: bytes) -> Iterator[None]:
-    """Let an OSError name its path. The service knows only inodes."""
+    """Set *path* as the filename of any OSError raised in the block. The service knows only inodes."""
     try:
         yield
     except OSError as error:

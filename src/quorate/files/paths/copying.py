@@ -18,7 +18,7 @@ from quorate.files.paths.places import Place, Status, Visit, descend
 from quorate.files.paths.streams import TIDYING_SECONDS
 
 _FILES_AT_ONCE: Final = 8
-"""A small file is one call, and calls that wait together are ordered together."""
+"""Number of files copied concurrently. A small file takes one call, and concurrent calls share a batch."""
 _SIGNAL_POLL_SECONDS: Final = 0.1
 """Timeout of one wait. Without it, a signal that another thread receives would stay unhandled until a copy ends."""
 NO_ROOM: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
@@ -45,7 +45,7 @@ class Task(NamedTuple):
 
 
 def plan(sources: list[Place], target: Place) -> list[Task]:
-    """Where `cp -r` would put each source. Raises OSError for what is wrong from the start."""
+    """Pair each source with its destination, as `cp -r` would. Raises OSError for invalid arguments."""
     for source in sources:
         if source.file is None:
             raise refusal(errno.ENOENT, source.path)
@@ -67,12 +67,12 @@ def plan(sources: list[Place], target: Place) -> list[Task]:
 
 
 class Copy:
-    """One copy. What cannot be copied is reported and left out. Only a lack of room or of the cluster ends it."""
+    """A recursive copy. Failed files are reported and skipped; only lack of space or a cluster failure aborts it."""
 
     def __init__(self) -> None:
         self.tally: Final = Tally()
         self.bytes_moved = 0
-        """Also those of files that are not complete."""
+        """Bytes copied so far, including those of incomplete files."""
         self._report: Callable[[OSError], None]
         self._lock = threading.Lock()
         self._is_over = False
@@ -80,7 +80,7 @@ class Copy:
         self._running: set[Future[None]] = set()
 
     def run(self, tasks: list[Task], report: Callable[[OSError], None]) -> None:
-        """Raises RequestFailed, or OSError with one of `NO_ROOM`."""
+        """Run *tasks*, passing per-file errors to *report*. Raises RequestFailed, or OSError for `NO_ROOM`."""
         self._report = report
         try:
             descend(self._all(tasks))
@@ -170,7 +170,10 @@ def _made_or_merged(target: Place, like: Status) -> Place:
 
 
 def _replaceable(target: Place, like: Status) -> Place:
-    """A directory is merged only with a directory, never through a link. Files and links replace each other."""
+    """Return *target* if a file of the type of *like* may be copied there, or raise OSError.
+
+    Directories merge only with directories, never through a link. Files and links replace each other.
+    """
     if target.file is None:
         return target
     mode = target.file.mode

@@ -27,7 +27,7 @@ _TO_SEARCH: Final = getattr(os, "O_PATH", os.O_RDONLY)
 
 
 class Stat(NamedTuple):
-    """A `Status`."""
+    """A local file's metadata. Satisfies `Status`."""
 
     mode: int
     size: int
@@ -36,7 +36,10 @@ class Stat(NamedTuple):
 
 
 class _Directory:
-    """Open for as long as a place needs it. A thread that outlasts a failed copy must not find its number reused."""
+    """A directory descriptor, closed only when unreferenced.
+
+    A thread that outlives a failed copy must not find the descriptor reused.
+    """
 
     def __init__(self, name: bytes, flags: int, parent: _Directory | None = None) -> None:
         self.number: Final[int] = os.open(name, flags | os.O_DIRECTORY, dir_fd=parent.number if parent else None)
@@ -47,7 +50,7 @@ _named: Final[weakref.WeakValueDictionary[tuple[int, int], _Directory]] = weakre
 
 
 class Local:
-    """A `Place` on this machine."""
+    """A directory entry on the local file system. Satisfies `Place`."""
 
     def __init__(self, path: bytes, parent: _Directory, name: bytes) -> None:
         self.path: Final = path
@@ -61,7 +64,7 @@ class Local:
 
     @classmethod
     def locate(cls, path: bytes) -> Self:
-        """Where a path leads that the user has named. Only here are symbolic links followed."""
+        """Resolve a path given by the user. This is the only method that follows symbolic links."""
         with about(path):
             try:
                 found = os.stat(path)  # the kernel judges the path: `realpath` lets `file/` and `missing/..` pass
@@ -146,7 +149,7 @@ class Local:
 
     @contextmanager
     def _draft(self) -> Iterator[bytes]:
-        """A name for a new file, which then takes this place."""
+        """Yield a temporary name, which is renamed to this entry on success and removed on failure."""
         name = draft_name()
         try:
             yield name
@@ -159,7 +162,7 @@ class Local:
 
 
 def names_descriptor(path: bytes) -> bool:
-    """Whether a path is like /dev/stdout. Whoever has that file open would not notice if another took its place."""
+    """Whether a path refers to an open descriptor, like /dev/stdout. Its holder would not see a replacement file."""
     for _ in range(_LINKS_MAX):
         if not os.path.islink(path):
             break
@@ -171,7 +174,7 @@ def names_descriptor(path: bytes) -> bool:
 
 
 def _free_name(path: bytes) -> tuple[bytes, bytes]:
-    """The directory and the name that a path to nothing ends in. The directory may be missing too."""
+    """Split a nonexistent path into directory and name, following dangling links. The directory may not exist."""
     path = path.rstrip(b"/")
     for _ in range(_LINKS_MAX):
         if not os.path.islink(path):
@@ -181,7 +184,7 @@ def _free_name(path: bytes) -> tuple[bytes, bytes]:
 
 
 def _opened(path: bytes) -> _Directory:
-    """A shell's pattern may name more files of one directory than a process may have open."""
+    """Return a shared descriptor for a directory, since a glob may match more files than the open-file limit."""
     found = os.stat(path)
     if (directory := _named.get((found.st_dev, found.st_ino))) is None:
         directory = _named[found.st_dev, found.st_ino] = _Directory(path, _TO_SEARCH)

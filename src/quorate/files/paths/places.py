@@ -1,4 +1,4 @@
-"""What a copy needs of a file system, so that one way of copying serves both directions."""
+"""The file system interface for copying, so that uploads and downloads share one implementation."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from collections.abc import Generator, Iterable, Iterator
 from typing import Protocol, Self, TypeAlias
 
 Visit: TypeAlias = Generator["Visit", None, None]
-"""The work on one place of a tree. It yields the work on each child, in place of calling itself."""
+"""A generator that processes one node of a tree. Instead of recursing, it yields a generator for each child."""
 
 
 class Status(Protocol):
-    """What `lstat` tells. Times are nanoseconds since 1970."""
+    """File metadata, as from `lstat`. Times are in Unix nanoseconds."""
 
     @property
     def mode(self) -> int: ...
@@ -23,21 +23,21 @@ class Status(Protocol):
 
 
 class Place(Protocol):
-    """A name in a directory, which may be free. No method follows a symbolic link."""
+    """A name in a directory, which need not exist. No method follows a symbolic link."""
 
     @property
     def path(self) -> bytes:
-        """For messages."""
+        """The path, for error messages."""
 
     @property
     def name(self) -> bytes: ...
 
     @property
     def file(self) -> Status | None:
-        """What had the name when the place was found."""
+        """The file's metadata at lookup time, or None if it did not exist."""
 
     def found_again(self) -> Self:
-        """The same place, with what has the name now."""
+        """Look up the name again, and return the refreshed entry."""
 
     def child(self, name: bytes) -> Self: ...
 
@@ -48,25 +48,25 @@ class Place(Protocol):
     def link_target(self) -> bytes: ...
 
     def make_directory(self) -> Self:
-        """A directory that its owner can fill, new or not. `stamp` gives it its mode afterwards."""
+        """Create or reuse a directory that its owner can write to. `stamp` sets its final mode."""
 
     def make_file(self, blocks: Iterable[bytes], like: Status) -> None:
-        """Take the name in one step, or not at all."""
+        """Atomically create or replace a file with *blocks*, and with the mode and times of *like*."""
 
     def make_link(self, target: bytes, like: Status) -> None:
-        """Take the name in one step, or not at all."""
+        """Atomically create or replace a symbolic link to *target*, with the times of *like*."""
 
     def stamp(self, like: Status) -> None:
         """Give a directory the mode and the times of another."""
 
 
 def copied_mode(like: Status) -> int:
-    """A copy belongs to whoever made it, so set-id bits would grant other rights than they did."""
+    """Return the mode without set-id bits, which would grant the rights of the copy's new owner."""
     return like.mode & 0o1777
 
 
 def descend(visit: Visit) -> None:
-    """Do the work on a tree, depth first. A tree may be deeper than Python's stack."""
+    """Run a traversal depth first, without recursion, as a tree may be deeper than Python's stack."""
     stack = [visit]
     while stack:
         if (inner := next(stack[-1], None)) is None:

@@ -1,4 +1,4 @@
-"""A volume of the cluster by paths: from names to inodes, and what can be done at a name."""
+"""Path resolution and file operations on a cluster volume."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ from quorate.host import system
 
 DOTS: Final = (b".", b"..")
 _LINKS_MAX: Final = 40
-"""So many symbolic links are followed in one path, as in Linux."""
+"""Maximum number of symbolic links followed in one path, as in Linux."""
 _ENTRIES_A_CALL: Final = 512
-"""With the longest names, replicas still answer without ordering the call."""
+"""Entries per listing call. Even with the longest names, replicas answer it without ordering."""
 _LATEST: Final = 2**63 - 1
 
 
 class Volume:
-    """Paths begin at the volume's root, and so do absolute symbolic links. Nothing is cached."""
+    """Resolves paths in a volume, without caching. Paths and absolute links start at the volume's root."""
 
     def __init__(self, connection: Connection, name: bytes) -> None:
         self.connection: Final = connection
@@ -42,11 +42,11 @@ class Volume:
             raise ConfigurationError(f"this client has no volume {os.fsdecode(name)!r}; it can use: {others}") from None
 
     def space(self, uid: int | None = None) -> Space:
-        """What the volume, or a user in it, has and may have."""
+        """Return the usage and limits of the volume, or of the user *uid*."""
         return self.connection.run(op.GetSpace(self._root, uid))
 
     def locate(self, path: bytes, *, follow: bool = True) -> Remote:
-        """Where a path leads. Only its last name may be free. *follow* is about a link in that place."""
+        """Resolve *path*. Only its last component may be missing, and *follow* applies to a link there."""
         directory, left, links = self._root, _names_of(path), 0
         needs_directory = path.endswith(b"/")
         with about(path):
@@ -67,14 +67,14 @@ class Volume:
                     return place
 
     def locate_again(self, place: Remote) -> Remote:
-        """A place by its path, which has to lead to the same file still. A link in that place is not followed."""
+        """Resolve an entry's path again, without following a final link. Raises ESTALE if it is another file now."""
         present = self.locate(place.path, follow=False)
         if present.existing.inode != place.existing.inode:
             raise refusal(errno.ESTALE, place.path, "Another file has taken its place")
         return present
 
     def locate_new(self, path: bytes, *, follow: bool = True) -> Remote:
-        """The same for a file that is about to be written. Missing directories above it are made."""
+        """Like `locate`, but create missing parent directories, for a file that is about to be written."""
         with suppress(FileNotFoundError):
             return self.locate(path, follow=follow)
         self.make_directories(b"/".join(_names_of(path)[:-1]))
@@ -97,14 +97,17 @@ class Volume:
         return None
 
     def _made(self, place: Remote) -> Remote:
-        """What a place leads to, which is a new directory if it was free."""
+        """Create a directory at *place* if nothing is there, and return what the path resolves to."""
         if place.file is None:
             with suppress(FileExistsError):
                 return place.make_new_directory(0o777 & ~system.umask())
         return place if place.is_directory else self.locate(place.path)
 
     def _advance(self, path: bytes, directory: int, names: list[bytes]) -> tuple[Remote, list[bytes]]:
-        """The place of one of the names, and those after it. Most paths take one call, and a free name two."""
+        """Resolve a prefix of *names*.
+
+        Return its last entry and the remaining names. Most paths take one call, or two if the last name is missing.
+        """
         count = min(len(names), STEPS_MAX + 1)
         steps = [op.Lookup(FOUND if index else directory, name) for index, name in enumerate(names[:count])]
         try:
@@ -125,7 +128,7 @@ class Volume:
 
 @dataclass(frozen=True)
 class Remote:
-    """A `Place` in a volume."""
+    """A directory entry in a volume. Satisfies `Place`."""
 
     connection: Connection
     path: bytes
@@ -135,14 +138,14 @@ class Remote:
 
     @property
     def existing(self) -> Attributes:
-        """The file. Raises FileNotFoundError."""
+        """The file's attributes. Raises FileNotFoundError if it does not exist."""
         if self.file is None:
             raise self.error(errno.ENOENT)
         return self.file
 
     @property
     def regular(self) -> Attributes:
-        """The file, which has to be one with contents."""
+        """The file's attributes. Raises OSError unless it is a regular file."""
         if not S_ISREG(self.existing.mode):
             raise self.error(errno.EISDIR if self.is_directory else errno.EINVAL)
         return self.existing
@@ -156,11 +159,11 @@ class Remote:
         return self.file is not None and S_ISLNK(self.file.mode)
 
     def error(self, number: int) -> OSError:
-        """An error about this place."""
+        """Create an OSError with errno *number* for this path."""
         return refusal(number, self.path)
 
     def need_rights(self, rights: int) -> None:
-        """Raise PermissionError now, and not after much work. For a free name they are those of its directory."""
+        """Fail early with PermissionError unless the user has *rights* on the file or, if absent, its directory."""
         uid = os.geteuid()
         if uid == 0 or (self.file is not None and self.file.uid == uid and self.file.mode >> 6 & rights == rights):
             return
@@ -178,7 +181,7 @@ class Remote:
             return self._child(name, _find(self.connection, self.existing.inode, name))
 
     def children(self) -> Iterator[Self]:
-        """In the order in which they were made. A name that stays meanwhile comes exactly once, a new one never."""
+        """Yield the entries in creation order. Those that remain appear exactly once, and new ones never."""
         cookie, last, is_complete = 0, None, False
         while not is_complete:
             with about(self.path):
@@ -193,7 +196,7 @@ class Remote:
             last, is_complete = listing.last_cookie, listing.is_complete
 
     def blocks(self, start: int = 0, end: int | None = None) -> Iterator[bytes]:
-        """A range of the contents. ESTALE says that the file was removed or replaced since it was found."""
+        """Yield the contents of a range. Raises ESTALE if the file was removed or replaced since the lookup."""
         file = self.regular
         with about(self.path):
             yield from streams.read(self.connection, file.inode, start, file.size if end is None else end)
@@ -238,13 +241,15 @@ class Remote:
         self.change(_stamp(like, copied_mode(like)))
 
     def change(self, attributes: op.SetAttributes) -> None:
-        """Set attributes, whose inode is `FOUND`."""
+        """Apply *attributes* to this file. Its inode field must be `FOUND`."""
         with about(self.path):
             self.connection.run(attributes, [op.Lookup(self.directory, self.name)])
 
     def overwrite(self, *, is_exclusive: bool) -> streams.Draft:
-        """New contents, as with `open`: the old file has to be writable, and passes on its mode and if it can its
-        owner."""
+        """Start writing a replacement file.
+
+        As with `open`, an existing file must be writable. Its mode is preserved, and its owner where possible.
+        """
         if self.file is not None and is_exclusive:
             raise self.error(errno.EEXIST)
         wanted = op.SetAttributes(FOUND, 0o666 & ~system.umask()) if self.file is None else _succeeding(self.regular)
@@ -252,7 +257,7 @@ class Remote:
         return self._draft(wanted, op.RenameFlag.NO_REPLACE if is_exclusive else op.RenameFlag.REPLACE)
 
     def append(self) -> streams.Appender:
-        """The file is made if it is missing."""
+        """Open the file for appending, creating it if needed."""
         if self.file is None:
             with about(self.path):
                 made = self.connection.run(op.Create(self.directory, self.name, 0o666 & ~system.umask()))
@@ -273,7 +278,7 @@ class Remote:
             self.connection.run(self._removal)
 
     def need_removable(self) -> None:
-        """As `rm` does, refuse a free name, the root, and a path that ends in dots."""
+        """Raise OSError for a missing file, the root, or a path ending in `.` or `..`, as `rm` does."""
         if self.file is None:
             raise self.error(errno.ENOENT)
         if self.name in DOTS:
@@ -295,7 +300,7 @@ class Remote:
         descend(visit(self))
 
     def _remove_all(self, places: list[Remote], removed: Callable[[int], None]) -> None:
-        """In one call. If that is refused they go one by one, so that the error has the right path."""
+        """Remove *places* in one call. If that fails, remove them singly, so that the error names the right path."""
         *steps, last = (place._removal for place in places)
         try:
             self.connection.run(last, steps)
@@ -334,7 +339,7 @@ def _stamp(like: Status, mode: int | None) -> op.SetAttributes:
 
 
 def _succeeding(old: Attributes) -> op.SetAttributes:
-    """The attributes of a file that takes the place of another."""
+    """Return the attributes that a replacement inherits from *old*: its mode, and its owner and group if allowed."""
     caller = this_process()
     uid = old.uid if caller.uid == 0 else None
     gid = old.gid if caller.uid == 0 or old.gid in (caller.gid, *caller.groups) else None

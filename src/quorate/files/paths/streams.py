@@ -1,4 +1,4 @@
-"""The contents of files of any size, in bounded memory and with several blocks under way."""
+"""Streams file contents in bounded memory, with several blocks in flight."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ from quorate.files.protocol.results import Data, Result, Written
 _READS_MAX: Final = 16
 _WRITES_MAX: Final = 4
 TIDYING_SECONDS: Final = 5
-"""How long to wait for the removal of what a failure has left."""
+"""Timeout for cleaning up after a failure."""
 _DRAFT_NAME: Final = re.compile(rb"\.quorate-[0-9a-f]{16}\.part")
 
 
 def draft_name() -> bytes:
-    """A name for a file until it is complete."""
+    """Return a random temporary name for an incomplete file."""
     return b".quorate-%s.part" % secrets.token_hex(8).encode()
 
 
@@ -72,7 +72,7 @@ def read(connection: Connection, inode: int, start: int, end: int) -> Iterator[b
 
 
 class Appender:
-    """Adds to the end of a file. A write of up to a block stays in one piece, whoever else appends."""
+    """A buffered appender. A write of up to one block is atomic with respect to concurrent appends."""
 
     def __init__(self, connection: Connection, inode: int) -> None:
         self._connection = connection
@@ -80,7 +80,7 @@ class Appender:
         self._gathered = bytearray()
 
     def write(self, data: bytes | memoryview) -> None:
-        """Blocks go one at a time, because calls that are under way together may be executed in any order."""
+        """Buffer *data*. Full blocks are sent one at a time, as concurrent calls may be executed in any order."""
         step = self._connection.write_bytes
         for offset in range(0, len(data), step):
             piece = data[offset : offset + step]
@@ -95,7 +95,7 @@ class Appender:
             self._connection.run(Write(self._inode, None, block, Opened.YES))
 
     def commit(self) -> None:
-        """Nothing more comes."""
+        """Finish appending by flushing the buffer."""
         self.flush()
 
     def discard(self) -> None:
@@ -104,10 +104,11 @@ class Appender:
 
 
 class Draft:
-    """A new file, which takes its name in one step once it is complete. Until then the name keeps its old contents.
+    """A new file that atomically replaces its target on `commit`. Until then the old contents stay visible.
 
-    A file of less than a block is a single call. A larger one grows under a name of its own. After any failure that is
-    removed, and the draft must not be used again."""
+    A file smaller than a block takes a single call. A larger one is written under a temporary name. After any failure
+    that is removed, and the draft must not be used again.
+    """
 
     def __init__(
         self, connection: Connection, directory: int, name: bytes, wanted: SetAttributes, flag: RenameFlag
@@ -121,10 +122,10 @@ class Draft:
         self._may_exist = False
         self.size = 0
         self._sent = 0
-        """No write that was sent reaches beyond this."""
+        """Upper bound on the end offset of all writes sent."""
         self._gathered = bytearray()
         self._start = 0
-        """Where in the file the gathered bytes belong."""
+        """The file offset of the buffered bytes."""
         self._jobs: deque[Job[Written]] = deque()
 
     def write(self, data: bytes | memoryview, offset: int | None = None) -> None:
@@ -154,13 +155,13 @@ class Draft:
         self.size = size
 
     def settle(self) -> None:
-        """Have the cluster commit all that was written, still under the draft's name."""
+        """Flush all writes and wait for them, without renaming the temporary file."""
         with self.or_discard():
             self._send()
             self._wait(until=0)
 
     def commit(self) -> None:
-        """Give the file its attributes and its name."""
+        """Write the remaining data, set the attributes, and rename the file into place."""
         with self.or_discard():
             self._wait(until=0)
             steps: list[Operation[Result]] = [self._create] if self._inode == FOUND else []
@@ -170,7 +171,7 @@ class Draft:
             self._may_exist = False
 
     def discard(self) -> None:
-        """Leave nothing behind, as far as the cluster answers."""
+        """Cancel pending writes, and try to remove the temporary file."""
         while self._jobs:
             self._jobs.pop().cancel()
         if self._may_exist:
