@@ -1,1 +1,1 @@
-"""The NFS gateway: version 3 and MOUNT (RFC 1813) on one TCP port. It is a client of the cluster, beside its user."""
+"""The NFS gateway: NFSv3 and MOUNT (RFC 1813) on one TCP port. It is a cluster client that runs next to its user."""

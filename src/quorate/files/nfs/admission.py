@@ -1,7 +1,7 @@
-"""Who gets in. NFS trusts the uid that a call claims, so whoever can make a call on a file may do anything to it.
+"""Access control. NFS trusts the uid that a call claims, so anyone who can make a call on a file has full access.
 
-Three things keep others out. A connection must come from a port that only root can use. Every call on a file needs a
-handle, which cannot be guessed. And the first handle is given only for the export's name, a secret that works once.
+There are three protections. Connections must come from a privileged port. Every call on a file needs an unguessable
+handle. And the first handle is issued only for the export name, which is a single-use secret.
 """
 
 from __future__ import annotations
@@ -23,32 +23,37 @@ _NAME_BYTES: Final = 16
 
 
 class Handle(NamedTuple):
-    """A file, as one mount knows it. Inode numbers are never used twice, so a handle outlasts any rename."""
+    """An NFS file handle: a mount id and an inode. Inode numbers are never reused, and survive renames."""
 
     mount: bytes
-    """Drawn at each mount, and passed on to every handle that is reached from there. Clients choose their xids
-    independently, and this tells them apart, also after a new connection or a restart of the gateway."""
+    """A random id per mount, inherited by every handle derived from it.
+
+    It distinguishes the xids of different clients, even across reconnects and gateway restarts.
+    """
     inode: int
 
     @classmethod
     def of_new_mount(cls, inode: int) -> Handle:
-        """The first handle of a mount."""
+        """Create the root handle of a mount, with a new mount id."""
         return cls(secrets.token_bytes(_NUMBER_BYTES), inode)
 
 
 class Handles:
-    """Handles as clients see them, with a MAC. A gateway with the same *key* accepts those of an earlier one."""
+    """Encodes and verifies MAC-protected handles. They stay valid after a restart with the same *key*."""
 
     def __init__(self, key: bytes) -> None:
         self._key = key
 
     def seal(self, handle: Handle) -> bytes:
-        """The bytes for a client."""
+        """Encode a handle and append its MAC."""
         text = handle.mount + handle.inode.to_bytes(_NUMBER_BYTES)
         return text + blake2b(text, key=self._key, digest_size=_MAC_BYTES).digest()
 
     def open(self, sealed: bytes) -> Handle:
-        """Raises Failed. A wrong MAC counts as stale, which it is after the cluster was restored or started empty."""
+        """Verify and decode a handle. Raises Failed.
+
+        A wrong MAC is reported as STALE, which is the cause after the cluster was restored or started empty.
+        """
         need(len(sealed) == 2 * _NUMBER_BYTES + _MAC_BYTES, Status.BADHANDLE)
         handle = Handle(sealed[:_NUMBER_BYTES], int.from_bytes(sealed[_NUMBER_BYTES:-_MAC_BYTES]))
         need(compare_digest(sealed, self.seal(handle)), Status.STALE)
@@ -56,20 +61,21 @@ class Handles:
 
 
 class ExportName:
-    """The secret that a client mounts. It works once, because `/proc/mounts` then shows it to every user.
+    """The secret export name. It is single-use, because `/proc/mounts` then shows it to every user.
 
-    *announce* is told each name that takes the place of a spent one."""
+    *announce* is called with each replacement name.
+    """
 
     def __init__(self, announce: Callable[[str], None]) -> None:
         self._announce = announce
         self.current = secrets.token_hex(_NAME_BYTES)
 
     def check(self, name: bytes) -> None:
-        """Raises Failed unless this is the name."""
+        """Raise Failed unless *name* is the current export name."""
         need(compare_digest(name, self.current.encode()), Status.ACCES)
 
     def spend(self, name: bytes) -> None:
-        """The same, and then the name works no more."""
+        """Check *name*, then replace it with a new secret."""
         self.check(name)
         self.current = secrets.token_hex(_NAME_BYTES)
         self._announce(self.current)

@@ -17,7 +17,7 @@ KINDS: Final = dict(
 )
 """The type bits of a mode, by `ftype3`."""
 NO_CHANGE: Final = FALSE + FALSE
-"""`wcc_data` that tells nothing, so that the client asks."""
+"""An empty `wcc_data`, which makes the client fetch the attributes itself."""
 
 _TYPES: Final = {kind: number for number, kind in KINDS.items()}
 _SECOND: Final = 10**9
@@ -39,16 +39,16 @@ class Wanted(NamedTuple):
     mtime: int | Literal["now"] | None = None
 
     def mode_or(self, default: int) -> int:
-        """The mode for a new file."""
+        """Return the requested mode, or *default*."""
         return default if self.mode is None else self.mode
 
     def set_on(self, inode: int, if_ctime: int | None = None) -> SetAttributes:
-        """The operation that sets them."""
+        """Return the operation that applies these attributes to *inode*."""
         return SetAttributes(inode, *self, if_ctime, Opened.PERHAPS)
 
 
 def read_wanted(reader: Reader) -> Wanted:
-    """`sattr3`. Some clients send a file's type along with its mode."""
+    """Decode a `sattr3`. File type bits, which some clients send in the mode, are dropped."""
     mode, uid, gid = (reader.optional(reader.word) for _ in range(3))
     uid, gid = (None if one == _UNCHANGED_ID else one for one in (uid, gid))
     size = reader.optional(reader.hyper)
@@ -77,7 +77,7 @@ def post_op(file: Attributes) -> bytes:
 
 
 def wcc(change: Change) -> bytes:
-    """`wcc_data`: a client keeps its cache if that has the file as it was just before the change."""
+    """Encode `wcc_data`. A client keeps its cache if that matches the attributes from before the change."""
     before = change.before
     return TRUE + hypers(before.size) + _time(before.mtime) + _time(before.ctime) + post_op(change.after)
 
@@ -90,5 +90,5 @@ def _read_wanted_time(reader: Reader) -> int | Literal["now"] | None:
 
 
 def _time(nanoseconds: int) -> bytes:
-    """Other clients can set times before 1970 and after 2106. NFS shows the nearest that it has."""
+    """Encode an `nfstime3`, clamped to 1970-2106. Other clients can set times outside that range."""
     return words(*divmod(min(max(nanoseconds, 0), _LATEST_TIME), _SECOND))

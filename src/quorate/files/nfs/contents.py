@@ -38,7 +38,7 @@ async def set_attributes(request: Request) -> bytes:
 
 
 async def access(request: Request) -> bytes:
-    """ACCESS. The kernel decides `open` by it; a write that is refused only at the write-back would seem to work."""
+    """ACCESS. The kernel relies on it for `open`; a write refused only at write-back would appear to succeed."""
     asked = request.arguments.word()
     rights = await request.run(operations.Access(request.inode))
     await request.export.learn_permission()
@@ -76,7 +76,7 @@ async def write(request: Request) -> bytes:
 
 
 async def commit(request: Request) -> bytes:
-    """COMMIT. No write that was answered is left to commit."""
+    """COMMIT. It is a no-op, since every acknowledged write is already committed."""
     _offset, _count = request.arguments.hyper(), request.arguments.word()
     file = await request.run(operations.GetAttributes(request.inode))
     return FALSE + post_op(file) + request.export.write_verifier
@@ -91,8 +91,7 @@ async def space(request: Request) -> bytes:
 
 
 async def capabilities(request: Request) -> bytes:
-    """FSINFO. For reads and for writes it tells the largest size, the best size, and what sizes should be multiples
-    of."""
+    """FSINFO: the maximum size, preferred size and alignment of reads and writes, and other capabilities."""
     file = await request.run(operations.GetAttributes(request.inode))
     reads = words(READ_BYTES_MAX, READ_BYTES_MAX, limits.UNIT_BYTES)
     writes = words(request.export.write_bytes_max, request.export.write_bytes_max, limits.UNIT_BYTES)

@@ -1,4 +1,4 @@
-"""What a user has to type to reach an export."""
+"""Builds the mount command and the URL for an export."""
 
 from __future__ import annotations
 
@@ -9,12 +9,14 @@ from quorate.address import Address
 
 _ALL_ADDRESSES: Final = {"0.0.0.0": "127.0.0.1", "::": "::1"}
 _OPTIONS: Final = "hard,actimeo=1,nosuid,nodev"
-"""Programs wait for a cluster that is away, and caches hold for a second. Any client of the volume can make a program
-that is setuid root, or a device, so this machine must not honour them."""
+"""Wait out cluster outages, and cache attributes for one second.
+
+Any client of the volume can create setuid programs and devices, so this machine must not honour them.
+"""
 
 
 class Directions(NamedTuple):
-    """Where an export is. Both ports are named, as the gateway has no portmapper."""
+    """The address of an export. The NFS and MOUNT ports are always explicit, as there is no portmapper."""
 
     host: str
     port: int
@@ -22,7 +24,7 @@ class Directions(NamedTuple):
     is_read_only: bool = False
 
     def mount_command(self, platform: str) -> str:
-        """For the kernel of a `sys.platform`. It needs root, and a folder after it. Locks stay on the machine."""
+        """Return the mount command for a `sys.platform`, without the mount point. It needs root. Locks stay local."""
         if platform == "darwin":
             own = "tcp,resvport,locallocks"
         else:
@@ -34,7 +36,7 @@ class Directions(NamedTuple):
         return shlex.join(["mount", "-t", "nfs", "-o", options, f"{self._server}:/{self.name}"])
 
     def url(self) -> str:
-        """For libnfs. A path may follow the export's name."""
+        """Return the libnfs URL. A path may follow the export name."""
         return f"nfs://{self._server}/{self.name}?nfsport={self.port}&mountport={self.port}"
 
     @property

@@ -18,7 +18,7 @@ from quorate.files.protocol.results import Entry, Listing
 
 _COOKIE_MAX: Final = 2**63 - 1
 _ENTRIES_MAX: Final = 256
-"""With the longest names and their attributes, so many stay below `READ_BYTES_MAX`."""
+"""Maximum entries per reply. Even with the longest names and attributes, they fit in `READ_BYTES_MAX`."""
 _ENTRY_BYTES_MIN: Final = 28
 _ENTRY_PLUS_BYTES_MIN: Final = 156
 _END_BYTES: Final = 8
@@ -32,7 +32,7 @@ async def read_directory(request: Request) -> bytes:
 
 
 async def read_directory_plus(request: Request) -> bytes:
-    """READDIRPLUS. The room for names alone is taken as a hint: only that for the whole reply is a client's buffer."""
+    """READDIRPLUS. `dircount` is treated as a hint, since only `maxcount` reflects the client's buffer."""
     cookie, room_for_names, room = _read_cookie(request.arguments), request.arguments.word(), request.arguments.word()
     count = _count(min(room_for_names // _ENTRY_BYTES_MIN, room // _ENTRY_PLUS_BYTES_MIN))
     listing = await request.run(ReadDirectory(request.inode, cookie, count, with_attributes=True))

@@ -76,7 +76,7 @@ def _resolve(folder: Path) -> Path:
 
 
 async def _failure_of(program: str, *arguments: str | Path) -> str:
-    """Run a program. Returns why it has failed, or nothing."""
+    """Run a program. Return its error message, or "" on success."""
     try:
         child = await asyncio.create_subprocess_exec(
             program, *arguments, stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE, start_new_session=True

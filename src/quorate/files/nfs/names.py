@@ -15,7 +15,7 @@ from quorate.files.protocol.results import Named
 
 _UNCHECKED, _GUARDED, _EXCLUSIVE = range(3)
 _PRIVATE_FILE, _PRIVATE_DIRECTORY = 0o600, 0o700
-"""The modes of what a client makes without naming one."""
+"""Default modes, used if the client specifies none."""
 
 
 async def lookup(request: Request) -> bytes:
@@ -92,7 +92,7 @@ async def link(request: Request) -> bytes:
 
 
 async def _make(request: Request, creation: Operation[Named], wanted: Wanted) -> bytes:
-    """Make a file with the wanted attributes, or nothing. The *creation* has the mode."""
+    """Atomically run *creation*, which sets the mode, and apply the other *wanted* attributes. Return the reply."""
     others = wanted._replace(mode=None)
     if others == Wanted():
         named = await request.run(creation)

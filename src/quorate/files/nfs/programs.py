@@ -1,4 +1,4 @@
-"""The tables of procedures, and the way from a call to its reply."""
+"""The NFS and MOUNT procedure tables, and RPC dispatch."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _log: Final = logging.getLogger("quorate")
 
 
 class Procedure(NamedTuple):
-    """A row of a program's table."""
+    """An RPC procedure's handler, and the body of its error replies."""
 
     run: Callable[[Export, rpc.Call], Awaitable[bytes]]
     after_failure: bytes = b""
@@ -78,9 +78,10 @@ PROGRAMS: Final = {
 
 
 async def answer(export: Export, record: bytes) -> bytes:
-    """The reply to a record.
+    """Dispatch an RPC record and return the reply.
 
-    Raises Malformed if it is no call, and RequestFailed if it is not known whether the cluster has executed it."""
+    Raises Malformed if it is not a call, and RequestFailed if its outcome in the cluster is unknown.
+    """
     try:
         call = rpc.read_call(record)
     except rpc.Denied as denial:

@@ -1,4 +1,4 @@
-"""What a procedure is given: the export, and one call with the file that it is about."""
+"""The context passed to NFS procedures: the export, and the current call."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ R = TypeVar("R", bound=Result)
 
 VERIFIER_BYTES: Final = 8
 READ_BYTES_MAX: Final = 128 << 10
-"""Of a read or a listing. Results above 256 KiB, attributes included, would have to be ordered."""
+"""Maximum size of a read or a listing. Results above 256 KiB, including attributes, would have to be ordered."""
 _HANDLE_BYTES_MAX: Final = 64
 IS_HEAVY: Final = ContextVar("is_heavy", default=False)
 """Whether this task's call came by a heavy connection (`gateways.weight`)."""
@@ -42,7 +42,7 @@ class Export:
     """Whether the gateway's key may only read. None: not known yet. A key's permissions never change."""
 
     async def learn_permission(self) -> None:
-        """Set `is_read_only`, by a write that changes nothing. A folder from `quorate join` does not tell.
+        """Set `is_read_only` by trying a no-op write. A folder from `quorate join` does not record it.
 
         Call this after a successful read, because a key that the cluster does not know yet is denied too."""
         if self.is_read_only is None:
@@ -66,11 +66,11 @@ class Request:
         self.inode: Final = self._handle.inode
 
     def read_inode(self) -> int:
-        """The next argument, which is another handle."""
+        """Read and verify a handle argument, and return its inode."""
         return self._read_handle().inode
 
     def read_name(self, at_most: int = NAME_BYTES_MAX) -> bytes:
-        """The next argument, which is a name. Of one that is too long, just enough is kept to have it refused."""
+        """Read a name argument. An overlong one is cut to *at_most* + 1 bytes, so that it is still refused."""
         return self.arguments.opaque()[: at_most + 1]
 
     def handle_of(self, inode: int) -> bytes:
@@ -78,9 +78,11 @@ class Request:
         return opaque(self.export.handles.seal(Handle(self._handle.mount, inode)))
 
     async def run(self, operation: Operation[R], *after: Operation[Result]) -> R:
-        """Have the cluster execute an operation for the caller, in one transaction with those that it comes *after*.
+        """Execute the operations in *after* and then *operation*, atomically and as the caller.
 
-        A client repeats a call that got no reply, perhaps to a new gateway. The token gets it the first answer."""
+        A client retransmits an unanswered call, possibly to a new gateway. The token makes that return the first
+        answer.
+        """
         token = b"" if isinstance(operation, Query) else self._handle.mount + words(self._call.xid)
         files = self.export.files.bulk() if IS_HEAVY.get() else self.export.files
         return await files.run(operation, self._call.caller, after=after, token=token)

@@ -1,4 +1,4 @@
-"""ONC RPC (RFC 5531) on TCP: the marks that cut a stream into records, the header of a call, and replies."""
+"""ONC RPC (RFC 5531) over TCP: record marking, call headers and replies."""
 
 from __future__ import annotations
 
@@ -58,9 +58,10 @@ class Denied(Exception):
 
 
 def read_mark(mark: bytes, received: int) -> tuple[int, bool]:
-    """The size of the fragment that follows, and whether it ends its record, of which so many bytes were *received*.
+    """Parse a record mark into (fragment size, is_last). *received* is the size of the record so far.
 
-    Raises Malformed for a record that is too large or makes no progress, so that nobody waits for its bytes."""
+    Raises Malformed for an oversized record or an empty non-final fragment, before its bytes are awaited.
+    """
     is_last, size = divmod(int.from_bytes(mark), _LAST_FRAGMENT)
     if received + size > RECORD_BYTES_MAX:
         raise Malformed(f"a record has more than {RECORD_BYTES_MAX} bytes")
@@ -70,12 +71,12 @@ def read_mark(mark: bytes, received: int) -> tuple[int, bool]:
 
 
 def mark_of(record: bytes) -> bytes:
-    """What precedes a record that is sent in one fragment."""
+    """Return the record mark for sending *record* as one fragment."""
     return words(_LAST_FRAGMENT | len(record))
 
 
 def read_call(record: bytes) -> Call:
-    """Raises Denied, or Malformed if this is no call, so that there is nothing to reply to."""
+    """Parse a call header. Raises Denied, or Malformed if it is not a call and cannot be answered."""
     reader = Reader(record)
     xid = reader.word()
     if reader.word() != _CALL:

@@ -1,4 +1,4 @@
-"""The gateway's sockets: it admits connections, cuts them into records, and bounds the calls in progress."""
+"""The NFS gateway's TCP server: accepts connections, reads RPC records, and limits the calls in progress."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from quorate.gateways.weight import Weight
 
 CONNECTIONS_MAX: Final = 256
 IN_PROGRESS_BYTES_MAX: Final = 8 << 20
-"""Of all connections. It is well below what may wait in a client (64 MiB), and what fits into one reply (16 MiB)."""
+"""Total across all connections. It is well below the client's queue limit (64 MiB) and the reply limit (16 MiB)."""
 
 Answer = Callable[[bytes], Awaitable[bytes]]
 
@@ -24,7 +24,7 @@ _log: Final = logging.getLogger("quorate")
 
 
 class _Room:
-    """The bytes that calls in progress may have. Calls get theirs in turn, so small ones cannot starve a large one."""
+    """A byte semaphore for calls in progress. It is FIFO, so small calls cannot starve a large one."""
 
     def __init__(self) -> None:
         self._free = IN_PROGRESS_BYTES_MAX
@@ -84,7 +84,7 @@ class _Connections:
         task.add_done_callback(self._tasks.discard)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Read no further while there is no room, or while the client does not take its replies."""
+        """Read and dispatch a connection's calls, pausing while at capacity or while replies go unread."""
         weight = Weight()
         try:
             while not writer.is_closing():
@@ -103,8 +103,11 @@ class _Connections:
             writer.transport.abort()
 
     async def _reply(self, record: bytes, size: int, writer: asyncio.StreamWriter, weight: Weight) -> None:
-        """Without a reply the connection is cut. The client then repeats the call with its xid, which is safe. An
-        error would be wrong: the call may have been executed."""
+        """Answer one call, or drop the connection if there is no answer.
+
+        The client then safely retransmits with the same xid. An error reply would be wrong, as the call may have been
+        executed.
+        """
         reply = None
         try:
             reply = await self._answer(record)
@@ -123,9 +126,10 @@ class _Connections:
 
 @asynccontextmanager
 async def listening(answer: Answer, host: str, port: int, source_ports: range) -> AsyncIterator[None]:
-    """Serve those who connect from one of the *source_ports*. Raises OSError if the address cannot be had.
+    """Serve RPC clients that connect from *source_ports*. Raises OSError if the address is unavailable.
 
-    Calls that are in progress at the end get no reply, and their clients repeat them to the next gateway."""
+    Calls still in progress on exit get no reply, and their clients retransmit them to the next gateway.
+    """
     connections = _Connections(answer, source_ports)
     server = await asyncio.start_server(connections.accept, host, port, limit=READ_BYTES_MAX)
     try:

@@ -1,4 +1,4 @@
-"""`nfsstat3`: how a procedure of NFS has ended."""
+"""`nfsstat3`: the status codes of NFS procedures."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ class Failed(Exception):
 
 
 def need(condition: object, status: Status) -> None:
-    """End the procedure unless *condition* holds."""
+    """Raise `Failed(status)` unless *condition* holds."""
     if not condition:
         raise Failed(status)
 

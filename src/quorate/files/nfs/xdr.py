@@ -10,22 +10,22 @@ T = TypeVar("T")
 
 TRUE: Final = b"\0\0\0\1"
 FALSE: Final = b"\0\0\0\0"
-"""Also an optional value that is absent, and the end of a list."""
+"""Also encodes an absent optional value, and the end of a list."""
 
 
 class Malformed(Exception):
-    """The bytes are not what the protocol allows in their place."""
+    """The input is not valid XDR or RPC."""
 
 
 class Reader:
-    """Takes values from the front of some bytes. Each method raises `Malformed`, and nothing else."""
+    """A sequential XDR decoder. Its methods raise only `Malformed`."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data
         self._position = 0
 
     def fixed(self, size: int) -> bytes:
-        """So many bytes, without their padding."""
+        """Read *size* bytes and skip their padding."""
         start, end = self._position, self._position + size + -size % 4
         if end > len(self._data):
             raise Malformed(f"{end - len(self._data)} bytes are missing")
@@ -33,35 +33,35 @@ class Reader:
         return self._data[start : start + size]
 
     def word(self, at_most: int = 2**32 - 1) -> int:
-        """An unsigned number of 32 bits."""
+        """Read an unsigned 32-bit integer of at most *at_most*."""
         value = int.from_bytes(self.fixed(4))
         if value > at_most:
             raise Malformed(f"{value} is more than {at_most}")
         return value
 
     def hyper(self) -> int:
-        """An unsigned number of 64 bits."""
+        """Read an unsigned 64-bit integer."""
         return int.from_bytes(self.fixed(8))
 
     def opaque(self, at_most: int = 2**32 - 1) -> bytes:
-        """Bytes that follow their length."""
+        """Read length-prefixed data of at most *at_most* bytes."""
         return self.fixed(self.word(at_most))
 
     def optional(self, read: Callable[[], T]) -> T | None:
-        """A value that follows a flag, if the flag is set."""
+        """Read a presence flag, and return `read()` if it is set, or None."""
         return read() if self.word(at_most=1) else None
 
 
 def words(*values: int) -> bytes:
-    """Unsigned numbers of 32 bits."""
+    """Encode unsigned 32-bit integers."""
     return pack(f">{len(values)}I", *values)
 
 
 def hypers(*values: int) -> bytes:
-    """Unsigned numbers of 64 bits."""
+    """Encode unsigned 64-bit integers."""
     return pack(f">{len(values)}Q", *values)
 
 
 def opaque(data: bytes) -> bytes:
-    """Bytes with their length and padding."""
+    """Encode variable-length data with its length and padding."""
     return b"".join((words(len(data)), data, bytes(-len(data) % 4)))
