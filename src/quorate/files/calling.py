@@ -1,4 +1,4 @@
-"""Calls as a file system makes them: a bounded number at once, and each change exactly once."""
+"""Runs file service calls with bounded concurrency, and with retries that execute each change exactly once."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from quorate.files.protocol.results import Result
 Steps = Sequence[Operation[Result]]
 
 CALLS_MAX: Final = 48
-"""A call has up to 1 MiB, and the client refuses more once 64 MiB wait in it."""
+"""Maximum number of concurrent calls. Each may be 1 MiB, and the client queues at most 64 MiB."""
 _TRIES: Final = 8
 _PAUSE_SECONDS: Final = 0.05
 _ROOT: Final = Caller()
@@ -30,14 +30,15 @@ class Calls:
         self._room = asyncio.Semaphore(CALLS_MAX)
 
     async def run(self, operation: Operation[R], caller: Caller = _ROOT, after: Steps = (), lease: int = 0) -> R:
-        """The result of a call, which may have to wait for others."""
+        """Run a call and return its result, waiting first if `CALLS_MAX` are in flight."""
         async with self._room:
             return await self.run_at_once(operation, caller, after, lease)
 
     async def run_at_once(self, operation: Operation[R], caller: Caller, after: Steps = (), lease: int = 0) -> R:
-        """The same for the few small calls that must not wait behind those of programs.
+        """Like `run`, but exempt from the concurrency limit, for the few small calls that must not queue.
 
-        If replicas close a session, the outcome of its request is unknown. The token makes it safe to ask again."""
+        If replicas close a session, its request's outcome is unknown. An idempotency token makes the retry safe.
+        """
         token = b"" if Call(operation, after=tuple(after)).only_reads else secrets.token_bytes(16)
         tries = 0
         while True:

@@ -26,11 +26,11 @@ _LONGEST_PAUSE_SECONDS: Final = 0.25
 
 
 class _Retries:
-    """The pauses of a call that waits for a recall, within its timeout."""
+    """Exponential backoff, within the timeout, for a call that waits for a delegation to be recalled."""
 
     def __init__(self, timeout: float | None) -> None:
         self.timeout = timeout
-        """What is left for the next try."""
+        """The time remaining for the next attempt."""
         self._deadline = None if timeout is None else time.monotonic() + timeout
         self._pause = _FIRST_PAUSE_SECONDS / 2
 
@@ -44,10 +44,11 @@ class _Retries:
 
 
 class AsyncFiles:
-    """The file service behind a client of `quorate.connect`.
+    """An asyncio client of the file service. *client* comes from `quorate.connect`.
 
-    Calls act for *caller*, by default the user of this process. *timeout* is in seconds; None waits for ever, as a
-    hard mount does. Calls that are under way together may be executed in any order."""
+    Calls run as *caller*, by default the user of this process. *timeout* is in seconds; None waits indefinitely, like a
+    hard mount. Concurrent calls may be executed in any order.
+    """
 
     def __init__(self, client: AsyncClient, caller: Caller | None = None, timeout: float | None = None) -> None:
         self._client = client
@@ -65,20 +66,27 @@ class AsyncFiles:
         lease: int = 0,
         token: bytes = b"",
     ) -> R:
-        """The result of *operation*. `Call` explains the other arguments.
+        """Execute *operation* and return its result.
 
-        Raises OSError with the service's errno, and then nothing has changed. A `RequestFailed` is about the cluster,
-        and its class says whether a retry is safe."""
+        *caller* overrides the default user. The operations in *after* run first, in the same transaction. A non-zero
+        *lease* must be active. With a *token*, repeating a recent call returns its answer without executing it again.
+
+        Raises OSError with the service's errno, in which case nothing has changed. Raises `RequestFailed` if the
+        cluster fails; its subclass tells whether a retry is safe.
+        """
         call = Call(operation, caller or self._caller, tuple(after), lease, token)
         return cast(R, await (self._large_reads.read(call) if is_large(call) else self._send(call)))
 
     async def next_result(self, query: Query[R], known: R, *, lease: int = 0) -> R:
-        """The result of *query*, as soon as it differs from *known*. It raises as `run` does, but has no timeout."""
+        """Wait until the result of *query* differs from *known*, and return it.
+
+        Raises like `run`, but never times out.
+        """
         call = Call(query, self._caller, lease=lease)
         return cast(R, result_of(await self._client.next_answer(encode_call(call), encode_answer(known))))
 
     def bulk(self) -> AsyncFiles:
-        """The same over the client's connection for heavy work."""
+        """Return an `AsyncFiles` that uses the client's connection for bulk traffic."""
         client = self._client.bulk()
         if self._bulk is None and client is not self._client:
             self._bulk = AsyncFiles(client, self._caller, self._timeout)
@@ -93,7 +101,7 @@ class AsyncFiles:
 
 
 class Files:
-    """The same as `AsyncFiles` behind a client of `quorate.connect_sync`. Threads may share it."""
+    """The blocking, thread-safe counterpart of `AsyncFiles`. *client* comes from `quorate.connect_sync`."""
 
     def __init__(self, client: Client, caller: Caller | None = None, timeout: float | None = None) -> None:
         self._client = client
@@ -109,7 +117,7 @@ class Files:
         lease: int = 0,
         token: bytes = b"",
     ) -> R:
-        """The result of *operation*, as `AsyncFiles.run` says."""
+        """Execute *operation* and return its result. Arguments and errors are as for `AsyncFiles.run`."""
         call = Call(operation, caller or self._caller, tuple(after), lease, token)
         send = self._client.query if call.only_reads else self._client.invoke
         data, retries = encode_call(call, can_wait=not call.only_reads), _Retries(self._timeout)
@@ -124,12 +132,12 @@ def this_process() -> Caller:
 
 
 def refusal(number: int, path: bytes | None = None, reason: str | None = None) -> OSError:
-    """The error that a program shall get, of the subclass for its number."""
+    """Create the OSError subclass for errno *number*, with an optional path and message."""
     return OSError(number, reason or os.strerror(number), None if path is None else os.fsdecode(path))
 
 
 def result_of(answer: bytes) -> Result:
-    """The result in an answer. Raises OSError with this system's number for a refusal."""
+    """Decode an answer. Raises OSError with this platform's errno for a refusal, and OperationFailed if malformed."""
     try:
         return decode_answer(answer)
     except Refused as refused:

@@ -51,7 +51,7 @@ _volumes: Final[dict[tuple[str, str, float | None], Volume]] = {}
 
 
 class QuorateFileSystem(LiteralNames):
-    """A volume of the file service. *client* is a client's folder.
+    """An fsspec file system for one *volume* of the file service. *client* is the path of a client's folder.
 
     It connects with the first call, and waits up to *wait_seconds* for the replicas. *timeout* is the seconds that each
     call to the cluster may take; None waits for ever. Threads may share it, and it may be pickled or forked.
@@ -80,7 +80,7 @@ class QuorateFileSystem(LiteralNames):
         self._wait_seconds = checked(float(wait_seconds))
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Another process may have another working directory."""
+        """Pickle with an absolute client path, as another process may have a different working directory."""
         if self.storage_args:
             return make_instance, (type(self), (self._key[0], *self.storage_args[1:]), self.storage_options)
         return make_instance, (type(self), (), {**self.storage_options, "client": self._key[0]})
@@ -104,7 +104,7 @@ class QuorateFileSystem(LiteralNames):
 
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
-        """A URL has no host: `quorate://a/b` and `quorate:///a/b` are both `/a/b`."""
+        """Convert a URL to an absolute path. There is no host: `quorate://a/b` and `quorate:///a/b` are `/a/b`."""
         if isinstance(path, list):
             return [cls._strip_protocol(one) for one in path]
         return "/" + "/".join(name for name in super()._strip_protocol(path).split("/") if name not in ("", "."))
@@ -116,7 +116,10 @@ class QuorateFileSystem(LiteralNames):
         return self._volume.locate(self._path(path), follow=follow)
 
     def _find(self, path: Path, *, follow: bool = True) -> Remote | None:
-        """None: nothing is there. fsspec's own tests for that take every error for a no, also a timeout."""
+        """Resolve *path*, or return None if it does not exist.
+
+        Other errors propagate, whereas fsspec's own checks would treat even a timeout as a missing file.
+        """
         try:
             place = self._locate(path, follow=follow)
         except OSError as error:
@@ -125,16 +128,22 @@ class QuorateFileSystem(LiteralNames):
             return None
         return None if place.file is None else place
 
-    # What is there
+    # Metadata
 
     def info(self, path: Path, **kwargs: Any) -> Info:
-        """A symbolic link has the type and size of its target, and `islink` and `destination`."""
+        """Return the metadata of *path*. Raises FileNotFoundError.
+
+        A symbolic link reports its target's type and size, plus `islink` and `destination`.
+        """
         place = self._locate(path, follow=False)
         return self._describe_link(place) if place.is_link else _describe(place)
 
     def ls(self, path: Path, detail: bool = True, **kwargs: Any) -> list[Any]:
-        """Sorted by name, without the files that are still being written. A link to a directory has the type `other`,
-        so that no walk leaves its tree or loops."""
+        """List a directory in name order: `info` dicts, or only paths if not *detail*. Raises FileNotFoundError.
+
+        Files that are still being written are omitted. A link to a directory has the type `other`, so that a walk
+        cannot leave its tree or loop.
+        """
         place = self._locate(path)
         if not place.is_directory:
             info = self.info(path)
@@ -175,7 +184,7 @@ class QuorateFileSystem(LiteralNames):
     def get_mapper(
         self, root: str = "", check: bool = False, create: bool = False, missing_exceptions: Any = None
     ) -> Mapper:
-        """Its keys are never patterns."""
+        """Return a key-value mapping of the files under *root*. Its keys are never treated as glob patterns."""
         return Mapper(root, self, check, create, missing_exceptions)
 
     # Names
@@ -200,7 +209,7 @@ class QuorateFileSystem(LiteralNames):
         self._locate(path, follow=False).remove()
 
     def rm(self, path: Path | list[Path], recursive: bool = False, maxdepth: int | None = None) -> None:
-        """A symbolic link is removed itself, never what it leads to."""
+        """Remove files, or trees if *recursive*. A symbolic link is removed, never its target."""
         for one in reversed(self.expand_path(path) if path != [] else []):
             place = self._locate(one, follow=False)
             if not recursive or not place.is_directory:
@@ -212,7 +221,11 @@ class QuorateFileSystem(LiteralNames):
                     self.rm_file(inner)
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> None:
-        """Each file or tree is renamed atomically. fsspec's own would copy, and then remove more than it has copied."""
+        """Move *path1* to *path2*, renaming each file or tree atomically.
+
+        fsspec's default would copy, and could then remove more than it copied. Raises FileExistsError if two sources
+        would get the same name, and NotImplementedError if *maxdepth* is given.
+        """
         if maxdepth is not None:
             raise NotImplementedError("quorate:// moves whole trees, so mv takes no maxdepth")
         moves = self._moves(path1, path2, recursive)
@@ -225,7 +238,10 @@ class QuorateFileSystem(LiteralNames):
             place.move(self._volume.locate_new(self._path(target), follow=False))
 
     def _moves(self, sources: Any, target: Any, recursive: bool) -> list[tuple[Path, Path]]:
-        """What a pattern matches keeps its path below the pattern's last plain directory. `tree/` is `tree/*`."""
+        """Expand a move into (source, target) pairs.
+
+        Matches keep their path below the pattern's last literal directory. `tree/` means `tree/*`.
+        """
         if isinstance(target, list):
             return list(zip(sources, target, strict=True))
         if isinstance(sources, list):
@@ -274,7 +290,7 @@ class QuorateFileSystem(LiteralNames):
         compression: str | None = None,
         **kwargs: Any,
     ) -> Any:
-        """As fsspec's own, but closing a compressed file stores it."""
+        """Open a file for reading, writing or appending. Unlike in fsspec, closing a compressed file commits it."""
         compression = get_compression(self._strip_protocol(path), compression)
         if compression is None or mode not in ("wb", "xb", "ab"):
             return super().open(path, mode, block_size, cache_options, compression, **kwargs)
@@ -298,7 +314,7 @@ class QuorateFileSystem(LiteralNames):
         return Writer(self, place, mode, sink, options)
 
     def cat_file(self, path: Path, start: int | None = None, end: int | None = None, **kwargs: Any) -> bytes:
-        """A range, as a slice has it. If the file is replaced meanwhile, the new one is read."""
+        """Return the bytes `[start:end]` of a file. If it is replaced during the read, the new file is read."""
         tries = 0
         while True:
             try:
@@ -350,7 +366,8 @@ class QuorateFileSystem(LiteralNames):
         super().get(rpath, lpath, recursive, callback, maxdepth, **kwargs)
 
     def get_file(self, rpath: Path, lpath: Any = None, callback: Any = DEFAULT_CALLBACK, **kwargs: Any) -> None:
-        """The local file is replaced only by a complete one. fsspec's own would empty it first."""
+        """Download *rpath* to *lpath*, replacing the local file atomically. fsspec's default would truncate it
+        first."""
         if not isinstance(lpath, str | os.PathLike) or not _is_replaceable(os.fsencode(lpath)):
             super().get_file(rpath, lpath, callback, **kwargs)
         elif (source := self._locate(rpath)).is_directory:
@@ -371,14 +388,14 @@ class QuorateFileSystem(LiteralNames):
         on_error: str | None = None,
         **kwargs: Any,
     ) -> None:
-        """A link to a directory is copied as a tree if it is named, or matched by the pattern, as with `get`."""
+        """Copy within the volume. As in `get`, a link to a directory is followed if it is named or matched."""
         is_expanded = recursive and not (isinstance(path1, list) and isinstance(path2, list))
         entered = set(self.expand_path(path1, maxdepth=maxdepth)) if is_expanded else set()
         path1, path2 = self.spelled_out(path1, path2, recursive, maxdepth, self.isdir)
         super().copy(path1, path2, recursive, maxdepth, on_error, entered=entered, **kwargs)
 
     def cp_file(self, path1: Path, path2: Path, entered: Collection[str] = (), **kwargs: Any) -> None:
-        """A link that leads to no regular file is copied as a link, unless a recursive copy has *entered* it."""
+        """Copy one file. A link to anything but a regular file is copied as a link, unless it is in *entered*."""
         source = self._locate(path1, follow=False)
         if source.is_link:
             if not (self.exists(path1) if path1 in entered else self.isfile(path1)):
@@ -426,7 +443,7 @@ def _describe(place: Remote) -> Info:
 
 
 def _bytes(text: str) -> bytes:
-    """A name means the same on every machine, whatever its locale."""
+    """Encode a name as UTF-8, so that it is the same in every locale."""
     return text.encode("utf-8", "surrogateescape")
 
 

@@ -24,7 +24,7 @@ _log: Final = logging.getLogger("quorate")
 
 
 class Reader(AbstractBufferedFile):  # type: ignore[misc]
-    """It stays with the file that it opened. Once that is replaced it raises ESTALE, and never mixes the two."""
+    """A file open for reading. If the file is replaced, reads raise ESTALE instead of mixing two versions."""
 
     def __init__(self, fs: AbstractFileSystem, place: Remote, details: dict[str, Any], options: dict[str, Any]) -> None:
         self._place = place
@@ -35,7 +35,7 @@ class Reader(AbstractBufferedFile):  # type: ignore[misc]
         return b"".join(self._place.blocks(start, min(end, self.size)))
 
     def readline(self, size: int | None = -1) -> bytes:
-        """fsspec's own copies a whole block for each line, and takes no size."""
+        """Read one line. fsspec's default copies a whole block per line, and has no *size*."""
         start = self.tell()
         line: bytes = self.readuntil(b"\n", _LINE_BYTES)
         if size is not None and 0 <= size < len(line):
@@ -44,12 +44,12 @@ class Reader(AbstractBufferedFile):  # type: ignore[misc]
         return line
 
     def readlines(self) -> list[bytes]:
-        """fsspec's own finds an empty line at the end of a file."""
+        """Return all remaining lines. fsspec's default adds an empty one at the end of the file."""
         return list(self)
 
 
 class Writer(AbstractBufferedFile):  # type: ignore[misc]
-    """After a failure it is closed, so that what was written until then cannot pass for the whole."""
+    """A file open for writing. Any failure closes it, so that partial contents cannot pass for a complete file."""
 
     closed: bool
 
@@ -72,8 +72,10 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
         self.close()
 
     def seekable(self) -> bool:
-        """An append cannot move. But unless this says yes, Python's text layer does not ask where the file begins, and
-        repeats the byte order mark."""
+        """Return True, even in append mode, which cannot seek.
+
+        Otherwise Python's text layer would not check the position, and would repeat the byte order mark.
+        """
         return True
 
     def seek(self, loc: int, whence: int = os.SEEK_SET) -> int:
@@ -109,14 +111,14 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
         return len(view)
 
     def flush(self, force: bool = False) -> None:
-        """Commits appends. New contents appear only when the file is closed."""
+        """Commit buffered appends. In other modes, the contents appear only when the file is closed."""
         self._need_open()
         if isinstance(self._sink, Appender):
             with self._sending():
                 self._sink.flush()
 
     def close(self) -> None:
-        """In a forked process it does nothing: the file is the parent's to finish."""
+        """Close the file, and commit it unless in a transaction. A forked child leaves that to its parent."""
         was_open, self.closed = not self.closed, True
         if was_open and self._pid == os.getpid():
             if self.autocommit:
@@ -137,7 +139,7 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
             self._sink.discard()
 
     def _end_append(self, reason: str) -> NoReturn:
-        """Commit what was written, and take no more. zipfile would ignore the refusal, and damage its archive."""
+        """Flush, close and raise UnsupportedOperation. If left open, zipfile would go on and corrupt its archive."""
         self.flush()
         with self._sending():
             raise io.UnsupportedOperation(reason)
@@ -169,7 +171,7 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
 
 
 class Compressed(io.BufferedIOBase):
-    """Closes the file below its compressor too. Left to a finalizer, a failure to store it would raise nothing."""
+    """A compressing writer that also closes the underlying file. A finalizer would swallow a failed commit."""
 
     def __init__(self, compressor: IO[bytes], file: Writer) -> None:
         self._compressor = compressor

@@ -10,7 +10,7 @@ from fsspec.mapping import FSMap
 
 
 class Mapper(FSMap):  # type: ignore[misc]
-    """A key is a name. fsspec's own would take a missing `a?` for a pattern, and read or remove `a1`."""
+    """An `FSMap` with literal keys. fsspec's would treat a missing `a?` as a pattern, and read or remove `a1`."""
 
     def __getitem__(self, key: str, default: bytes | None = None) -> Any:
         try:

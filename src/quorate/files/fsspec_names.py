@@ -1,4 +1,4 @@
-"""Names such as `a[1]`, which fsspec takes for patterns even if such a file exists."""
+"""Supports file names such as `a[1]`, which fsspec treats as glob patterns even if the file exists."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from fsspec.utils import other_paths, stringify_path
 
 
 class LiteralNames(AbstractFileSystem):  # type: ignore[misc]
-    """A file system in which a name that exists stands for itself."""
+    """A file system in which an existing name is never treated as a glob pattern."""
 
     def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> list[str]:
-        """A name that exists stands for itself. fsspec's own would take `[a]` for `a`, and `rm` the wrong file."""
+        """Expand patterns, but keep existing names literal. fsspec would turn `[a]` into `a`, and `rm` that file."""
         if maxdepth is not None and maxdepth < 1:
             raise ValueError("maxdepth must be at least 1")
         found: set[str] = set()
@@ -38,8 +38,8 @@ class LiteralNames(AbstractFileSystem):  # type: ignore[misc]
     def spelled_out(
         self, source: Any, target: Any, recursive: bool, maxdepth: int | None, is_directory: Callable[[str], bool]
     ) -> tuple[Any, Any]:
-        """The sources and targets of a copy. A name such as `a[1]` becomes lists of both, or fsspec would take it for a
-        pattern when it chooses the targets."""
+        """Return a copy's source and target, expanded to explicit lists if a source has a name such as `a[1]`. fsspec
+        would otherwise treat it as a pattern when it derives the targets."""
         if isinstance(source, list) and isinstance(target, list):
             return source, target
         if isinstance(source, str) and source.endswith("/."):  # fsspec writes what is in a tree as `tree/`

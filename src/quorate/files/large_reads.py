@@ -1,7 +1,7 @@
-"""Large reads: a quorum gives the digests of the blocks, and one replica gives their bytes.
+"""Large reads: a quorum returns the block digests, and a single replica returns the data.
 
-The read takes effect when the digests are read, so it is linearizable. A replica that lies, lags or is slow only costs
-time: the read is then made in the usual way, and that replica is not asked for a while.
+The read takes effect when the digests are read, so it is linearizable. A faulty, lagging or slow replica only costs
+time: the client falls back to an ordinary read, and avoids that replica for a while.
 """
 
 from __future__ import annotations
@@ -26,18 +26,20 @@ _BLOCK: Final = Store.BLOCK_BYTES
 _PATIENCE: Final = 8
 _PATIENCE_SECONDS_MIN: Final = 0.1
 _PATIENCE_SECONDS_MAX: Final = 2.0
-"""A replica gets so many times as long for the bytes as the quorum took for their digests, within these bounds. It
-gets more while they are arriving (LINK-11)."""
+"""The data timeout is `_PATIENCE` times the latency of the digest query, within these bounds.
+
+It is extended while data is arriving (LINK-11).
+"""
 _SHUNNED_SECONDS: Final = 2.0
 
 
 def is_large(call: Call) -> bool:
-    """Whether it is a read for which a second round trip costs less than the bytes of all other replicas."""
+    """Whether a call is a read large enough that a second round trip is cheaper than data from every replica."""
     return isinstance(call.operation, Read) and call.operation.count > limits.SMALL_READ_BYTES and call.only_reads
 
 
 class LargeReads:
-    """Asks the replicas in turn for bytes. *run* gives the result of a call in the usual way."""
+    """Performs large reads, choosing the replica for the data round-robin. *run* executes an ordinary call."""
 
     def __init__(self, client: AsyncClient, run: Callable[[Call], Awaitable[Result]]) -> None:
         self._client = client
@@ -69,7 +71,7 @@ class LargeReads:
         return fit if fit and self._client.configuration.settings.read_only_path else []
 
     async def _fetch(self, source: int, call: Call, read: Read, listed: Digests, seconds: float) -> list[bytes] | None:
-        """The listed blocks. None: the replica has not given them in time."""
+        """Fetch and verify the *listed* blocks from replica *source*. Return None on a timeout or a mismatch."""
         first, step = read.offset // _BLOCK, limits.BLOCKS_MAX
         parts = [listed.blocks[start : start + step] for start in range(0, len(listed.blocks), step)]
         questions = (
@@ -93,7 +95,7 @@ class LargeReads:
 
 
 def _checked(answer: bytes | None, wanted: Sequence[tuple[int, bytes]]) -> tuple[bytes, ...] | None:
-    """The blocks in an answer, if they are those with these numbers and digests."""
+    """Return the blocks in *answer* if they match the *wanted* numbers and digests, or None."""
     with suppress(Refused, ValueError):
         if answer is not None and isinstance(result := decode_answer(answer), Blocks):
             pairs = zip(wanted, result.blocks, strict=True)

@@ -1,4 +1,4 @@
-"""The folders on which volumes are mounted, with FUSE or NFS."""
+"""Checks mount points for FUSE and NFS."""
 
 from __future__ import annotations
 

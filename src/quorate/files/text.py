@@ -1,4 +1,4 @@
-"""Volumes and quotas in the words of `quorate invoke`."""
+"""Parses and formats the volume and quota commands of `quorate invoke`."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _REASONS: Final = {
 
 
 def encode(words: Sequence[bytes]) -> bytes:
-    """The call that the words stand for. Raises ConfigurationError."""
+    """Encode command-line words as a call. Raises ConfigurationError."""
     match words:
         case [b"volumes"]:
             call = Call(operations.ListVolumes())
@@ -67,7 +67,7 @@ def for_people(answer: bytes) -> str:
 
 
 def for_programs(answer: bytes) -> bytes:
-    """The same text, for a pipe."""
+    """Return the text of `for_people` as bytes, for a pipe."""
     return for_people(answer).encode()
 
 

@@ -1,4 +1,4 @@
-"""The calls with which the file service is measured and simulated, and the commands that `quorate up` suggests."""
+"""Benchmark and simulation workloads for the file service, and the example commands of `quorate up`."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ _OFFSETS: Final = (0, 5, 300, 1 << 16, 1 << 22, 1 << 40)
 
 
 def examples(quorate: str, client: str) -> list[str]:
-    """The other way to mount. The gateway tells its own, because only it knows the export's name."""
+    """Return an example FUSE mount command. The gateway prints the NFS one, as only it knows the export name."""
     return [f"{quorate} mount {client} FOLDER    # with FUSE in place of NFS: locks and appends work across mounts"]
 
 
 def load(only_reads: bool) -> Iterator[bytes]:
-    """Writes of 4 KiB to a hundred files, or the attributes of the root, which is there before anything is written."""
+    """Return an endless benchmark workload: 4 KiB writes to 100 files, or `stat` of the root, which always exists."""
     if only_reads:
         return cycle([encode_call(Call(op.GetAttributes(ROOT)))])
     write = op.Write(FOUND, 0, b"x" * 4096)
@@ -30,7 +30,7 @@ def load(only_reads: bool) -> Iterator[bytes]:
 
 
 def sample_operation(random: Random) -> bytes:
-    """A call on a few names, so that calls meet. Now and then it is cut off."""
+    """Return a random call, on few names so that calls conflict. Occasionally it is truncated."""
     name = random.choice(_NAMES)
     caller = Caller(random.choice((0, 0, 0, 1000)))
     draw = random.random()
