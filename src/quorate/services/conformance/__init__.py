@@ -1,5 +1,4 @@
-"""A kit that checks whether a service can be replicated: it has to be deterministic, and its checkpoints have to
-work.
+"""A conformance kit that checks whether a service is deterministic and has working checkpoints.
 
     from quorate.services.conformance import assert_conforms
 

@@ -10,7 +10,7 @@ from quorate.services.conformance.plan import Plan
 from quorate.services.conformance.trial import Trial
 
 if __name__ == "__main__":
-    # What the service prints must not get between.
+    # Keep the service's own output out of the transcript.
     output, sys.stdout = sys.stdout.buffer, sys.stderr
     plan = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Plan)
     output.write(msgspec.msgpack.encode(Trial(plan).run()))

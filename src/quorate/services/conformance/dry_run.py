@@ -24,11 +24,11 @@ _LIMITS: Final = {
     -signal.SIGPROF: f"{CPU_SECONDS} seconds of CPU time",
     -signal.SIGALRM: f"{WALL_SECONDS} seconds",
 }
-"""By the child's exit code. The signals are left to kill it, since no handler runs during a loop in C."""
+"""The exceeded limit, by exit code. The signals kill the child, since no handler runs during a loop in C."""
 
 
 class DryRun(NamedTuple):
-    """How far the calls got."""
+    """The outcome of a dry run."""
 
     returned: list[bool]
     """For each call that ended, whether it did so without an exception."""

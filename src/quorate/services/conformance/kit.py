@@ -21,14 +21,17 @@ _HASH_SEEDS = ("1", "2")
 def check(
     service: str, operations: Sequence[bytes | Step], *, checkpoint_interval: int = 16, garbage: bool = True
 ) -> list[Finding]:
-    """What is wrong with the service at *service* (`module:Class`), the earliest operation first; nothing is good.
+    """Test a service for conformance. Return the findings in operation order, or an empty list if it conforms.
 
-    *garbage* adds bytes that are no operations, or bent ones, to the end.
+    *service* is `module:Class`, or a module of replicated classes. It executes *operations*, with a checkpoint after
+    every *checkpoint_interval* of them. *garbage* appends random and corrupted operations.
+
+    Raises ConfigurationError if there are no operations, or if the service cannot be loaded or run.
     """
     steps = [step if isinstance(step, Step) else Step(step) for step in operations]
     if not steps:
         raise ConfigurationError("give the conformance kit some operations to run")
-    new_service(service)  # a service that cannot be made is better reported from here
+    new_service(service)  # report a load failure here, not from a child process
     plan = Plan(service, with_garbage(steps) if garbage else steps, checkpoint_interval)
     with ThreadPoolExecutor(len(_HASH_SEEDS)) as pool:
         first, second = pool.map(partial(_run, plan), _HASH_SEEDS, _TIME_ZONES)
@@ -39,7 +42,7 @@ def check(
 def assert_conforms(
     service: str, operations: Sequence[bytes | Step], *, checkpoint_interval: int = 16, garbage: bool = True
 ) -> None:
-    """For tests: AssertionError with all findings, the earliest operation first."""
+    """Run `check` with these arguments, and raise an AssertionError that lists the findings if there are any."""
     findings = check(service, operations, checkpoint_interval=checkpoint_interval, garbage=garbage)
     if findings:
         first = findings[0].index
@@ -49,7 +52,7 @@ def assert_conforms(
 
 
 def _run(plan: Plan, hash_seed: str, time_zone: str) -> Transcript:
-    """What the service does in a process of its own."""
+    """Run *plan* in a child process and return its transcript."""
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
     environment["TZ"] = time_zone
     command = [sys.executable, "-m", "quorate.services.conformance"]
@@ -62,7 +65,7 @@ def _run(plan: Plan, hash_seed: str, time_zone: str) -> Transcript:
 
 
 def _compare(first: Transcript, second: Transcript) -> list[Finding]:
-    """How two processes differ: the first of each kind, since what follows may be a consequence."""
+    """Return the first difference of each kind between two transcripts, since later ones may be consequences."""
     findings = []
     pairs = zip(first.results, second.results, strict=False)
     for index, (one, other) in enumerate(pairs):

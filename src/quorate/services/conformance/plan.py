@@ -1,4 +1,4 @@
-"""What the kit and its child processes tell each other."""
+"""The plans and transcripts that the kit exchanges with its child processes."""
 
 from __future__ import annotations
 
@@ -44,13 +44,13 @@ class Plan(msgspec.Struct, frozen=True):
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """Something that a replicated service must not do."""
+    """A conformance violation, described by `problem`."""
 
     index: int
     """The index of the first operation at which it shows."""
     problem: str
     summary: str | None = None
-    """For answers that differ: what the operation does wrong, without their bytes."""
+    """For differing answers, a description of the problem without the answers' bytes."""
 
     def __str__(self) -> str:
         return f"operation {self.index}: {self.problem}"
@@ -61,7 +61,7 @@ class Transcript(msgspec.Struct):
 
     results: list[bytes]
     digests: dict[int, bytes]
-    """By the index of the operation before the checkpoint."""
+    """Checkpoint digests, by the index of the preceding operation."""
     deadlines: list[int | None]
     findings: list[Finding]
 
@@ -78,7 +78,7 @@ def new_service(place: str) -> Service:
 
 
 def with_garbage(steps: list[Step]) -> list[Step]:
-    """The steps, and behind each of the last ones something that is hardly an operation."""
+    """Return *steps*, followed by pseudo-random operations and corrupted copies of the last five."""
     garbage = [Step(_garbage(size)) for size in _GARBAGE_SIZES]
     bent = [Step(step.operation[:-1]) for step in steps[-5:]] + [Step(b"\xff" + step.operation) for step in steps[-5:]]
     return [*steps, *garbage, *bent]

@@ -1,4 +1,4 @@
-"""One run of a service in one process, with all that a single process can find out."""
+"""The conformance checks that run within a single process."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from quorate.services.conformance.walk import BadNode, leaves_of
 from quorate.services.emptying import emptied
 
 _QUERIED = 64
-"""At each checkpoint so many of the last operations are asked as queries."""
+"""Number of recent operations that are replayed as queries at each checkpoint."""
 
 
 @dataclass(frozen=True)
@@ -23,7 +23,7 @@ class _Held:
     """A checkpoint that the trial goes back to."""
 
     index: int
-    """Of the operation before it."""
+    """The index of the operation before the checkpoint."""
     number: int
     digest: bytes
     leaves: dict[Path, bytes]
@@ -34,7 +34,7 @@ class _Failed(Exception):
 
 
 class Trial:
-    """Runs a plan on a service, and on others that start from its checkpoints."""
+    """Runs a plan on a service, and on fresh instances restored from its checkpoints."""
 
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
@@ -45,7 +45,7 @@ class Trial:
         """What each operation cost when it was first executed."""
 
     def run(self) -> Transcript:
-        """What the service did. A service that fails at something is not asked for the rest."""
+        """Run the checks, stopping at the first fatal finding, and return the transcript."""
         try:
             service = new_service(self._plan.service)
             self._run_all(service)
@@ -71,7 +71,7 @@ class Trial:
             raise self._fail(index, f"{ask.__name__} raised {error!r}") from error
 
     def _execute(self, service: Service, index: int) -> bytes:
-        """The result of an operation, which comes after a tick if one is due, as in a replica."""
+        """Execute operation *index* and return its result. As in a replica, a due tick runs first."""
         deadline = self._ask(index, service.next_deadline)
         if deadline is not None and deadline <= self._contexts[index].time:
             self._ask(index, service.tick, self._contexts[index])
@@ -103,7 +103,7 @@ class Trial:
         return (index + 1) % self._plan.checkpoint_interval == 0 or index + 1 == len(self._plan.steps)
 
     def _take_checkpoint(self, service: Service, index: int) -> None:
-        # Three numbers: for the checkpoint, to see that queries change nothing, and that it can be reverted to.
+        # Reserve three numbers: for the checkpoint itself, for the check after queries, and for that after a revert.
         number = 3 * (index + 1)
         digest = self._ask(index, _checkpoint, service, number)
         if len(digest) != 32:
@@ -125,13 +125,13 @@ class Trial:
             raise self._fail(index, f"fetch raised {error!r}") from error
 
     def _look_back(self, service: Service) -> None:
-        """Held checkpoints are as they were, whatever has happened since."""
+        """Check that later operations have not modified the held checkpoints."""
         for held in self._held:
             if self._leaves(service, held.index, held.number, held.digest) != held.leaves:
                 self._find(held.index, "the checkpoint after it has changed since")
 
     def _start_from_checkpoints(self) -> None:
-        """Fresh instances that install a checkpoint go on just as the service did."""
+        """Check that fresh instances behave like the original after installing its checkpoints."""
         chosen = {self._held[place].index: self._held[place] for place in (0, len(self._held) // 2, -1)}
         for held in chosen.values():
             other = self._installed(emptied(new_service(self._plan.service)), held, held.leaves)
@@ -151,7 +151,7 @@ class Trial:
         return service
 
     def _waver(self, service: Service, held: _Held) -> None:
-        """Execute some of what comes after *held*, and go back to it."""
+        """Execute some operations after *held*, revert, and check that the checkpoint's state is restored."""
         for index in range(held.index + 1, len(self._plan.steps)):
             self._execute(service, index)
             if self._is_checkpoint(index):
@@ -163,7 +163,10 @@ class Trial:
             self._find(held.index, "revert to the checkpoint after it gives another digest")
 
     def _follow(self, service: Service, held: _Held) -> None:
-        """Execute what comes after *held*. Digests are asked for between operations, which must not show in them."""
+        """Replay the operations after *held*, comparing results and digests.
+
+        Digests are polled between later operations, which must not affect them.
+        """
         started: int | None = None
         for index in range(held.index + 1, len(self._plan.steps)):
             result, expected = self._execute(service, index), self.transcript.results[index]
@@ -183,7 +186,7 @@ class Trial:
             self._compare_digest(service, held, started, wait=True)
 
     def _compare_digest(self, service: Service, held: _Held, index: int, wait: bool) -> int | None:
-        """Compare the digest of the checkpoint after operation *index*; *index* as long as it is not known."""
+        """Check the digest of the checkpoint after operation *index*. Return *index* if it is not ready, else None."""
         digest = self._ask(index, service.digest, 3 * (index + 1))
         while digest is None and wait:
             digest = self._ask(index, service.digest, 3 * (index + 1))
@@ -196,7 +199,7 @@ class Trial:
         return None
 
     def _release(self, service: Service) -> None:
-        """Those to be kept are kept, the newest one is kept anyway, and the others are gone."""
+        """Check that `release` keeps the requested checkpoints and the newest one, and drops the rest."""
         last = self._held[-1]
         kept = self._held[len(self._held) // 2 :: 2]
         self._ask(last.index, service.release, {held.number for held in kept})
@@ -219,6 +222,6 @@ def _checkpoint(service: Service, number: int) -> bytes:
 
 
 def _difference(earlier: dict[Path, bytes], later: dict[Path, bytes]) -> dict[Path, bytes]:
-    """What a replica with the earlier leaves has to install; a leaf that is gone is one without contents."""
+    """Return the leaves to install to get from *earlier* to *later*. Removed leaves are empty."""
     gone = {path: b"" for path in earlier if path not in later}
     return {path: data for path, data in later.items() if earlier.get(path) != data} | gone

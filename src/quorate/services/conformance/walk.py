@@ -1,4 +1,4 @@
-"""The whole of a checkpoint, each node checked against its digest: what a state transfer sees."""
+"""Walks a checkpoint's tree and verifies each node against its digest, as a state transfer does."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from quorate.messages.tree import EMPTY, NodeKind, Path, child_digests, kind_of_
 
 
 class BadNode(QuorateError):
-    """A node of a checkpoint is missing, or is not what its digest says."""
+    """A checkpoint node is missing or does not match its digest."""
 
 
 class Holder(Protocol):
@@ -21,7 +21,10 @@ class Holder(Protocol):
 
 
 def leaves_of(holder: Holder, sequence_number: int, digest: bytes) -> dict[Path, bytes]:
-    """All leaves with contents of the checkpoint whose digest is *digest*; BadNode when the tree is not in order."""
+    """Return the non-empty leaves, by path, of the checkpoint that *holder* has at *sequence_number*.
+
+    Each node is verified against the root *digest*. Raises BadNode if one is missing or does not match.
+    """
     return dict(_walk(holder, sequence_number, (), digest))
 
 
