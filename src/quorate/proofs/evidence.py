@@ -29,7 +29,7 @@ from quorate.proofs.trust import Anchor, trust
 
 KIND: Final = "evidence"
 FRAME_BYTES_MAX: Final = 4 << 20
-"""A larger frame is not kept."""
+"""Maximum size of a frame kept as evidence."""
 INNOCENT_CAUSES: Final = (
     "its folder was copied, or put back from a snapshot, and both versions have run",
     'it lost power with durability = "async", or its disk confirmed writes that it then lost',
@@ -43,7 +43,7 @@ REMEDY: Final = (
 
 
 class Offence(StrEnum):
-    """What a key has signed."""
+    """The kinds of provable misbehaviour."""
 
     TWO_VIEW_CHANGES = "two-view-changes"
     TWO_NEW_VIEWS = "two-new-views"
@@ -53,13 +53,13 @@ class Offence(StrEnum):
 
 
 class Charge(NamedTuple):
-    """What some frames prove."""
+    """An offence, and the replica that committed it."""
 
     offence: Offence
     replica: int
-    """The key's id in that configuration."""
+    """The replica's id in the configuration in which it signed."""
     text: str
-    """It follows "this key signed"."""
+    """A description that completes the sentence "this key signed ..."."""
 
 
 class Evidence(NamedTuple):
@@ -76,11 +76,11 @@ class Evidence(NamedTuple):
 
     @property
     def name(self) -> str:
-        """One piece is kept for each incarnation, key and offence."""
+        """The file stem. It is unique per incarnation, key and offence, so only one of each is kept."""
         return f"{prefix_of(self.configuration)}{self.key[:16]}-{self.charge.offence}"
 
     def to_bytes(self) -> bytes:
-        """The contents of its file."""
+        """Serialize as an evidence file."""
         return encode_file(KIND, self.configuration, _Body(self.frames))
 
 
@@ -89,12 +89,12 @@ class _Body(Struct, frozen=True):
 
 
 def prefix_of(configuration: ClusterConfiguration) -> str:
-    """How the names of an incarnation's evidence begin."""
+    """Return the prefix of the evidence names of this incarnation."""
     return f"{configuration.incarnation[:8]}-"
 
 
 def verify(data: bytes, anchor: Anchor) -> Evidence:
-    """The evidence in a file. Raises InvalidProof."""
+    """Verify an evidence file against *anchor*, and return its contents. Raises InvalidProof."""
     signing, body = decode_file(KIND, data, _Body)
     trusted = trust(anchor, signing)
     messages = [message for frame in body.frames if (message := _signed(signing, frame)) is not None]
@@ -111,7 +111,7 @@ def verify(data: bytes, anchor: Anchor) -> Evidence:
 
 
 def charge_of(configuration: ClusterConfiguration, messages: Sequence[Message]) -> Charge | None:
-    """PROOF-4: what one or two messages prove, whose signatures are checked. None: nothing."""
+    """PROOF-4: return the offence that one or two messages prove, or None. The caller must verify their signatures."""
     match messages:
         case [ViewChange() as one] if reason := impossibility(one, WINDOW_MAX, 1):
             text = f"an impossible VIEW-CHANGE for view {one.view}: {reason}"
@@ -162,8 +162,11 @@ def _fault_of(configuration: ClusterConfiguration, message: NewView) -> str | No
 
 
 def _reach_of(message: ViewChange) -> int:
-    """The window is at least this large. The smallest window that fits a correct NEW-VIEW gives the same choice as the
-    true one, because all numbers between the two were null requests that the choice leaves out."""
+    """Return the smallest window size that fits a VIEW-CHANGE.
+
+    The smallest window that fits a correct NEW-VIEW gives the same choice as the true one, because all sequence numbers
+    between the two were null requests, which the choice omits.
+    """
     numbers = [claim.sequence_number for claim in message.prepared]
     numbers += [claim.sequence_number for claim in message.pre_prepared]
     return max(numbers, default=message.low_watermark) - message.low_watermark

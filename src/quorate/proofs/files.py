@@ -1,4 +1,4 @@
-"""What the files of proofs have in common: versioned JSON that names the configuration in which it was signed."""
+"""The file format of receipts and evidence: versioned JSON that includes the signing configuration."""
 
 from __future__ import annotations
 
@@ -35,18 +35,18 @@ class _Header(Struct):
 
 
 def encode_file(kind: str, configuration: ClusterConfiguration, body: Struct) -> bytes:
-    """The file of a `receipt` or of `evidence`."""
+    """Serialize a proof. *kind* is "receipt" or "evidence"."""
     cluster = msgspec.json.decode(public_part(configuration).as_json()) | {"founded_with": configuration.founded_with}
     fields = {"format": f"quorate-{kind}", "version": VERSION, **msgspec.structs.asdict(body), "cluster": cluster}
     return msgspec.json.format(msgspec.json.encode(fields)) + b"\n"
 
 
 def decode_file(kind: str, data: bytes, body: type[_Body]) -> tuple[ClusterConfiguration, _Body]:
-    """What a file says. Nothing of it is verified yet. Raises InvalidProof."""
+    """Parse a proof file into its configuration and body, without verifying them. Raises InvalidProof."""
     if len(data) > FILE_BYTES_MAX:
         raise _too_large(kind)
     try:
-        data = data.decode(json.detect_encoding(data)).encode()  # an editor or a shell may have saved it anew
+        data = data.decode(json.detect_encoding(data)).encode()  # an editor or a shell may have re-encoded it
         header = msgspec.json.decode(data, type=_Header)
         _check_header(kind, header)
         configuration = msgspec.json.decode(header.cluster, type=ClusterConfiguration)
@@ -71,7 +71,7 @@ def _check_header(kind: str, header: _Header) -> None:
 
 
 def read_file(kind: str, source: Source) -> bytes:
-    """The contents of a file, up to just beyond the limit. Raises ConfigurationError and InvalidProof."""
+    """Read at most `FILE_BYTES_MAX` + 1 bytes of a proof file. Raises ConfigurationError and InvalidProof."""
     if isinstance(source, bytes):
         return source
     try:

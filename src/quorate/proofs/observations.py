@@ -1,4 +1,4 @@
-"""Observations: what speaks against a replica, and proves nothing to a third party. Pure.
+"""Observations: signs that a replica is faulty which cannot be proved to a third party. Pure.
 
 PROOF-6  A refused message counts against a replica only if it is its own, and came by its own link. Otherwise a liar
          could pass on a correct replica's message with something wrong beside it. A replica is named if f + 1 others
@@ -31,7 +31,7 @@ def is_from_sender(peer: int | None, message: Message) -> bool:
 
 
 class _Tally:
-    """Counts by name, of which the stale ones are forgotten."""
+    """Named counters that expire `REMEMBERED` microseconds after their last increment."""
 
     def __init__(self) -> None:
         self._counts: dict[str, tuple[int, int]] = {}
@@ -47,7 +47,7 @@ class _Tally:
 
 
 class Observations:
-    """What one replica has lately seen and heard of the others."""
+    """One replica's recent counts of refused messages and client complaints, for each peer."""
 
     def __init__(self, replica_count: int) -> None:
         self._replica_count = replica_count
@@ -55,30 +55,30 @@ class Observations:
         self._complaints: defaultdict[int, _Tally] = defaultdict(_Tally)
 
     def object_to(self, peer: int, now: int) -> None:
-        """The rules have refused a message that `is_from_sender`."""
+        """Count a refused message from *peer*. It must satisfy `is_from_sender`."""
         self._objections.add(str(peer), now)
 
     def hear_complaint(self, client: bytes, accused: int, now: int) -> None:
-        """A client says that it has outvoted a replica."""
+        """Count a client's report that the reply of replica *accused* was outvoted."""
         if accused < self._replica_count:
             self._complaints[accused].add(client.hex(), now)
 
     def objections(self, now: int) -> dict[str, int]:
-        """`Report.objections`."""
+        """Return the recent counts of refused messages by peer, for `Report.objections`."""
         return self._objections.recent(now)
 
     def complaints(self, now: int) -> dict[str, dict[str, int]]:
-        """`Report.complaints`."""
+        """Return the recent counts of complaints by peer and client, for `Report.complaints`."""
         return {str(peer): recent for peer, tally in self._complaints.items() if (recent := tally.recent(now))}
 
 
 def changes_keys(report: Report) -> bool:
-    """Whether a replica draws new session keys again and again. What is on its way then is not authentic (KEY-2)."""
+    """Whether a replica rotates its session keys, which makes frames in flight fail authentication (KEY-2)."""
     return any(report.settings.get(name) for name in ("key_refresh_ms", "recovery_interval_ms"))
 
 
 def refused_frames(report: Report, peer: int, keys_change: bool) -> int:
-    """How many frames of a peer a replica could not open, besides those that a correct peer may send."""
+    """Return the number of frames from *peer* that a replica refused, excluding causes that imply no fault."""
     excused = (Code.PASSED_ON, Code.WRONG_SESSION_KEY) if keys_change else (Code.PASSED_ON,)
     refusals = (refusal for refusal in report.refused if refusal.peer == f"replica {peer}")
     return sum(refusal.count for refusal in refusals if report.code_of(refusal.reason) not in excused)
@@ -91,5 +91,5 @@ def refuses(report: Report, peer: int, keys_change: bool) -> bool:
 
 
 def complainants(report: Report, peer: int) -> set[str]:
-    """The keys of the clients that have told a replica again and again that they outvote a peer."""
+    """Return the keys of the clients that have repeatedly reported outvoting *peer*."""
     return {client for client, count in report.complaints.get(str(peer), {}).items() if count > COMPLAINTS_USUAL}

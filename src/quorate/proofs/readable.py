@@ -1,4 +1,4 @@
-"""An operation and its result for people, without the service's code.
+"""Formats an operation and its result as text, without needing the service's code.
 
 Values are shown whole and in Python's notation, since an auditor has to tell `Buy(1)` from `Sell(1)`.
 """
@@ -23,7 +23,7 @@ from quorate.wording import printable
 
 _CHARACTERS_PER_BYTE: Final = 16
 _EXTRA_CHARACTERS: Final = 1 << 20
-"""Values may share parts, so a few bytes can stand for any amount of text. Beyond these limits the bytes are shown."""
+"""Output limits, beyond which raw bytes are shown. Shared references can expand a few bytes to any amount of text."""
 
 
 def describe_exchange(service: str, operation: bytes, answer: bytes) -> tuple[str, str, bool]:
@@ -81,7 +81,10 @@ class _Printer:
         return f"{self._name(call.kind.removeprefix(':'))}({call.name!r}).{self._name(call.method)}({arguments})"
 
     def _word(self, name: str | None, text: str, value: Any) -> str:
-        """The method gets the text or the value, by its annotation. A faulty client may send two that disagree."""
+        """Format a command-line argument, showing both its text and its value if a faulty client made them differ.
+
+        The method's annotation decides which of the two it receives.
+        """
         shown = [text] if codec.write(parse_word(text)) == codec.write(value) else [text, value]
         return ("" if name is None else f"{self._name(name)}=") + f"parse({self._items(shown)})"
 
@@ -122,7 +125,7 @@ class _Printer:
         return ", ".join(f"{self._name(name)}={self._value(value)}" for name, value in values.items())
 
     def _name(self, name: str) -> str:
-        """The caller has chosen it. So an unusual one is quoted, or it could pass for another call."""
+        """Format a client-chosen name, quoting it if unusual so that it cannot imitate another call."""
         return self._count(name if re.fullmatch(r"[\w.:]+", name) else repr(name))
 
     def _count(self, text: str) -> str:

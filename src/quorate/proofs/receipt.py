@@ -39,8 +39,11 @@ class Claim(Struct, frozen=True):
 
 
 def statement(domain: bytes, request: bytes, sequence_number: int, time: int, reply: bytes) -> bytes:
-    """What a replica signs. *domain* is the voting domain, and *request* and *reply* are digests. Everything else that
-    it signs begins otherwise, so no signature passes for another."""
+    """Return the bytes that a replica signs for a receipt.
+
+    *domain* is the voting domain, and *request* and *reply* are digests. The unique prefix keeps the signature from
+    being valid for any other message.
+    """
     return b"quorate receipt" + domain + request + sequence_number.to_bytes(8, "big") + time.to_bytes(8, "big") + reply
 
 
@@ -58,7 +61,7 @@ def has_signed(configuration: ClusterConfiguration, signed: Signed, said: bytes)
 
 
 def check(configuration: ClusterConfiguration, claim: Claim) -> Request:
-    """The request of a claim that a quorum of a trusted configuration has signed. Raises InvalidProof."""
+    """Verify that a quorum of the trusted *configuration* signed *claim*. Return its request, or raise InvalidProof."""
     request, reply = digests_of(claim.request, claim.result)
     said = statement(configuration.voting_domain(), request, claim.sequence_number, claim.time, reply)
     for signed in claim.signatures:
@@ -77,8 +80,11 @@ def check(configuration: ClusterConfiguration, claim: Claim) -> Request:
 
 
 class Receipt:
-    """A quorum's signatures of one operation, its result, its place in the order and its time. `with_receipt` returns
-    it. Anybody with the cluster's public keys can check it, with `verify_receipt` or `quorate receipt verify`."""
+    """A quorum's signatures over one operation, its result, its sequence number and its time.
+
+    `with_receipt` returns it. Anyone with the cluster's public keys can check it, with `verify_receipt` or `quorate
+    receipt verify`.
+    """
 
     def __init__(self, configuration: ClusterConfiguration, claim: Claim) -> None:
         self._configuration = configuration
@@ -93,9 +99,9 @@ class Receipt:
         return self._claim.sequence_number
 
     def to_bytes(self) -> bytes:
-        """The contents of the receipt's file, which is JSON."""
+        """Return the receipt as JSON, which `verify_receipt` accepts."""
         return encode_file(KIND, self._configuration, self._claim)
 
     def save(self, path: str | os.PathLike[str]) -> None:
-        """Write or replace a file that only its owner may read. It is on disk when this returns. Raises OSError."""
+        """Durably write the receipt to *path*, readable only by its owner. Replaces any file there. Raises OSError."""
         write_file(path, self.to_bytes())

@@ -1,6 +1,6 @@
-"""A replica's part in receipts: it signs what has committed (PROOF-1). Pure.
+"""Signs receipts for committed requests, at a replica (PROOF-1). Pure.
 
-PROOF-2  Each client key gets a bounded number of answers in a second, and a bounded number of questions wait.
+PROOF-2  ATTEST requests are rate-limited per client key, and the number that may wait is bounded.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ QUESTIONS_PER_SECOND: Final = 1000
 QUESTIONS_BURST: Final = 200
 QUESTIONS_MAX: Final = 1024
 PATIENCE: Final = 250_000
-"""Microseconds that a question waits for its batch to commit. Then the client has to ask again."""
+"""Microseconds that an ATTEST waits for its batch to commit. After that the client must retry."""
 _CLIENTS_MAX: Final = 4096
 _Asker = TypeVar("_Asker")
 
@@ -30,14 +30,14 @@ class Table(Protocol):
         """The highest sequence number that is committed and executed."""
 
     def look_up(self, question: Attest) -> Executed | int:
-        """The request that a client asks about, or why it is declined."""
+        """Return the executed request that an ATTEST refers to, or a `Declined` code."""
 
     def stands(self, question: Attest, executed: Executed) -> bool:
-        """Whether that was not undone since."""
+        """Whether the execution found by `look_up` has not been rolled back since."""
 
 
 class RateLimit:
-    """How often each client may ask."""
+    """A per-client rate limiter that allows bursts."""
 
     def __init__(self, per_second: int, burst: int) -> None:
         self._cost = 1_000_000 // per_second
@@ -45,7 +45,7 @@ class RateLimit:
         self._paid_until: dict[bytes, int] = {}
 
     def admits(self, client: bytes, now: int) -> bool:
-        """Count a question, unless it is one too many."""
+        """Count a request and return True, or return False if the client is over its limit."""
         paid_until = max(now, self._paid_until.get(client, 0)) + self._cost
         if paid_until > now + self._credit:
             return False
@@ -61,7 +61,7 @@ class _Waiting(NamedTuple):
 
 
 class ReceiptSigner(Generic[_Asker]):
-    """Answers ATTEST. An asker is whatever the caller needs to send the answer."""
+    """Answers ATTEST requests. An asker is an opaque value that the caller uses to route the answer."""
 
     def __init__(self, key_pair: KeyPair, configuration: ClusterConfiguration, table: Table) -> None:
         self._key_pair = key_pair
@@ -72,11 +72,11 @@ class ReceiptSigner(Generic[_Asker]):
 
     @property
     def is_waiting(self) -> bool:
-        """Whether `settle` has to be called after each turn."""
+        """Whether requests are waiting, so that `settle` must be called after each turn."""
         return bool(self._waiting)
 
     def ask(self, asker: _Asker, question: Attest, now: int) -> Attestation | int | None:
-        """The answer, or why it is `Declined`. None: `settle` will have it."""
+        """Return an attestation, a `Declined` code, or None if the answer is deferred to `settle`."""
         if not self._limit.admits(question.client, now) or len(self._waiting) >= QUESTIONS_MAX:
             return Declined.LATER
         found = self._table.look_up(question)
@@ -88,8 +88,10 @@ class ReceiptSigner(Generic[_Asker]):
         return None
 
     def settle(self, now: int) -> list[tuple[_Asker, Attest, Attestation | int]]:
-        """The answers to the questions whose wait is over. Another batch may have committed in the place of the
-        tentative one."""
+        """Answer the waiting requests whose sequence number has committed or whose wait has timed out.
+
+        A request is declined if another batch committed in place of its tentative one.
+        """
         answers: list[tuple[_Asker, Attest, Attestation | int]] = []
         last_executed = self._table.last_executed
         for (asker, question), (found, until) in list(self._waiting.items()):

@@ -25,11 +25,11 @@ class EvidenceStore:
         self._configuration = configuration
 
     def path_of(self, name: str) -> Path:
-        """The file of a piece."""
+        """Return the path of the named evidence file."""
         return self._path / f"{name}.json"
 
     def names(self) -> list[str]:
-        """What is there."""
+        """Return the sorted names of this incarnation's evidence, at most `EVIDENCE_MAX`."""
         with suppress(OSError):
             names = (path.stem for path in self._path.iterdir() if path.suffix == ".json")
             prefix = prefix_of(self._configuration)
@@ -38,7 +38,7 @@ class EvidenceStore:
         return []
 
     def keep(self, evidence: Evidence) -> bool:
-        """Write a piece, unless there is one of its name, or no room. Returns whether it did. Raises OSError."""
+        """Store *evidence*, unless it is a duplicate or the folder is full. Return whether it did. Raises OSError."""
         names = self.names()
         if evidence.name in names or len(names) >= EVIDENCE_MAX:
             return False
@@ -48,7 +48,7 @@ class EvidenceStore:
         return True
 
     def piece(self, name: str, offset: int) -> bytes:
-        """A part of a file; empty if there is none. *name* comes from a client."""
+        """Read up to `PIECE_BYTES` of a file, or nothing if it is missing. *name* is untrusted client input."""
         if name not in self.names():
             return b""
         try:
@@ -59,7 +59,7 @@ class EvidenceStore:
             return b""
 
     def verified(self, name: str) -> Evidence | None:
-        """None: the file is gone, or proves nothing."""
+        """Load and verify the named evidence. Return None if it is missing or invalid."""
         try:
             return verify(read_file(KIND, self.path_of(name)), self._configuration)
         except QuorateError:

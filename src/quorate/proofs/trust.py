@@ -1,7 +1,8 @@
-"""Whether the configuration that a file names belongs to the cluster that its reader trusts.
+"""Checks that the configuration in a proof file belongs to the cluster that the verifier trusts.
 
-The keys in a file prove nothing. The reader brings a `cluster.toml` or a fingerprint. The chain leads forward from
-there, and each configuration names the one before it, which leads backward.
+The keys in the file prove nothing by themselves. The verifier supplies a `cluster.toml` or a fingerprint. Later
+configurations are verified through the chain, and earlier ones through each configuration's reference to its
+predecessor.
 """
 
 from __future__ import annotations
@@ -21,14 +22,14 @@ from quorate.errors import ConfigurationError, InvalidProof
 from quorate.folders.folder import CLUSTER_FILE, client_folder_of, load_configuration, load_configuration_file
 
 Anchor = ClusterConfiguration | str
-"""What a reader trusts: a configuration, or a fingerprint."""
+"""A trust anchor: a configuration or its fingerprint."""
 
 
 class Trust(NamedTuple):
-    """How a file's configuration follows from an anchor."""
+    """The result of verifying a file's configuration against a trust anchor."""
 
     service: str
-    """By the anchor, as no signature covers it."""
+    """The service name, taken from the anchor because no signature covers it."""
     is_same_incarnation: bool | None
     """False: only the keys are the same, as after a restore. None: the fingerprint leaves that open."""
 
@@ -40,7 +41,10 @@ def configuration_in(path: Path) -> ClusterConfiguration:
 
 
 def anchor_of(keys: str | os.PathLike[str] | None, wanted: str | None) -> Anchor:
-    """The anchor that a caller names: a folder or a `cluster.toml`, or a fingerprint. Raises ConfigurationError."""
+    """Return the trust anchor for either a folder or `cluster.toml` (*keys*), or a fingerprint (*wanted*).
+
+    Raises ConfigurationError.
+    """
     if keys is not None and wanted is None:
         return configuration_in(Path(keys))
     if wanted is None or keys is not None:
@@ -54,13 +58,16 @@ def anchor_of(keys: str | os.PathLike[str] | None, wanted: str | None) -> Anchor
 
 
 def oldest_fingerprint(present: ClusterConfiguration) -> str:
-    """That of the first configuration, which vouches for all later ones, if the chain still reaches back to it."""
+    """Return the fingerprint of the first configuration, which vouches for all later ones.
+
+    If the chain no longer reaches back to it, return that of *present*.
+    """
     first = present.first()
     return fingerprint(first if first is not None and _leads_to(first, present) else present)
 
 
 def trust(anchor: Anchor, signing: ClusterConfiguration) -> Trust:
-    """Raises InvalidProof unless the *anchor* vouches for the replicas of *signing*."""
+    """Verify that *anchor* vouches for the replicas of *signing*. Raises InvalidProof."""
     return _by_fingerprint(anchor, signing) if isinstance(anchor, str) else _by_keys(anchor, signing)
 
 
@@ -96,8 +103,10 @@ def _leads_to(earlier: ClusterConfiguration, later: ClusterConfiguration) -> boo
 
 
 def _ancestors(signing: ClusterConfiguration) -> Iterator[ClusterConfiguration]:
-    """A configuration and those before it, as far as it says. The first change raises `format`, so the first
-    configuration may be known with any."""
+    """Yield *signing* and the predecessors that it claims.
+
+    The first change raises `format`, so the first configuration is yielded with every possible format.
+    """
     yield signing
     if (present := signing.first()) is None:
         return

@@ -25,15 +25,15 @@ class VerifiedReceipt:
     """What a valid receipt proves. `verify_receipt` returns it."""
 
     call: str
-    """The operation for people, as `auction:Auction('vase').bid(amount=120)`. Control characters are escaped."""
+    """The operation as text, such as `auction:Auction('vase').bid(amount=120)`. Control characters are escaped."""
     result: str
-    """Its result for people."""
+    """The result as text."""
     has_failed: bool
     """Whether the result is an error: the method raised, or the service refused the operation."""
     operation: bytes
-    """The operation as the service got it."""
+    """The raw operation that the service received."""
     answer: bytes
-    """The result as the service gave it."""
+    """The raw result that the service returned."""
     client: str
     """The public key under which the operation was executed, in hexadecimal digits."""
     sequence_number: int
@@ -41,9 +41,9 @@ class VerifiedReceipt:
     time: datetime
     """The replicas' agreed time, which the service saw."""
     cluster_id: str
-    """The cluster."""
+    """The id of the cluster."""
     incarnation: str
-    """The cluster's history. A restore begins another one."""
+    """The id of the cluster's history, which changes with each restore."""
     configuration: int
     """How many changes of members or settings came before the signatures."""
     signers: tuple[str, ...]
@@ -58,21 +58,22 @@ def verify_receipt(
     keys: str | os.PathLike[str] | None = None,
     fingerprint: str | None = None,
 ) -> VerifiedReceipt:
-    """Check a receipt, without a cluster and without the service's code. *file* is its path, or its contents as bytes.
+    """Verify a receipt offline, without the service's code, and return what it proves.
 
-    Say whose signatures you trust. *keys* is a member's folder or `cluster.toml`, from before or after any change of
-    members. Or give a *fingerprint* that is no newer than the receipt.
+    *file* is the receipt's path, or its contents as bytes. Pass exactly one trust anchor: *keys*, a member's folder or
+    `cluster.toml` from before or after any membership change, or a *fingerprint* that is no newer than the receipt.
 
-    Raises InvalidProof if the receipt is damaged, changed or of another cluster, and ConfigurationError if a file
-    cannot be read.
+    Raises InvalidProof if the receipt is damaged, altered or from another cluster, and ConfigurationError if a file
+    cannot be read or the trust anchor is missing or malformed.
 
-    Example: `print(quorate.verify_receipt("bid.json", keys="cluster.toml").call)`"""
+    Example: `print(quorate.verify_receipt("bid.json", keys="cluster.toml").call)`
+    """
     anchor = anchor_of(keys, fingerprint)
     return verify(read_file(receipt.KIND, file), anchor)
 
 
 def verify(data: bytes, anchor: Anchor) -> VerifiedReceipt:
-    """What the receipt in *data* proves. Raises InvalidProof."""
+    """Verify the receipt in *data* against *anchor*. Raises InvalidProof."""
     signing, claim = decode_file(receipt.KIND, data, receipt.Claim)
     trusted = trust(anchor, signing)
     request = receipt.check(signing, claim)

@@ -19,17 +19,17 @@ VIEWS_KEPT: Final = 4
 
 
 class Witness:
-    """What one configuration's replicas have signed."""
+    """Remembers the recent signed messages of one configuration's replicas, to detect provable misbehaviour."""
 
     def __init__(self, configuration: ClusterConfiguration, views_kept: int = VIEWS_KEPT) -> None:
         self._configuration = configuration
         self._views_kept = views_kept
         self._frames: defaultdict[tuple[type, int], dict[tuple[int, int], bytes]] = defaultdict(dict)
-        """By type and sender, and then by epoch and view, the first frame."""
+        """The first frame seen, by (type, sender) and then by (epoch, view)."""
         self._charged: set[tuple[int, Offence]] = set()
 
     def see(self, message: Message, frame: bytes) -> list[Evidence]:
-        """The new evidence that an authentic message gives. A copy, or a message of a forgotten view, costs little."""
+        """Record an authenticated message and return any new evidence. Duplicates and old views are cheap to skip."""
         if not isinstance(message, ViewChange | NewView | NewConfiguration):
             return []
         frame = without_attachments(frame)  # no signature covers them
