@@ -310,6 +310,30 @@ def test_a_repair_refuses_a_replica_that_is_too_far_behind(tmp_path: Path) -> No
             back_up_folders(folders, out, lambda step: None, str, chosen=3)
 
 
+@pytest.mark.parametrize("chosen", [None, 0])
+def test_the_state_of_an_outvoted_replica_is_taken_only_on_demand_and_names_the_call(tmp_path, chosen):
+    group, rings = Group(4, SETTINGS), [bytearray(ring_bytes(SETTINGS.window)) for _ in range(4)]
+    for number, ring in enumerate(rings):
+        group.core(number).replay = Replay(memoryview(ring))
+    group.services[0].execute(b"add 100", Context(b"", 0, b"", 0))
+    add(group, group.open_session(), 1, 1)
+    folders = write_folders(group, tmp_path)
+    for folder, ring in zip(folders, rings, strict=True):
+        (storage_of(load_replica(folder)) / RESULTS_FILE).write_bytes(ring)
+    save_state(folders[0], group.services[0], group.core(0).tables.snapshot())
+    with (tmp_path / "backup").open("w+b") as out:
+        made = back_up_folders(folders, out, lambda step: None, str, chosen)
+    expected = (0, []) if chosen is None else (2, [("the operation b'add 1' (5 bytes)",)])
+    assert (made.target.sequence_number, [one.calls for one in made.different]) == expected
+
+
+def save_state(folder, counter, tables):
+    """What a replica leaves that is stopped after batch 2."""
+    digest = write_state(replica := load_replica(folder), counter, 2)
+    record = CheckpointRecord(2, checkpoint_digest(digest, tables.digest()), digest, encode_snapshot(tables))
+    (storage_of(replica) / DIVERGENCE_FILE).write_bytes(msgspec.json.encode(Saved({}, {}, record)))
+
+
 @pytest.mark.parametrize(("contradicting", "base"), [(1, 2), (2, 0)])
 def test_a_repair_ignores_a_saved_state_whose_last_batch_was_replaced(tmp_path, contradicting, base):
     """Replica 0 stopped after a tentative `add 5`, in whose place `add 1` committed. One liar cannot claim that."""
@@ -321,11 +345,9 @@ def test_a_repair_ignores_a_saved_state_whose_last_batch_was_replaced(tmp_path, 
     for folder in folders[-contradicting:]:
         (storage_of(load_replica(folder)) / RESULTS_FILE).write_bytes(ring)
 
-    replica, counter, tables = load_replica(folders[0]), CounterService(), tentative.core(0).tables.snapshot()
+    counter = CounterService()
     counter.execute(b"add 5", Context(b"", 0, b"", 0))
-    digest = write_state(replica, counter, 2)
-    record = CheckpointRecord(2, checkpoint_digest(digest, tables.digest()), digest, encode_snapshot(tables))
-    (storage_of(replica) / DIVERGENCE_FILE).write_bytes(msgspec.json.encode(Saved({}, {}, record)))
+    save_state(folders[0], counter, tentative.core(0).tables.snapshot())
     with (tmp_path / "backup").open("w+b") as out:
         assert back_up_folders(folders, out, lambda step: None, str, chosen=0).target.sequence_number == base
 

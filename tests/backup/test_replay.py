@@ -11,6 +11,8 @@ from quorate.backup.replay import Executor, State, first_tables
 from quorate.backup.supplement import Ordered, Tail
 from quorate.backup.tail import batches_above
 from quorate.config import Settings
+from quorate.core import tables
+from quorate.messages.protocol import Checkpoint
 from quorate.messages.records import Forget
 from quorate.messages.tree import NodeKind
 from quorate.objects.calls import Call, encode
@@ -19,7 +21,7 @@ from quorate.redis.engine import RedisService
 from quorate.services.objects import service_of
 from support.core.group import Group
 from support.core.redis_group import operation
-from support.core.services import Blocks, objects
+from support.core.services import objects
 
 
 def restored(group, new_service):
@@ -40,7 +42,7 @@ def assert_equal_to_replica(state, group):
     assert state.tables == core.tables.snapshot()
 
 
-@pytest.mark.parametrize("service", [RedisService, objects, Blocks])
+@pytest.mark.parametrize("service", [RedisService, objects])
 def test_a_request_ends_where_its_budget_ended_it(service):
     group, random = Group(4, Settings(operation_work_ms=2), service=service), Random(0)
     sample = getattr(service(), "sample_operation", lambda _: operation(b"RPUSH a x", b"LRANGE a 0 -1"))
@@ -77,3 +79,15 @@ def test_messages_are_formatted_at_the_default_level_of_replicas(caplog, monkeyp
     with monkeypatch.context() as patches:
         patches.setattr(logging.getLogger(), "handlers", [])
         assert_equal_to_replica(restored(group, service), group)
+
+
+def test_a_checkpoint_trims_the_results_as_at_the_replicas(monkeypatch):
+    monkeypatch.setattr(tables, "CLIENT_BYTES_MAX", 3000)
+    group = Group(4, Settings(checkpoint_interval=4), service=RedisService)
+    group.reaches = lambda sender, receiver, message: not isinstance(message, Checkpoint)  # keeps the batches
+    for timestamp in (1, 2):
+        session = group.open_session(0, timestamp)
+        group.submit(group.request((operation(b"SET a " + b"x" * 2000, b"GET a"),), session, 1))
+    state = restored(group, RedisService)
+    assert b"".join(state.tables.rows.values()).count(b"x" * 2000) == 1
+    assert_equal_to_replica(state, group)

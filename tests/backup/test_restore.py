@@ -444,3 +444,11 @@ def test_a_service_that_makes_another_state_of_it_is_refused(
     monkeypatch.setattr(CounterService, "install", empty)
     with pytest.raises(BackupRefused, match="another state of it"):
         restore_new(file, tmp_path / "new", made.cluster.path)
+
+
+def test_an_older_state_gets_the_format_that_clients_read_in_the_new_file(tmp_path):
+    old = make_cluster(tmp_path / "old")
+    file = tmp_path / "old.backup"
+    file.write_bytes(make_backup(old, tables=replace(tables_of(old.configuration), state_format=3)).data)
+    new = restore_new(file, tmp_path / "new", old.path).cluster
+    assert start(new.replica(0)).core.tables.state_format == new.configuration.state_format > 3

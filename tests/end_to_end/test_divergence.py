@@ -183,6 +183,14 @@ def diverge_and_correct(start_cluster, source, is_killed):
     return cluster.directory
 
 
+def test_a_backup_before_the_first_call_names_the_version_in_force(start_cluster, source):
+    cluster = start_cluster("--service", "receipts", "--replicas", "1").wait_until_up()
+    source.write_text(CLASSES.replace("+= 1", "+= 2"))
+    made = json.loads(run("backup", cluster.directory, "first.backup", "--json"))
+    assert made["class_version"] == cluster.status()["replicas"][0]["class_version"]
+    assert made["class_version"] in made["class_sources"]
+
+
 def test_a_repair_names_the_call_that_got_another_value(start_cluster, source):
     shop = diverge_and_correct(start_cluster, source, is_killed=True)
     warning = repair(shop, "--from", "0", code=7).partition("WARNING")[2]

@@ -19,7 +19,7 @@ from quorate.admin.newcomers import retiring_former
 from quorate.admin.standing import describe_group
 from quorate.auth.files import is_empty
 from quorate.backup.certificate import fingerprint
-from quorate.backup.classes import sources_of
+from quorate.backup.classes import has_versions, sources_of
 from quorate.backup.file import BackupReader
 from quorate.backup.live import PAUSE_SECONDS, LiveBackup, Result, Tell
 from quorate.backup.live import Progress as Step
@@ -52,9 +52,11 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.folders.folder import AUTHORITY_FOLDER, client_folder_of
 from quorate.messages.protocol import REPLICAS_MAX
+from quorate.monitor.survey import class_version_of
 from quorate.wording import counted
 
 _KILOBYTE: Final = 1000
+_VERSION_SECONDS: Final = 2.0
 _ONLY_STABLE: Final = (
     "what was acknowledged after this checkpoint is missing; to have it too, stop the replicas and back up their "
     "folders, those that they ran from: quorate backup replica-* FILE"
@@ -205,8 +207,10 @@ async def _back_up(directory: Path, out: Any, tell: Tell, timeout: float, stable
         sources=sources_of(configuration.service, members),
         authorities=authorities_in(client_folder_of(directory), configuration),
     )
-    beside = None if supplement == Supplement() else (supplement, key_pair)
     async with connect(directory) as client:
+        if has_versions(configuration.service):  # the state names no version before the first call
+            supplement = replace(supplement, first_version=await class_version_of(client, _VERSION_SECONDS))
+        beside = None if supplement == Supplement() else (supplement, key_pair)
         while True:  # after a change of members or settings, other signatures vouch for checkpoints
             known = client.configuration
             making = asyncio.ensure_future(LiveBackup(client, tell, timeout, beside).run(out, stable))

@@ -28,6 +28,13 @@ async def ask_all(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer
     return await _in_one_configuration(client, lambda: _ask_each(client, timeout))
 
 
+async def class_version_of(client: AsyncClient, timeout: float) -> str | None:
+    """The version of the replicated classes that f + 1 replicas have in force, or None."""
+    versions = [one.class_version for one in await ask_all(client, timeout) if isinstance(one, Answer)]
+    weak = quorums_of(client.configuration.replica_count).weak
+    return next((version for version in versions if version and versions.count(version) >= weak), None)
+
+
 async def _ask_each(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
     replicas = range(client.configuration.replica_count)
     return await asyncio.gather(*(_ask_one(client, replica_id, timeout) for replica_id in replicas))
