@@ -18,9 +18,15 @@ def sync_folder(folder: Path) -> None:
         os.close(descriptor)
 
 
+def make_folder(folder: Path, mode: int = 0o777) -> None:
+    """Make a folder if it is missing. Its name is on disk when this returns. Raises OSError."""
+    if not folder.is_dir():
+        folder.mkdir(mode, exist_ok=True)
+        sync_folder(folder.parent)
+
+
 def write_durably(path: Path, data: bytes, mode: int = 0o600) -> None:
-    """Replace a file atomically, or make it and its folder. It is on disk when this returns. Raises OSError."""
-    path.parent.mkdir(exist_ok=True)
+    """Replace a file atomically, or make it. It is on disk when this returns. Raises OSError."""
     unfinished = path.with_name(f"{path.name}.{secrets.token_hex(4)}")  # others may write the same file
     try:
         with open(os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
@@ -31,4 +37,3 @@ def write_durably(path: Path, data: bytes, mode: int = 0o600) -> None:
     finally:
         unfinished.unlink(missing_ok=True)
     sync_folder(path.parent)
-    sync_folder(path.parent.parent)

@@ -12,10 +12,9 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from quorate.errors import ConfigurationError
-from quorate.host import system
+from quorate.host.folder_sync import write_durably
 from quorate.host.own_command import own_command
 from quorate.services.registry import BUILT_IN
-from quorate.storage.log_file import rename_durably
 
 LOCK_FILE: Final = "lock"
 MARKER_FILE: Final = "started"
@@ -108,22 +107,12 @@ def mark_started(folder: Path, incarnation: str) -> None:
     if has_started(folder, incarnation):
         return
     path = folder / MARKER_FILE
-    replacement = path.with_suffix(".new")
     try:
-        with open(replacement, "w", encoding="ascii", opener=_for_the_owner) as file:
-            file.write(f"{incarnation}\n")
-            file.flush()
-            system.sync_file(file.fileno())
-        rename_durably(replacement, path)
+        write_durably(path, f"{incarnation}\n".encode())
     except OSError as error:
         raise ConfigurationError(
             f"{path} cannot be written: {error.strerror}; a replica writes to its folder"
         ) from error
-
-
-def _for_the_owner(path: str, flags: int) -> int:
-    """Open a file that only its owner may read and write, whatever the umask is."""
-    return os.open(path, flags, 0o600)
 
 
 def forget_start(folder: Path) -> None:

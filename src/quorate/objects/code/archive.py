@@ -14,7 +14,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-from quorate.host.folder_sync import write_durably
+from quorate.host.folder_sync import make_folder, write_durably
 from quorate.objects.code.sources import is_whole, join, split, whole_source
 
 VERSIONS_FOLDER: Final = "versions"
@@ -61,6 +61,7 @@ def write_sources(folder: Path, sources: Iterable[bytes]) -> None:
     for source in sorted(sources, key=file_name):  # the `IMPORTS` of a version come before it
         path = folder / file_name(source)
         if not path.exists() or path.read_bytes() != source:
+            make_folder(folder)
             write_durably(path, source, 0o666)
 
 

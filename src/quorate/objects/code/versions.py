@@ -137,7 +137,7 @@ class Versions:
         if source is None:
             raise NotReady(
                 f"version {version} of {self._path.name} is not here: copy the files in another replica's `versions` "
-                f"to {folders[0].absolute()}"
+                f"to {folders[0].absolute()}, or start this replica once with the code of that version"
             )
         imports, mend = f"{version}{IMPORTS}", ""
         if not files.get(imports, NO_IMPORTS).endswith(NO_IMPORTS):

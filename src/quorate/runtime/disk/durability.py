@@ -14,7 +14,7 @@ from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, InvariantViolation, StorageDamaged
 from quorate.folders.folder import ReplicaFolder
-from quorate.host.folder_sync import sync_folder
+from quorate.host.folder_sync import make_folder, sync_folder
 from quorate.messages.records import KeyRecord, Record, RecoveryRecord, StableRecord
 from quorate.messages.tree import Path as TreePath
 from quorate.net.framing import frame_bytes_max_of
@@ -291,8 +291,8 @@ def forget_storage(folder: Path) -> None:
 def make_place(place: Path) -> None:
     """Make the folder of one incarnation in `storage`. Only the owner may enter the two folders, whatever the umask
     is."""
-    place.parent.mkdir(mode=0o700, exist_ok=True)  # `parents=True` would give this mode to the last folder alone
-    place.mkdir(mode=0o700, exist_ok=True)
+    make_folder(place.parent, 0o700)
+    make_folder(place, 0o700)
 
 
 def _make(place: Path, journal: FileJournal, records: Sequence[Record] = ()) -> None:

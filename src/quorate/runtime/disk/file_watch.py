@@ -15,7 +15,7 @@ from typing import Final
 
 from quorate.contract.hooks import unwrapped
 from quorate.folders.folder import ReplicaFolder
-from quorate.host.folder_sync import write_durably
+from quorate.host.folder_sync import make_folder, write_durably
 from quorate.runtime.disk.disk_writer import RETRY_SECONDS, Keeper
 from quorate.runtime.disk.durability import Found, make_place, storage_of
 from quorate.runtime.disk.durable_service import KeptService
@@ -80,6 +80,8 @@ class FileWatch:
         files, service = dict(self._constant), unwrapped(self._found.service)
         if isinstance(service, ObjectsService) and service.versions is not None:
             archive = service.versions.archive
+            with suppress(OSError):  # then its files are reported
+                make_folder(archive.folders[0])
             files |= {archive.folders[0] / name: source for name, source in archive.held.items()}
         if self._found.keeper is not None:
             with suppress(OSError):  # the keeper reports it
