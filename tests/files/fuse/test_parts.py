@@ -18,7 +18,7 @@ from quorate.errors import PermissionDenied
 from quorate.files.client import AsyncFiles
 from quorate.files.fuse import locks, mount, open_files, server, wire
 from quorate.files.fuse.cluster import MOUNT, Cluster
-from quorate.files.fuse.gathering import Author, Gathered
+from quorate.files.fuse.gathering import Author, WriteBuffer
 from quorate.files.fuse.lease import Locker
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import Caller
@@ -29,7 +29,7 @@ AUTHOR = Author(MOUNT, 0)
 
 
 def test_writes_that_continue_each_other_become_one():
-    gathered = Gathered(100)
+    gathered = WriteBuffer(100)
     for offset, data in ((0, b"ab"), (2, b"cd"), (1, b"X"), (2, b"Y")):
         gathered.add(AUTHOR, offset, data)
     assert not gathered.is_full
@@ -41,7 +41,7 @@ def test_writes_that_continue_each_other_become_one():
     [(1, (AUTHOR, 0, bytes(100))), (1, (Author(Caller(7), 0), 1, b"x")), (STEPS_MAX + 1, (AUTHOR, 0, b"x"))],
 )
 def test_a_batch_is_what_one_call_can_carry(writes, last):
-    gathered = Gathered(100)
+    gathered = WriteBuffer(100)
     for _ in range(writes):
         gathered.add(AUTHOR, 0, b"x")
     gathered.add(*last)

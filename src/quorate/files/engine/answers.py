@@ -23,7 +23,7 @@ ANSWERS_A_BUCKET: Final = 8
 _ANSWERS: Final = Table("answers", list[tuple[bytes, bytes]], [])
 
 
-class Memo:
+class AnswerSlot:
     """One call's slot in the duplicate request cache. *encoded* is the call as it was sent."""
 
     def __init__(self, context: Context, call: Call, encoded: bytes) -> None:

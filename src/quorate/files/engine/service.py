@@ -22,7 +22,7 @@ from quorate.files.engine import (
     volumes,
     xattrs,
 )
-from quorate.files.engine.answers import Memo
+from quorate.files.engine.answers import AnswerSlot
 from quorate.files.engine.execution import Execution
 from quorate.files.engine.transaction import Transaction
 from quorate.files.protocol import operations
@@ -125,12 +125,12 @@ class FileService(StoreService):
             return self._answer(call, context, can_wait=can_wait(operation))
         if isinstance(call.operation, operations.Query):  # its answer may be too large to remember
             return encode_answer(Errno.EINVAL)
-        tx, memo = Transaction(self.store), Memo(context, call, operation)
-        answer = memo.recall(tx)
+        tx, slot = Transaction(self.store), AnswerSlot(context, call, operation)
+        answer = slot.recall(tx)
         if answer is None:
             answer = self._answer(call, context, can_wait=can_wait(operation))
             if answer != _LATER:
-                memo.remember(tx, answer)
+                slot.remember(tx, answer)
                 tx.commit()
         return answer
 

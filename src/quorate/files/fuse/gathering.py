@@ -68,7 +68,7 @@ class Unsent(NamedTuple):
         return bytes(data)
 
 
-class Gathered:
+class WriteBuffer:
     """A file's write buffer: batches of up to *batch_bytes*, oldest first."""
 
     def __init__(self, batch_bytes: int) -> None:

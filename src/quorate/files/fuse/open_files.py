@@ -12,14 +12,14 @@ from typing import Final, NamedTuple
 
 from quorate.files.client import R, refusal
 from quorate.files.fuse.cluster import log
-from quorate.files.fuse.gathering import Author, Batch, Gathered
+from quorate.files.fuse.gathering import Author, Batch, WriteBuffer
 from quorate.files.fuse.kernel_inode import KernelInode, Reply
 from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.listings import Listings
 from quorate.files.fuse.moves import Moves
 from quorate.files.fuse.pages import CachedPages
 from quorate.files.fuse.reading import STREAMS_MAX, Cache, Extents
-from quorate.files.fuse.second_tries import SecondTries
+from quorate.files.fuse.second_tries import StaleRetries
 from quorate.files.fuse.special_files import SpecialFiles
 from quorate.files.fuse.wire import SECOND
 from quorate.files.fuse.write_calls import WriteCalls
@@ -49,7 +49,7 @@ class OpenFile:
     """The state shared by all handles of one file."""
 
     inode: int
-    gathered: Gathered
+    gathered: WriteBuffer
     cache: Cache
     handles: set[Handle] = field(default_factory=set)
     turn: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -110,7 +110,7 @@ class OpenFiles:
         It outlives the handles, so that `sync FILE` reports an error that a shell's `>` ignored.
         """
         self.listings: Final = Listings()
-        self.second_tries: Final = SecondTries()
+        self.second_tries: Final = StaleRetries()
         self.moves: Final = Moves()
         self.special: Final = SpecialFiles()
         self._removing: set[asyncio.Task[None]] = set()
@@ -149,7 +149,7 @@ class OpenFiles:
     def add(self, inode: int, *, may_write: bool) -> Handle:
         """Create and register a handle for *inode*."""
         if inode not in self._files:
-            self._files[inode] = OpenFile(inode, Gathered(self._batch_bytes), Cache(self._extents))
+            self._files[inode] = OpenFile(inode, WriteBuffer(self._batch_bytes), Cache(self._extents))
         handle = Handle(self.new_number(), self._files[inode], may_write)
         self._handles[handle.number] = handle
         handle.file.handles.add(handle)

@@ -33,7 +33,7 @@ _AWAITED_MAX: Final = 24
 """Number of extents in flight at which read-ahead stops, to leave capacity for foreground calls."""
 
 
-class _Sighting(NamedTuple):
+class _FileVersion(NamedTuple):
     """A file's ctime and size according to one reply, and when that was requested."""
 
     asked_at: float
@@ -84,7 +84,7 @@ class Cache:
         self._extents = extents
         self._by_unit: dict[int, _Extent] = {}
         self._doubted_at = 0.0
-        self._latest = _Sighting(0.0, 0, 0)
+        self._latest = _FileVersion(0.0, 0, 0)
         self._run = range(0)
         """The byte range of the current sequential read."""
         self._streamed = 0
@@ -185,5 +185,5 @@ class Cache:
             self.drop(extent)
         elif self._by_unit.get(extent.units.start) is extent:
             file = extent.answer.result().file
-            self._latest = max(self._latest, _Sighting(extent.asked_at, file.ctime, file.size))
+            self._latest = max(self._latest, _FileVersion(extent.asked_at, file.ctime, file.size))
             self._extents.keep(extent)

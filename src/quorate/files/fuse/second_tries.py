@@ -10,7 +10,7 @@ LOOKUPS_MAX: Final = 8
 visible end. One is not enough: the kernel looks up a changed name twice, and may follow symbolic links."""
 
 
-class SecondTries:
+class StaleRetries:
     """The remaining lookups of each thread that is retrying after ESTALE, oldest first."""
 
     def __init__(self) -> None:

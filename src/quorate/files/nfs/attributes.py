@@ -28,7 +28,7 @@ _UNCHANGED_ID: Final = 2**32 - 1
 """The -1 of `chown`. Linux lets nobody write to a file with this owner."""
 
 
-class Wanted(NamedTuple):
+class NewAttributes(NamedTuple):
     """`sattr3`: the attributes that a client wants to set. None leaves one as it is."""
 
     mode: int | None = None
@@ -47,14 +47,14 @@ class Wanted(NamedTuple):
         return SetAttributes(inode, *self, if_ctime, Opened.PERHAPS)
 
 
-def read_wanted(reader: Reader) -> Wanted:
+def read_wanted(reader: Reader) -> NewAttributes:
     """Decode a `sattr3`. File type bits, which some clients send in the mode, are dropped."""
     mode, uid, gid = (reader.optional(reader.word) for _ in range(3))
     uid, gid = (None if one == _UNCHANGED_ID else one for one in (uid, gid))
     size = reader.optional(reader.hyper)
     atime, mtime = _read_wanted_time(reader), _read_wanted_time(reader)
     need((size or 0) <= FILE_BYTES_MAX, Status.FBIG)
-    return Wanted(None if mode is None else mode & 0o7777, uid, gid, size, atime, mtime)
+    return NewAttributes(None if mode is None else mode & 0o7777, uid, gid, size, atime, mtime)
 
 
 def read_time(reader: Reader) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from stat import S_IFBLK, S_IFCHR, S_IFIFO, S_IFSOCK
 
-from quorate.files.nfs.attributes import KINDS, NO_CHANGE, Wanted, post_op, read_wanted, wcc
+from quorate.files.nfs.attributes import KINDS, NO_CHANGE, NewAttributes, post_op, read_wanted, wcc
 from quorate.files.nfs.request import VERIFIER_BYTES, Request
 from quorate.files.nfs.status import Failed, Status
 from quorate.files.nfs.xdr import TRUE
@@ -30,7 +30,7 @@ async def create(request: Request) -> bytes:
     if how == _EXCLUSIVE:
         verifier = request.arguments.fixed(VERIFIER_BYTES)
         creation = operations.Create(directory, name, _PRIVATE_FILE, is_exclusive=True, verifier=verifier)
-        return await _make(request, creation, Wanted())
+        return await _make(request, creation, NewAttributes())
     wanted = read_wanted(request.arguments)
     mode = wanted.mode_or(_PRIVATE_FILE)
     try:
@@ -39,7 +39,7 @@ async def create(request: Request) -> bytes:
         if how == _GUARDED:
             raise
     # As with `open`, a file that is there already may be truncated, but keeps its owner and its mode.
-    return await _make(request, operations.Create(directory, name, mode), Wanted(size=wanted.size))
+    return await _make(request, operations.Create(directory, name, mode), NewAttributes(size=wanted.size))
 
 
 async def make_directory(request: Request) -> bytes:
@@ -91,10 +91,10 @@ async def link(request: Request) -> bytes:
     return post_op(named.file) + wcc(named.directory)
 
 
-async def _make(request: Request, creation: Operation[Named], wanted: Wanted) -> bytes:
+async def _make(request: Request, creation: Operation[Named], wanted: NewAttributes) -> bytes:
     """Atomically run *creation*, which sets the mode, and apply the other *wanted* attributes. Return the reply."""
     others = wanted._replace(mode=None)
-    if others == Wanted():
+    if others == NewAttributes():
         named = await request.run(creation)
         file, directory = named.file, wcc(named.directory)
     else:

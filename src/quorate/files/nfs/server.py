@@ -23,7 +23,7 @@ Answer = Callable[[bytes], Awaitable[bytes]]
 _log: Final = logging.getLogger("quorate")
 
 
-class _Room:
+class _ByteSemaphore:
     """A byte semaphore for calls in progress. It is FIFO, so small calls cannot starve a large one."""
 
     def __init__(self) -> None:
@@ -49,7 +49,7 @@ class _Connections:
     def __init__(self, answer: Answer, source_ports: range) -> None:
         self._answer = answer
         self._source_ports = source_ports
-        self._room = _Room()
+        self._room = _ByteSemaphore()
         self._writers: set[asyncio.StreamWriter] = set()
         self._tasks: set[asyncio.Task[None]] = set()
         self._has_warned = False
