@@ -33,7 +33,7 @@ _BYTES_AT_ONCE: Final = 512 << 10
 """Maximum size of an undo command, unless a single element is larger. It fits the lowest proto-max-bulk-len."""
 
 
-class Place(NamedTuple):
+class WaitCondition(NamedTuple):
     """The condition that a blocked client waits for. Clients with equal conditions share a wait queue."""
 
     question: bytes
@@ -61,7 +61,7 @@ def _ask_for_turn(keys: tuple[bytes, ...], line: bytes, since: int, database: in
     return encode_operation(Turn(line, since, database, are_sorted, list(keys)))
 
 
-class Taking(NamedTuple):
+class BlockingCommand(NamedTuple):
     """A parsed blocking command."""
 
     name: bytes
@@ -82,23 +82,25 @@ class Taking(NamedTuple):
         reading = reading_of(self.arguments)
         return [key for key, text in zip(reading.keys, reading.ids, strict=True) if text == b"$"]
 
-    def after(self, ids: list[bytes]) -> Taking:
+    def after(self, ids: list[bytes]) -> BlockingCommand:
         """Return a copy of the command with each `$` replaced by the corresponding id."""
         remaining = iter(ids)
         start = len(self.arguments) - len(reading_of(self.arguments).ids)
         texts = [next(remaining) if text == b"$" else text for text in self.arguments[start:]]
-        return Taking(self.name, self.arguments[:start] + texts)
+        return BlockingCommand(self.name, self.arguments[:start] + texts)
 
-    def place(self, database: int) -> Place:
+    def condition(self, database: int) -> WaitCondition:
         """Return the condition that the command waits for."""
         if self.name in _READING:
             reading = reading_of(self.arguments)
             question = encode_question_for_tails(database, reading.keys)
-            return Place(question, group=reading.group[0] if reading.group else b"", is_for_all=reading.group is None)
+            return WaitCondition(
+                question, group=reading.group[0] if reading.group else b"", is_for_all=reading.group is None
+            )
         keys = tuple(dict.fromkeys(self.taken_from()))
         are_sorted = self.name.startswith(b"bz")
         question = _ask_for_turn(keys, b"", 1, database, are_sorted)
-        return Place(question, database=database, keys=keys, are_sorted=are_sorted)
+        return WaitCondition(question, database=database, keys=keys, are_sorted=are_sorted)
 
     @property
     def is_pop(self) -> bool:
@@ -145,15 +147,15 @@ def _in_commands(head: list[bytes], elements: Iterable[tuple[bytes, ...]]) -> li
     return commands
 
 
-def taking_of(command: Command) -> Taking | None:
+def parse_blocking(command: Command) -> BlockingCommand | None:
     """Parse a `BLOCKING` command. Return None if it does not block, or is invalid, which the service will report."""
-    taking = Taking(command.name, command.arguments())
+    blocked = BlockingCommand(command.name, command.arguments())
     try:
-        command_for(taking.arguments)
-        is_waiting = command.name not in _READING or reading_of(taking.arguments).milliseconds is not None
+        command_for(blocked.arguments)
+        is_waiting = command.name not in _READING or reading_of(blocked.arguments).milliseconds is not None
     except CommandError:
         return None
-    return taking if is_waiting else None
+    return blocked if is_waiting else None
 
 
 def is_nothing(reply: bytes) -> bool:

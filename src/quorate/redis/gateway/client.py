@@ -16,12 +16,12 @@ from quorate.gateways.weight import Weight
 from quorate.host import system
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway import replies
-from quorate.redis.gateway.blocking import Place, is_nothing
+from quorate.redis.gateway.blocking import WaitCondition, is_nothing
 from quorate.redis.gateway.blocking_invoker import BlockingInvoker
 from quorate.redis.gateway.connection import OUTPUT_BYTES_MAX, PIPELINE_BYTES_MAX, Connection
 from quorate.redis.gateway.express import PLAIN_ANSWERS, Express
 from quorate.redis.gateway.failures import describe_failure
-from quorate.redis.gateway.giving_back import GivingBack
+from quorate.redis.gateway.giving_back import PopUndoer
 from quorate.redis.gateway.limits import GatewayLimits
 from quorate.redis.gateway.operations import encode_pipeline
 from quorate.redis.gateway.pause import Pause
@@ -48,7 +48,7 @@ _TOO_MANY_CLIENTS: Final = replies.error(b"ERR max number of clients reached")
 class Server(Protocol):
     """The server interface that `Client` uses."""
 
-    giving_back: GivingBack
+    giving_back: PopUndoer
     limits: GatewayLimits
     pause: Pause
     refusals: Refusals
@@ -86,6 +86,7 @@ class Client(asyncio.Protocol):
         "_after_reply",
         "_answer",
         "_answer_seconds",
+        "_condition",
         "_connection",
         "_ended_at",
         "_express",
@@ -94,7 +95,6 @@ class Client(asyncio.Protocol):
         "_is_trying",
         "_is_write_paused",
         "_on_answer",
-        "_place",
         "_plain_answers",
         "_script_weight",
         "_sent_bytes",
@@ -121,7 +121,7 @@ class Client(asyncio.Protocol):
         self._is_read_paused = False
         self._is_write_paused = False
         self._on_answer = self._receive_answer
-        self._place: tuple[Invoker, Place] | None = None
+        self._condition: tuple[Invoker, WaitCondition] | None = None
         """The client's invoker and wait condition, while it is blocked."""
         self._is_trying = False
         """Whether a retry of the blocking command is in flight."""
@@ -168,7 +168,7 @@ class Client(asyncio.Protocol):
 
     def eof_received(self) -> bool:
         self._ended_at = self._server.roster.clock()
-        if self._place is not None:
+        if self._condition is not None:
             self._transport.abort()  # a blocked client has disconnected
             return True
         self._advance()
@@ -208,7 +208,7 @@ class Client(asyncio.Protocol):
     @property
     def is_blocked(self) -> bool:
         """Whether the client is waiting in a blocking command."""
-        return self._place is not None
+        return self._condition is not None
 
     @property
     def is_idle(self) -> bool:
@@ -223,7 +223,7 @@ class Client(asyncio.Protocol):
 
     def unblock(self, reply: bytes) -> bool:
         """Unblock the client with *reply*. Return whether it was blocked."""
-        if self._place is None:
+        if self._condition is None:
             return False
         self._connection.is_time_up = True
         if not self._is_trying:
@@ -235,13 +235,13 @@ class Client(asyncio.Protocol):
 
     def apply_rules(self) -> None:
         """Unblock the client with an error if changed ACL rules no longer allow its command."""
-        if self._place is not None and (refusal := self._connection.refusal_by_now()):
+        if self._condition is not None and (refusal := self._connection.refusal_by_now()):
             self.unblock(refusal)
 
     def after_reply(self, action: Callable[[], None]) -> None:
         """Call *action* after the pending reply is sent, or now if there is none or the client is blocked."""
         self.leave_express()
-        if self._connection.is_waiting and self._place is None:
+        if self._connection.is_waiting and self._condition is None:
             self._after_reply.append(action)
         else:
             action()
@@ -253,7 +253,7 @@ class Client(asyncio.Protocol):
 
     def try_again(self) -> asyncio.Future[bytes] | None:
         """Send the waiting command again (see `waiting_room.Waiter`)."""
-        following = 0 if self._place is None else self._server.waiting_room.following(self, *self._place)
+        following = 0 if self._condition is None else self._server.waiting_room.following(self, *self._condition)
         answer = self._submit(self._connection.repeat(following))
         if answer is None:
             self._leave()
@@ -269,7 +269,7 @@ class Client(asyncio.Protocol):
     def stop(self) -> None:
         """Take no more commands, and close when the last reply is written."""
         self.leave_express()
-        if self._place is not None and not self._is_trying:
+        if self._condition is not None and not self._is_trying:
             self.abort()
             return
         self._connection.is_closing = self._connection.is_time_up = True
@@ -381,15 +381,15 @@ class Client(asyncio.Protocol):
         carrier = self._server.carrier_of(self.session.user.invoker, operation, is_generous=False)
         return self._server.pause.submit(carrier, operation, None, False, lambda: True)
 
-    def _wait(self, place: Place) -> None:
+    def _wait(self, condition: WaitCondition) -> None:
         """Block the client until there is data or its timeout expires."""
-        if self._place is not None:
+        if self._condition is not None:
             return  # still blocked: another client got the data first
         if self._has_ended or self._server.is_stopping:
             self._transport.abort()
             return
-        self._place = self.session.user.invoker, place
-        self._server.waiting_room.enter(self, *self._place)
+        self._condition = self.session.user.invoker, condition
+        self._server.waiting_room.enter(self, *self._condition)
         if seconds := self._connection.seconds_to_wait:
             self._timer = asyncio.get_running_loop().call_later(seconds, self._receive_time_out)
 
@@ -398,9 +398,9 @@ class Client(asyncio.Protocol):
 
     def _leave(self, *, is_served: bool = False) -> None:
         """Remove the client from its wait queue, and cancel its timeout."""
-        if self._place is not None:
-            self._server.waiting_room.leave(self, *self._place, is_served=is_served)
-            self._place = None
+        if self._condition is not None:
+            self._server.waiting_room.leave(self, *self._condition, is_served=is_served)
+            self._condition = None
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

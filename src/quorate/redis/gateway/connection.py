@@ -30,7 +30,7 @@ from quorate.redis.engine.operation import (
     encode_operation,
 )
 from quorate.redis.gateway import replies
-from quorate.redis.gateway.blocking import BLOCKING, Place, Taking, is_nothing, taking_of
+from quorate.redis.gateway.blocking import BLOCKING, BlockingCommand, WaitCondition, is_nothing, parse_blocking
 from quorate.redis.gateway.commands import (
     AUTH_INSIDE_MULTI,
     BEFORE_AUTH,
@@ -97,6 +97,7 @@ class Connection:
     """The protocol state of one connection. It does no I/O: the server drives it by calling its methods."""
 
     __slots__ = (
+        "_blocked",
         "_denied",
         "_finish",
         "_limits",
@@ -105,7 +106,6 @@ class Connection:
         "_roster",
         "_scanner",
         "_singly",
-        "_taking",
         "_transaction",
         "_unanswered",
         "complaint",
@@ -135,11 +135,11 @@ class Connection:
         """Commands of a pipeline that are sent again one by one."""
         self._finish: Callable[[bytes], bytes] | None = None
         """Converts the operation's result to the client's reply, or None if the result is forwarded as it is."""
-        self._taking: Taking | None = None
+        self._blocked: BlockingCommand | None = None
         """The blocking command in progress, if any."""
         self.waits_since = 0
         """When the client blocked, in Unix microseconds."""
-        self.waits_for: Place | None = None
+        self.waits_for: WaitCondition | None = None
         """The condition to wait for, set once the blocking command has returned null."""
         self.is_time_up = False
         """Whether the blocking command has timed out or been unblocked."""
@@ -160,17 +160,17 @@ class Connection:
     @property
     def is_blocking(self) -> bool:
         """Whether a blocking command is in progress."""
-        return self._taking is not None
+        return self._blocked is not None
 
     @property
     def is_popping(self) -> bool:
         """Whether a blocking pop or move is in progress."""
-        return self._taking is not None and self._taking.is_pop
+        return self._blocked is not None and self._blocked.is_pop
 
     @property
     def is_ordinary(self) -> bool:
         """Whether the connection is idle and eligible for the native fast path."""
-        is_busy = self._unanswered or self._singly or self._output or self._taking or self._scanner.buffered_bytes
+        is_busy = self._unanswered or self._singly or self._output or self._blocked or self._scanner.buffered_bytes
         return not (is_busy or self.is_closing) and self.session.is_ordinary
 
     def adopt(self, commands: bytes, only_reads: bool) -> None:
@@ -188,24 +188,24 @@ class Connection:
 
     def receive_result(self, result: bytes) -> None:
         """Handle the result of the operation in progress: queue its reply, or set `waits_for` if it must block."""
-        if (self._taking is not None or self._denied) and replies.code_of(result) is Code.UNKNOWN_OPERATION:
+        if (self._blocked is not None or self._denied) and replies.code_of(result) is Code.UNKNOWN_OPERATION:
             result = _TOO_OLD
-        if self._taking is not None and is_nothing(result):
+        if self._blocked is not None and is_nothing(result):
             refusal = self.refusal_by_now()
             if not (self.is_time_up or refusal):
-                self.waits_for = self._taking.place(self.session.database)
+                self.waits_for = self._blocked.condition(self.session.database)
                 return
             result = refusal or replies.null_array(self.session.protocol)
         finish, self._finish = self._finish, None
         self.is_generous = False
         commands, self._unanswered = self._unanswered, b""
         transaction, self._transaction = self._transaction, b""
-        self._taking = self.waits_for = None
+        self._blocked = self.waits_for = None
         if finish is None and not self.is_reading and (audiences := self._roster.listening()):
             result = with_receivers(commands, result, audiences)
         reply = self.session.audible(result) if finish is None else finish(result)
         self._send(reply)
-        if self._taking is None:
+        if self._blocked is None:
             self._note(commands, transaction, result if finish is None or transaction else reply)
         if self._roster.trackers and not self.is_reading:
             self._roster.announce_written(self.session, transaction or commands)
@@ -229,7 +229,7 @@ class Connection:
         if (code := replies.last_code(result)) not in (Code.REPLY_TOO_LARGE, Code.POSTPONED):
             return None
         lacks_room = code is Code.REPLY_TOO_LARGE
-        if (lacks_room and not self._limits.are_pieces_known) or self._finish is not None or self._taking is not None:
+        if (lacks_room and not self._limits.are_pieces_known) or self._finish is not None or self._blocked is not None:
             return None
         gets_more_room = lacks_room and not self.is_generous
         commands, start = split_commands(self._unanswered), 0
@@ -248,20 +248,20 @@ class Connection:
     @property
     def seconds_to_wait(self) -> float:
         """The timeout of the blocking command, or 0 for none."""
-        return 0.0 if self._taking is None else self._taking.seconds
+        return 0.0 if self._blocked is None else self._blocked.seconds
 
     def repeat(self, following: int) -> bytes:
         """Return the operation that retries the blocking command.
 
         *following* is when the next client in its wait queue blocked, or 0 if there is none.
         """
-        if self._taking is None or not self._taking.is_pop:
+        if self._blocked is None or not self._blocked.is_pop:
             return encode_pipeline(self.session, self._unanswered)
-        return self._in_turn(self._line_of(self._taking), following)
+        return self._in_turn(self._line_of(self._blocked), following)
 
-    def _line_of(self, taking: Taking) -> bytes:
+    def _line_of(self, blocked: BlockingCommand) -> bytes:
         """Return the name of this gateway's wait queue for the command."""
-        return self._roster.line_of(taking.place(self.session.database).question)
+        return self._roster.line_of(blocked.condition(self.session.database).question)
 
     def _in_turn(self, line: bytes, following: int | None) -> bytes:
         """Encode a blocking pop so that the replicas serve earlier waiters first."""
@@ -269,13 +269,13 @@ class Connection:
 
     def giving_back(self, result: bytes) -> list[list[bytes]]:
         """Return the commands that undo the pop in *result*, for a client that has disconnected."""
-        return [] if self._taking is None else self._taking.giving_back(result)
+        return [] if self._blocked is None else self._blocked.giving_back(result)
 
     def receive_failure(self, failure: RequestFailed) -> None:
         """Handle the failure of the current operation. Each command gets an error, to keep the replies aligned."""
         commands = [self._unanswered] if self._finish else split_commands(self._unanswered)
         transaction, self._transaction = self._transaction, b""
-        self._finish = self._taking = self.waits_for = None
+        self._finish = self._blocked = self.waits_for = None
         self.is_generous = False
         self._unanswered = b""
         if not isinstance(failure, PermissionDenied):
@@ -330,8 +330,8 @@ class Connection:
         """
         session, scanner = self.session, self._scanner
         while not (self._unanswered or self.is_closing or self._output_bytes > OUTPUT_BYTES_MAX):
-            if self._taking is not None:
-                return self._start_pipeline(encode_command(self._taking.arguments))
+            if self._blocked is not None:
+                return self._start_pipeline(encode_command(self._blocked.arguments))
             if self._singly:
                 session.begin_command()
                 return self._start_pipeline(self._singly.popleft())
@@ -503,28 +503,28 @@ class Connection:
 
     def _take(self, command: Command) -> bytes:
         """Start a blocking command. For XREAD with `$`, first query the streams' last ids."""
-        taking = taking_of(command)
+        blocked = parse_blocking(command)
         self.is_time_up = False
-        if taking is None or not (keys := taking.new_entries_of):
-            self._taking = taking
+        if blocked is None or not (keys := blocked.new_entries_of):
+            self._blocked = blocked
             operation = self._start_pipeline(command.raw)
-            return operation if taking is None or not taking.is_pop else self._begin_to_wait(taking)
+            return operation if blocked is None or not blocked.is_pop else self._begin_to_wait(blocked)
         self._unanswered = command.raw
         self.is_reading = True
-        self._finish = partial(self._finish_asking_for_ids, taking)
+        self._finish = partial(self._finish_asking_for_ids, blocked)
         return encode_question_for_tails(self.session.database, keys)
 
-    def _begin_to_wait(self, taking: Taking) -> bytes:
+    def _begin_to_wait(self, blocked: BlockingCommand) -> bytes:
         """Return the first attempt of a blocking pop. Clients already blocked at this gateway take priority."""
         self.waits_since = time.time_ns() // 1000
-        line = self._line_of(taking)
+        line = self._line_of(blocked)
         return self._in_turn(line, None if line in self._roster.lines else 0)
 
-    def _finish_asking_for_ids(self, taking: Taking, result: bytes) -> bytes:
+    def _finish_asking_for_ids(self, blocked: BlockingCommand, result: bytes) -> bytes:
         """Put the newest ids into the command. `next_operation` sends it then."""
         if result.startswith(b"-"):
             return self.session.audible(result)
-        self._taking = taking.after(decode_tails(result))
+        self._blocked = blocked.after(decode_tails(result))
         return b""
 
     def _complete(self, command: Command) -> bytes | None:

@@ -47,14 +47,14 @@ _NOT_PLAIN: Final = SPECIAL_NAMES | {b"publish", b"spublish"}
 
 
 @runtime_checkable
-class Carrier(Protocol):
+class BatchInvoker(Protocol):
     """An Invoker that takes many operations at once."""
 
     def submit_all(self, operations: Iterable[tuple[bytes, bool, Answer]], timeout: float | None = None) -> None:
         """Submit a batch of (operation, only_reads, result receiver) tuples."""
 
 
-class Passenger(Protocol):
+class ExpressClient(Protocol):
     """The client interface that the fast path uses."""
 
     session: Session
@@ -89,8 +89,8 @@ class Express:
 
     def __init__(
         self,
-        invoker: Carrier,
-        clients: Mapping[int, Passenger],
+        invoker: BatchInvoker,
+        clients: Mapping[int, ExpressClient],
         roster: Roster,
         limits: ScanLimits,
         answer_seconds: float | None,
@@ -104,7 +104,7 @@ class Express:
         self._traffic = plain_traffic(limits, self._hand_back, self._note_later)
         self._loop.add_reader(self._traffic.fileno(), self._turn)
 
-    def admit(self, client: Passenger, descriptor: int) -> bool:
+    def admit(self, client: ExpressClient, descriptor: int) -> bool:
         """Move a client onto the fast path, unless that is suspended or full. Return whether it was moved."""
         journal = self._roster.journal
         if self._roster.clock() < self._opens_at or self._traffic.client_count >= CLIENTS_MAX:
@@ -122,7 +122,7 @@ class Express:
         self._traffic.admit(client.session.number, copy, head)
         return True
 
-    def dismiss(self, client: Passenger) -> tuple[bytes, bool] | None:
+    def dismiss(self, client: ExpressClient) -> tuple[bytes, bool] | None:
         """Remove a client. Return its commands in flight and whether they are read-only, or None if it has none."""
         left = self._traffic.dismiss(client.session.number)
         if left is None:
@@ -171,7 +171,7 @@ class Express:
         """Schedule the recording of an operation that was slow or large, or partly failed."""
         self._loop.call_soon(self._note, self._clients[number], commands, result, seconds)
 
-    def _note(self, client: Passenger, commands: bytes, result: bytes, seconds: float) -> None:
+    def _note(self, client: ExpressClient, commands: bytes, result: bytes, seconds: float) -> None:
         session = client.session
         session.asked_at = perf_counter() - seconds
         self._roster.journal.note(session, commands, result)
@@ -196,9 +196,13 @@ class Express:
 
 
 def express_for(
-    invoker: Invoker, clients: Mapping[int, Passenger], roster: Roster, limits: ScanLimits, answer_seconds: float | None
+    invoker: Invoker,
+    clients: Mapping[int, ExpressClient],
+    roster: Roster,
+    limits: ScanLimits,
+    answer_seconds: float | None,
 ) -> Express | None:
     """Create a user's fast path. Return None without the native extension, or if *invoker* lacks `submit_all`."""
-    if native.is_used and isinstance(invoker, Carrier):
+    if native.is_used and isinstance(invoker, BatchInvoker):
         return Express(invoker, clients, roster, limits, answer_seconds)
     return None

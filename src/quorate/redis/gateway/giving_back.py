@@ -19,7 +19,7 @@ _ATTEMPTS: Final = 3600
 _SHOWN_BYTES: Final = 200
 
 
-class GivingBack:
+class PopUndoer:
     """Tracks a gateway's pending undos of pops."""
 
     def __init__(self) -> None:

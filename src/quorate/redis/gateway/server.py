@@ -19,7 +19,7 @@ from quorate.redis.engine.operation import Change
 from quorate.redis.gateway.client import Client
 from quorate.redis.gateway.express import Express, express_for
 from quorate.redis.gateway.feed import Feed
-from quorate.redis.gateway.giving_back import GivingBack
+from quorate.redis.gateway.giving_back import PopUndoer
 from quorate.redis.gateway.large import ALWAYS_FITS, LargeInvoker, WholeOrInPieces
 from quorate.redis.gateway.limits import GatewayLimits
 from quorate.redis.gateway.pause import Pause
@@ -77,7 +77,7 @@ class RespServer:
         self.settings = GatewaySettings(_affordable_clients(limits.clients))
         self.settings.when_changed = self._apply_settings
         self.pause = Pause(clock)
-        self.giving_back = GivingBack()
+        self.giving_back = PopUndoer()
         self.roster = Roster(clock, users, cluster, self.settings, self.pause)
         self.refusals = Refusals(clock)
         self.waiting_room = WaitingRoom(lambda: self.limits, self.roster.lines, self.roster.line_of)

@@ -16,7 +16,7 @@ from typing import Final, Protocol
 from quorate.errors import ClusterReplaced, OperationFailed, PermissionDenied, RequestFailed
 from quorate.gateways.ports import POLL_SECONDS, Invoker, until_changed
 from quorate.redis.engine.operation import Leave, Turn, encode_operation
-from quorate.redis.gateway.blocking import Place
+from quorate.redis.gateway.blocking import WaitCondition
 from quorate.redis.gateway.limits import GatewayLimits
 
 _PAUSE: Final = 1.0
@@ -39,7 +39,7 @@ class Waiter(Protocol):
         """Retry the command. Return its future, or None if it failed at once."""
 
 
-class _Line:
+class _WaitQueue:
     """A FIFO queue of clients with the same wait condition."""
 
     def __init__(self) -> None:
@@ -59,63 +59,63 @@ class WaitingRoom:
         """The names of the non-empty queues, which new blocking commands check."""
         self._name_of = name_of
         """Derives a queue's name from its query."""
-        self._lines: dict[tuple[Invoker, Place], _Line] = {}
+        self._lines: dict[tuple[Invoker, WaitCondition], _WaitQueue] = {}
 
-    def enter(self, waiter: Waiter, invoker: Invoker, place: Place) -> None:
+    def enter(self, waiter: Waiter, invoker: Invoker, condition: WaitCondition) -> None:
         """Append *waiter* to its queue. If it is already there, it keeps its position."""
-        line = self._lines.get((invoker, place))
+        line = self._lines.get((invoker, condition))
         if line is None:
-            self._lines[invoker, place] = line = _Line()
-            line.task = asyncio.create_task(self._serve(line, invoker, place))
-            self._names.add(self._name_of(place.question))
+            self._lines[invoker, condition] = line = _WaitQueue()
+            line.task = asyncio.create_task(self._serve(line, invoker, condition))
+            self._names.add(self._name_of(condition.question))
         line.waiters[waiter] = None
 
-    def following(self, waiter: Waiter, invoker: Invoker, place: Place) -> int:
+    def following(self, waiter: Waiter, invoker: Invoker, condition: WaitCondition) -> int:
         """Return when the first client in the queue other than *waiter* blocked, or 0 if there is none."""
-        waiters = self._lines[invoker, place].waiters
+        waiters = self._lines[invoker, condition].waiters
         return next((other.waits_since for other in waiters if other is not waiter), 0)
 
-    def leave(self, waiter: Waiter, invoker: Invoker, place: Place, *, is_served: bool) -> None:
+    def leave(self, waiter: Waiter, invoker: Invoker, condition: WaitCondition, *, is_served: bool) -> None:
         """Remove *waiter* from its queue. *is_served* tells whether it received data."""
-        line = self._lines.get((invoker, place))
+        line = self._lines.get((invoker, condition))
         if line is None or line.waiters.pop(waiter, waiter) is waiter or line.waiters:
             return
-        del self._lines[invoker, place]
-        self._names.discard(self._name_of(place.question))
+        del self._lines[invoker, condition]
+        self._names.discard(self._name_of(condition.question))
         if line.task is not None:
             line.task.cancel()
-        if place.keys and not is_served:  # otherwise the replicas know it
-            asyncio.get_running_loop().call_later(_ABSENT, self._take_leave, invoker, place)
+        if condition.keys and not is_served:  # otherwise the replicas know it
+            asyncio.get_running_loop().call_later(_ABSENT, self._take_leave, invoker, condition)
 
-    def _take_leave(self, invoker: Invoker, place: Place) -> None:
+    def _take_leave(self, invoker: Invoker, condition: WaitCondition) -> None:
         """Tell the replicas that the queue is empty, if it still is."""
-        name = self._name_of(place.question)
+        name = self._name_of(condition.question)
         if name not in self._names:
             with suppress(RequestFailed):
                 leaving = invoker.submit(
-                    encode_operation(Leave(name, place.database, list(place.keys))), _LEAVE_SECONDS
+                    encode_operation(Leave(name, condition.database, list(condition.keys))), _LEAVE_SECONDS
                 )
                 leaving.add_done_callback(lambda answer: answer.cancelled() or answer.exception())
 
-    async def _serve(self, line: _Line, invoker: Invoker, place: Place) -> None:
+    async def _serve(self, line: _WaitQueue, invoker: Invoker, condition: WaitCondition) -> None:
         """Retry the first waiter's command (all waiters', for XREAD) whenever there is data, until the queue is
         empty."""
         tried: bytes | None = None
-        name = self._name_of(place.question)
+        name = self._name_of(condition.question)
         while line.waiters:
-            question = place.ask(name, next(iter(line.waiters)).waits_since)
+            question = condition.ask(name, next(iter(line.waiters)).waits_since)
             answer = await self._ask(invoker, question)
-            if answer == Turn.LATER and place.keys:
+            if answer == Turn.LATER and condition.keys:
                 if await self._changes(invoker, question, answer):
                     continue
-            elif answer is not None and not place.promises(answer, tried):
+            elif answer is not None and not condition.promises(answer, tried):
                 await until_changed(invoker, question, answer)
                 continue
-            trying = list(line.waiters) if place.is_for_all else [next(iter(line.waiters))]
+            trying = list(line.waiters) if condition.is_for_all else [next(iter(line.waiters))]
             answers = [future for waiter in trying if (future := waiter.try_again()) is not None]
             if answers:
                 await asyncio.wait(answers)
-            is_shared_out = trying[0] not in line.waiters and not place.is_for_all
+            is_shared_out = trying[0] not in line.waiters and not condition.is_for_all
             tried = None if is_shared_out else answer  # there may be something for the next one too
 
     async def _changes(self, invoker: Invoker, question: bytes, answer: bytes) -> bool:

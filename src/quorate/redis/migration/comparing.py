@@ -11,7 +11,7 @@ from quorate.redis.engine.commands.hyperloglog import dense_form
 from quorate.redis.migration.fetching import fetch, ignore, libraries_of
 from quorate.redis.migration.place import Place
 from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading, size_of
-from quorate.redis.migration.writing import Crowd
+from quorate.redis.migration.writing import BatchPool
 
 _NAMES_MAX: Final = 10
 """Maximum number of differing keys reported by name."""
@@ -89,16 +89,16 @@ async def compare_all(reading: Reading, place: Place, tell: Callable[[int, float
             comparison.add(key, other)
         tell(len(batch.items), batch.done)
 
-    crowd = Crowd()
+    pool = BatchPool()
     try:
         async for batch in reading.batches():
             libraries = [item for item in batch.items if isinstance(item, rdb.Library)]
             comparison.libraries += len(libraries)
             comparison.missing_libraries += sum(library.code not in codes for library in libraries)
-            await crowd.add(2 * batch.size, compare(batch))
-        await crowd.finish()
+            await pool.add(2 * batch.size, compare(batch))
+        await pool.finish()
     finally:
-        await crowd.stop()
+        await pool.stop()
     return comparison
 
 

@@ -105,7 +105,7 @@ async def _run(place: Place, database: int, commands: Sequence[Command]) -> None
             raise MovingFailed(f"{place.name} refuses the key {command[1]!r} of database {database}: {reply}")
 
 
-class Crowd:
+class BatchPool:
     """Runs batches concurrently, with limits on their number and total size. The first failure is raised."""
 
     def __init__(self) -> None:
@@ -143,7 +143,7 @@ class Crowd:
 
 async def write_all(reading: Reading, place: Place, tell: Callable[[int, float], None]) -> None:
     """Copy the whole source to *place*. After each batch, *tell* gets its key count and the fraction done."""
-    crowd = Crowd()
+    pool = BatchPool()
 
     async def write(batch: Batch) -> None:
         await write_batch(place, batch, reading.skip)
@@ -151,10 +151,10 @@ async def write_all(reading: Reading, place: Place, tell: Callable[[int, float],
 
     try:
         async for batch in reading.batches():
-            await crowd.add(batch.size, write(batch))
-        await crowd.finish()
+            await pool.add(batch.size, write(batch))
+        await pool.finish()
     except MovingFailed:
-        await crowd.finish()  # finish writing what was read
+        await pool.finish()  # finish writing what was read
         raise
     finally:
-        await crowd.stop()
+        await pool.stop()

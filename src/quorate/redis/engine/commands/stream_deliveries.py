@@ -10,7 +10,7 @@ from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, ONE_KEY, Call, Command, Kind
 from quorate.redis.engine.commands.stream_groups import change_stream, counter, find_group, now_of, see_consumer
 from quorate.redis.engine.commands.streams import (
-    Reading,
+    ReadOptions,
     end_argument,
     entries_reply,
     entry_reply,
@@ -87,7 +87,7 @@ class _Plan:
     for a consumer that never received them.
     """
 
-    def __init__(self, call: Call, group: bytes, consumer: bytes, reading: Reading) -> None:
+    def __init__(self, call: Call, group: bytes, consumer: bytes, reading: ReadOptions) -> None:
         self._call = call
         self._group = group
         self._consumer = consumer

@@ -279,7 +279,7 @@ def xsetid(call: Call, arguments: list[bytes]) -> bytes:
     return OK
 
 
-class Reading(NamedTuple):
+class ReadOptions(NamedTuple):
     """The options of XREAD and XREADGROUP."""
 
     keys: list[bytes]
@@ -293,7 +293,7 @@ class Reading(NamedTuple):
     """The BLOCK timeout. 0 blocks indefinitely, and None does not block."""
 
 
-def reading_of(arguments: list[bytes]) -> Reading:
+def reading_of(arguments: list[bytes]) -> ReadOptions:
     """Parse the arguments of XREAD or XREADGROUP. Raises CommandError if they are invalid."""
     has_group = arguments[0].lower() == b"xreadgroup"
     count = milliseconds = group = None
@@ -314,7 +314,7 @@ def reading_of(arguments: list[bytes]) -> Reading:
             if has_group and group is None:
                 raise CommandError("ERR Missing GROUP option for XREADGROUP")
             keys, ids = arguments[place + 1 : half], arguments[half:]
-            return Reading(keys, ids, count, group, needs_no_acknowledgement, milliseconds)
+            return ReadOptions(keys, ids, count, group, needs_no_acknowledgement, milliseconds)
         elif option == b"GROUP" and more >= 2:
             if not has_group:
                 raise CommandError("ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.")

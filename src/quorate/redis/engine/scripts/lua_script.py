@@ -44,7 +44,7 @@ _OUT_OF_WORK, _OUT_OF_MEMORY = 1, 2
 """Status codes with which the sandbox aborts a script."""
 
 
-class Surroundings(Protocol):
+class ScriptContext(Protocol):
     """The host operations available to a script."""
 
     work: Work
@@ -67,19 +67,19 @@ class _Host:
 
     def __init__(self, prices: Prices) -> None:
         self._prices = prices
-        self.surroundings: Any = None
+        self.context: Any = None
         self.failure: BaseException | None = None
         self.random: Random | None = None
 
     def command(self, left: int, protocol: int, *words: Any) -> tuple[bytes, int] | None:
         """Execute a command. Return its reply and the remaining work budget. Long commands arrive as a Lua table."""
         try:
-            work = self.surroundings.work
+            work = self.context.work
             listed = [*words] if len(words) > 1 else _listed(words)
             work.left = left
             if len(listed) > _LISTED_MAX:
                 work.left -= self._prices.listed_word * (len(listed) - _LISTED_MAX)
-            reply = self.surroundings.execute(protocol, listed)
+            reply = self.context.execute(protocol, listed)
             if len(reply) > _LONG:
                 require_free_memory(2 * SCRIPT_MEMORY)
             return reply, work.left
@@ -90,7 +90,7 @@ class _Host:
     def answer(self, left: int, question: bytes, *values: Any) -> tuple[object, int] | None:
         """Run the callback that *question* names. Return its result and the remaining work budget."""
         try:
-            work = self.surroundings.work
+            work = self.context.work
             work.left = left
             return _ANSWERS[question](self, *values), work.left
         except BaseException as error:  # noqa: BLE001 - as above
@@ -98,22 +98,22 @@ class _Host:
             return None
 
     def _allowed(self, *words: Any) -> int:
-        is_allowed = self.surroundings.is_allowed(_listed(words))
+        is_allowed = self.context.is_allowed(_listed(words))
         return 0 if is_allowed is None else 1 if is_allowed else 2
 
     def _compile(self, source: bytes, name: bytes) -> bytes:
         """Compile *source*. Return bytecode, which starts with ESC, or else a space and the error message."""
-        compiled = compile_script(source, name, self._prices, self.surroundings.work.spend)
+        compiled = compile_script(source, name, self._prices, self.context.work.spend)
         return compiled.bytecode or b" " + compiled.problem
 
     def _compute(self, name: bytes, *texts: bytes) -> object:
         numbers = [*map(float, texts)]
         if _needs_series(name, numbers):
-            self.surroundings.work.spend(self._prices.math_series * _SERIES.get(name, 1))
+            self.context.work.spend(self._prices.math_series * _SERIES.get(name, 1))
         return getattr(portable_math, name.decode())(*numbers)
 
     def _draw(self) -> int:
-        self.random = self.random or Random(self.surroundings.seed())
+        self.random = self.random or Random(self.context.seed())
         return self.random.draw()
 
     def _seed(self, seed: float) -> None:
@@ -197,7 +197,7 @@ class Sandbox:
 
     def run(
         self,
-        surroundings: Surroundings,
+        context: ScriptContext,
         script: tuple[bytes, bytes, bytes | None],
         given: tuple[list[bytes], list[bytes]] | None,
         protocol: int,
@@ -209,7 +209,7 @@ class Sandbox:
         if it is None, the library is only loaded and the reply lists its functions. *is_alone* selects a fresh Lua
         state and the full memory limit.
         """
-        host, work, (digest, bytecode, function) = self._host, surroundings.work, script
+        host, work, (digest, bytecode, function) = self._host, context.work, script
         keys, arguments = given or ((), ())
         size = sum(map(len, keys)) + sum(map(len, arguments))
         work.spend(_START + _AN_ARGUMENT * (len(keys) + len(arguments)) + _A_BYTE * size)
@@ -219,7 +219,7 @@ class Sandbox:
             self._begin_anew()
         if size + len(bytecode) > _LONG:
             require_free_memory(2 * SCRIPT_MEMORY + size)
-        host.surroundings, memory, garbage = surroundings, SCRIPT_MEMORY // (1 if is_alone else 2), _GARBAGE_MAX + 1
+        host.context, memory, garbage = context, SCRIPT_MEMORY // (1 if is_alone else 2), _GARBAGE_MAX + 1
         try:
             words = () if given is None else self._words(*given)
             new = None if digest in self._loaded else bytecode
@@ -234,7 +234,7 @@ class Sandbox:
         except lua51.LuaMemoryError as error:  # a script's own errors never get here
             raise MemoryError("a script cannot be run") from error
         finally:
-            host.surroundings = host.failure = host.random = None
+            host.context = host.failure = host.random = None
             if garbage > _GARBAGE_MAX:
                 self._state = self._main = None
 

@@ -81,8 +81,8 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
     before = work.left, work.largest_split
 
     def run(is_alone: bool) -> bytes:
-        inside = _Inside(call.for_script(call.scripts), may_write, sandbox.prices)
-        reply = sandbox.run(inside, (digest, bytecode, function), given, protocol, is_alone)
+        context = _CallContext(call.for_script(call.scripts), may_write, sandbox.prices)
+        reply = sandbox.run(context, (digest, bytecode, function), given, protocol, is_alone)
         if given is not None and len(reply) > LONGEST_NUMBER:
             call.check_room(reply)  # roll back, or data that the script popped would be lost
         if reply in _RESERVED_REPLIES and call.keyspace.clock.state_format >= features.TYPED_REFUSALS:
@@ -101,12 +101,12 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
 def _run_old(call: Call, may_write: bool, run: Callable[[OldLuaScript], bytes]) -> bytes:
     from quorate.redis.engine.scripts.old_lua_script import OldLuaScript
 
-    inside = _Inside(call, may_write)
+    context = _CallContext(call, may_write)
     if call.script_steps <= 0:
         raise CommandError(
             f"ERR the scripts before this one needed {SCRIPT_STEPS_AN_OPERATION} steps: send fewer at once"
         )
-    lua = OldLuaScript(inside.execute, inside.is_allowed)
+    lua = OldLuaScript(context.execute, context.is_allowed)
     database, dialect, room = call.database, call.dialect, call.room
     call.room = max(call.limits.largest_reply, call.longest_string)  # the replies go to the script
     try:
@@ -116,8 +116,8 @@ def _run_old(call: Call, may_write: bool, run: Callable[[OldLuaScript], bytes]) 
         call.database, call.dialect, call.room = database, dialect, room
 
 
-class _Inside:
-    """Executes the commands that a script issues. Satisfies `lua_script.Surroundings`."""
+class _CallContext:
+    """Executes the commands that a script issues. Satisfies `lua_script.ScriptContext`."""
 
     def __init__(self, call: Call, may_write: bool, prices: Prices = FORMAT_3) -> None:
         self._call = call

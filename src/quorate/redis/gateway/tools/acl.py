@@ -106,7 +106,7 @@ def _list(session: Session, roster: Roster, words: list[bytes]) -> bytes:
     return replies.array([replies.bulk(line) for line in lines])
 
 
-class _Shown(NamedTuple):
+class _UserDescription(NamedTuple):
     """A user's attributes, as ACL LIST and GETUSER show them."""
 
     flags: tuple[bytes, ...]
@@ -116,16 +116,18 @@ class _Shown(NamedTuple):
     channels: tuple[bytes, ...]
 
 
-def _shown(user: User) -> _Shown:
+def _shown(user: User) -> _UserDescription:
     rules = user.rules
     if rules is not None:
         flags = (b"on" if rules.is_on else b"off", *(() if rules.needs_password else (b"nopass",)))
         channels = tuple(b"&" + pattern for pattern in rules.channels)
-        return _Shown(flags, tuple(sorted(rules.digests)), rules.wording, tuple(map(bytes, rules.keys)), channels)
+        return _UserDescription(
+            flags, tuple(sorted(rules.digests)), rules.wording, tuple(map(bytes, rules.keys)), channels
+        )
     passwords = () if user.password is None else (sha256(user.password).hexdigest().encode(),)
     flags = (b"on",) if passwords else (b"on", b"nopass")
     commands = (b"+@all", b"-@write") if user.may_only_read else (b"+@all",)
-    return _Shown(flags, passwords, commands, _patterns(user, b"~"), _patterns(user, b"&"))
+    return _UserDescription(flags, passwords, commands, _patterns(user, b"~"), _patterns(user, b"&"))
 
 
 def _getuser(session: Session, roster: Roster, words: list[bytes]) -> bytes:

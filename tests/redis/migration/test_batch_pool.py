@@ -6,7 +6,7 @@ import gc
 import pytest
 
 from quorate.redis.migration.place import MovingFailed
-from quorate.redis.migration.writing import Crowd
+from quorate.redis.migration.writing import BatchPool
 
 
 def test_batches_that_fail_together_give_one_error_and_no_traceback(caplog):
@@ -14,12 +14,12 @@ def test_batches_that_fail_together_give_one_error_and_no_traceback(caplog):
         raise MovingFailed("no answer")
 
     async def run():
-        crowd = Crowd()
+        pool = BatchPool()
         for _ in range(2):
-            await crowd.add(1, fail())
+            await pool.add(1, fail())
         with pytest.raises(MovingFailed):
-            await crowd.finish()
-        await crowd.stop()
+            await pool.finish()
+        await pool.stop()
 
     asyncio.run(run())
     gc.collect()
