@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from quorate.contract.hooks import hooks_of
 from quorate.core.execution import only_reads
 from quorate.core.ports import Context
 from quorate.redis.engine import RedisService
@@ -168,7 +169,7 @@ def test_in_the_first_format_only_its_commands_write(words: str, reads: bool) ->
     """A replica of version 0.1 executes a newer command of a client that may only read: the answer is an error. If the
     others refused it for the client's sake, their checkpoints would differ."""
     service = KeptService(RedisService(), keep=lambda number, leaves: Future())
-    core: Any = SimpleNamespace(service=service, tables=SimpleNamespace(state_format=1))
+    core: Any = SimpleNamespace(hooks=hooks_of(service), tables=SimpleNamespace(state_format=1))
 
     assert only_reads(core, encode_operation(Pipeline(0, 2, command(*words.split())))) is reads
 
@@ -178,7 +179,7 @@ def test_a_client_that_may_only_read_cannot_stand_in_line(state_format: int) -> 
     """It would keep the others from their elements. Replicas of format 2 allow it, and the newer ones have to agree."""
     waiting = encode_operation(Waiting(b"line", 1, 0, Pipeline(0, 2, command("GET", "jobs"))))
     leaving = encode_operation(Leave(b"line", 0, [b"jobs"]))
-    core: Any = SimpleNamespace(service=RedisService(), tables=SimpleNamespace(state_format=state_format))
+    core: Any = SimpleNamespace(hooks=hooks_of(RedisService()), tables=SimpleNamespace(state_format=state_format))
 
     for operation in (waiting, leaving, encode_operation(Sourced(b"me", waiting)), encode_part(Generous(waiting))):
         assert only_reads(core, operation) is (state_format < 3)

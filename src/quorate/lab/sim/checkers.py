@@ -77,6 +77,7 @@ class Judge:
     skipped: Collection[int] = ()
     """The batches that the operator has all replicas skip."""
     may_reset_time = False
+    timeliness: Timeliness | None = None
     final_digest: bytes | None = None
     """The digest of the state with which the correct replicas have ended."""
 
@@ -102,7 +103,6 @@ class Judge:
         texts, except for reads."""
         self._asked: dict[tuple[bytes, bytes], int] = {}
         """For each operation of a correct client when it was first asked for."""
-        self.timeliness: Timeliness | None = None
         self._latest = (0, -1)
         """The highest sequence number with an operation, and its agreed time."""
         self._executed_requests: dict[tuple[bytes, int, int], int] = {}
