@@ -29,7 +29,7 @@ from benchmarks.latencies import percentile
 from benchmarks.load.operations import redis_set
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.client.session import SendRequest, Session
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.core.ports import Context
 from quorate.core.replica import Replica
 from quorate.folders.folder import create_cluster, load_client, load_replica
@@ -104,7 +104,7 @@ class Bench:
     """The replica and its client."""
 
     def __init__(self, folder: Path, durability: Durability, keys: int) -> None:
-        cluster = create_cluster(folder / "cluster", [("127.0.0.1", 1)], "redis", Settings(durability=durability))
+        cluster = create_cluster(folder / "cluster", [("127.0.0.1", 1)], "redis", new_settings(durability=durability))
         own, (client, _) = load_replica(cluster.replica(0)), load_client(cluster.client())
         self.interval: Final = own.configuration.settings.checkpoint_interval
         found = find(own)

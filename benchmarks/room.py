@@ -21,7 +21,7 @@ from benchmarks.load.operations import redis_set
 from benchmarks.processes import Processes
 from benchmarks.systems.quorate import start_replicas, status_of
 from quorate.client.aio import AsyncClient, connect
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.redis.engine.operation import Pipeline, encode_operation
 
 _SEED: Final = 7
@@ -63,7 +63,7 @@ async def measure(folder: Path, keys: int, size: int, operations: int, in_flight
     """Measure, and the lines that say what was found: means of the four replicas."""
     lines = []
     with Processes(folder) as processes:
-        cluster = await asyncio.to_thread(start_replicas, processes, Settings(durability="sync"))
+        cluster = await asyncio.to_thread(start_replicas, processes, new_settings())
         pids = [replica["pid"] for replica in (await asyncio.to_thread(status_of, cluster))["replicas"]]
         before = [written_bytes(pid) for pid in pids]
         rooms = []

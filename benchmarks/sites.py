@@ -26,7 +26,7 @@ from benchmarks.processes import Processes, python_module
 from benchmarks.systems.quorate import make_cluster
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.waiting import ClientLimits
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed
 from quorate.lab.relay import Relay
@@ -38,7 +38,7 @@ CLIENT: Final = REPLICAS
 ROUND_TRIPS: Final = {(0, 1): 20, (0, 2): 80, (0, 3): 150, (1, 2): 70, (1, 3): 140, (2, 3): 100}
 """Milliseconds between four sites. The primary and the client are at the first."""
 _PATIENCE_SECONDS: Final = 300.0
-_TIMEOUT_MS: Final = Settings().view_change_timeout_ms
+_TIMEOUT_MS: Final = new_settings().view_change_timeout_ms
 _CALLERS: Final = 16
 _REST_SECONDS: Final = 2.2
 _LARGE_BYTES: Final = 1_900_000
@@ -102,9 +102,7 @@ class Cluster(NamedTuple):
 @asynccontextmanager
 async def running(terms: Terms, lines: Mapping[Path, Line] | None, count: int = REPLICAS) -> AsyncIterator[Cluster]:
     """A new cluster with these links. None: without the relay."""
-    settings = Settings(
-        durability="sync", batches_in_flight=terms.batches_in_flight, status_interval_ms=terms.status_interval_ms
-    )
+    settings = new_settings(batches_in_flight=terms.batches_in_flight, status_interval_ms=terms.status_interval_ms)
     with tempfile.TemporaryDirectory(dir=terms.directory) as folder, Processes(FilePath(folder)) as processes:
         made, relay = make_cluster(processes, settings, count, Place()), Relay(lines or {})
         try:
@@ -182,7 +180,7 @@ async def state_transfer(terms: Terms) -> AsyncIterator[str]:
     async with running(terms, {}) as cluster:
         for key in range(_STATE_KEYS):
             await cluster.write(b"%d" % key, os.urandom(_STATE_VALUE_BYTES))
-        for _ in range(Settings().window):  # so that a stable checkpoint has all the values
+        for _ in range(new_settings().window):  # so that a stable checkpoint has all the values
             await cluster.write()
         goal = (await cluster.report(0))["low_watermark"]
         cluster.processes.end(cluster.processes.named(f"replica-{_VICTIM}"))
@@ -274,8 +272,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("--only", action="append", choices=PARTS, help="measure this part; may be given several times")
     parser.add_argument("--seconds", type=float, default=600.0, help="how long lost views are counted, in all")
     parser.add_argument("--sessions", type=int, default=ClientLimits().sessions, help="of the client")
-    parser.add_argument("--batches-in-flight", type=int, default=Settings().batches_in_flight)
-    parser.add_argument("--status-interval-ms", type=int, default=Settings().status_interval_ms)
+    parser.add_argument("--batches-in-flight", type=int, default=new_settings().batches_in_flight)
+    parser.add_argument("--status-interval-ms", type=int, default=new_settings().status_interval_ms)
     parser.add_argument("--many", type=int, default=31, help="the replicas of the part dead-primaries")
     parser.add_argument("--directory", type=FilePath, default="/var/tmp", help="where the replicas keep their files")
     chosen = parser.parse_args(arguments)

@@ -23,7 +23,7 @@ from benchmarks.processes import Processes, python_module
 from benchmarks.room import operations_of
 from benchmarks.systems.quorate import start_replicas
 from quorate.client.aio import AsyncClient, connect
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.errors import RequestFailed
 
 _SEED: Final = 7
@@ -97,7 +97,7 @@ async def measure(folder: Path, keys: int, in_flight: int, repetitions: int, sec
     """Measure, and the lines that say what was found."""
     with Processes(folder) as processes:
         cluster, started = (
-            await asyncio.to_thread(start_replicas, processes, Settings(durability="async")),
+            await asyncio.to_thread(start_replicas, processes, new_settings(durability="async")),
             processes.named(f"replica-{_VICTIM}"),
         )
         async with connect(cluster / "client", wait_seconds=_PATIENCE_SECONDS) as client:

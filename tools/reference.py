@@ -12,8 +12,7 @@ import click
 import msgspec
 
 from quorate.cli.main import GROUPS, cli
-from quorate.config import SETTING_CLASSES, SETTING_COMMENTS, Settings
-from quorate.folders.folder import DEFAULT_DURABILITY
+from quorate.config import SETTING_CLASSES, SETTING_COMMENTS, Settings, new_settings
 
 FOLDER: Final = Path(__file__).resolve().parents[1] / "docs" / "reference"
 WIDTH: Final = 100
@@ -34,7 +33,8 @@ What `quorate COMMAND --help` prints, for every command. Many take `--json`, for
 
 _SETTINGS: Final = """# Settings
 
-They stand in `cluster.toml` under `[settings]`. A line that is left out means the default. Names that end in `_ms` are
+They are in `cluster.toml` under `[settings]`. The table has the defaults of a new cluster. A missing line means the
+default, except that `early_proposals` is then `false`, as in a new cluster without `sync`. Names that end in `_ms` are
 milliseconds, those that end in `_bytes_max` bytes. [`quorate settings`](../operations/members.md#settings) changes all
 but `durability` and `transport` while the cluster runs. The class of a setting says
 [how to change it by hand](reconfiguration.md#changing-settings-offline):
@@ -75,7 +75,7 @@ def settings() -> str:
     rows = []
     for field in msgspec.inspect.type_info(Settings).fields:  # type: ignore[attr-defined]
         name = field.name
-        default = msgspec.json.encode(DEFAULT_DURABILITY if name == "durability" else field.default).decode()
+        default = msgspec.json.encode(getattr(new_settings(), name)).decode()
         cells = (f"`{name}`", f"`{default}`", _values(field.type), SETTING_CLASSES[name], SETTING_COMMENTS[name])
         rows.append(f"| {' | '.join(cells)} |")
     return _SETTINGS + "\n".join(rows) + "\n"

@@ -25,7 +25,7 @@ from benchmarks.plan import IDENTITIES, Load
 from benchmarks.processes import LOOPBACK, ROOT, Processes, free_ports, is_listening, python_module
 from benchmarks.systems.system import AS_IT_IS, Running, Setting
 from quorate.client.aio import connect
-from quorate.config import ClientEntry, Settings, for_new_cluster
+from quorate.config import ClientEntry, Settings, new_settings
 from quorate.folders.folder import (
     CLUSTER_FILE,
     ClusterFolder,
@@ -69,7 +69,7 @@ class Quorate:
         same key, and each would be sent the replies to the other too."""
         place = open_place(processes, self.links, self.replicas + 1)
         identities = IDENTITIES if load is Load.IDENTITIES else 1
-        settings = msgspec.structs.replace(for_new_cluster(Settings(**self.changes)), **self.changes)
+        settings = new_settings(**{"durability": "memory", **self.changes})
         cluster = make_cluster(processes, settings, self.replicas, place, identities, self.service)
         environment = None if self.is_compiled else {**os.environ, "QUORATE_NATIVE": "0"}
         if self.traitors is not None:

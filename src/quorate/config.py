@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from functools import lru_cache
 from hashlib import sha256
-from typing import Annotated, Final, Literal
+from typing import Annotated, Any, Final, Literal
 
 from msgspec import DecodeError, Meta, Struct, ValidationError, convert, json, structs
 
@@ -41,83 +41,49 @@ REFRESH_INTERVALS: Final = 10
 receivers would always have given up the keys of that STATUS already."""
 
 
+DEFAULT_DURABILITY: Final = "sync"
+"""For a new cluster, and for a `cluster.toml` that names none."""
 OPERATION_WORK_MS: Final = 1000
 CHECKPOINT_BYTES: Final = 32 << 20
 
 
 class Settings(Struct, frozen=True, forbid_unknown_fields=True):
-    """How the protocol runs. Each value holds for the whole cluster. Durations are in milliseconds, sizes in bytes."""
+    """The settings of a cluster, each described in `SETTING_COMMENTS`. Durations are in milliseconds, sizes in bytes.
+
+    The defaults here are those of the bare protocol, without disks. Create a real cluster's with `new_settings`."""
 
     checkpoint_interval: Annotated[int, Meta(ge=1, le=WINDOW_MAX // 2)] = 128
-    """K: a checkpoint is taken every K sequence numbers. The window between the watermarks is 2K."""
     request_authentication: Literal["signature", "mac"] = "signature"
-    """`signature`: no client can end the views of correct primaries with MACs that hold at some replicas only (C1,
-    C2). `mac` is faster, as in the paper."""
     replica_authentication: Literal["mac", "signature"] = "mac"
-    """`mac`: messages of the normal case have MACs. `signature`: everything is signed, and VIEW-CHANGEs carry
-    certificates."""
     view_change_timeout_ms: Annotated[int, Meta(ge=1)] = 1000
     view_change_timeout_max_ms: Annotated[int, Meta(ge=1)] = 60_000
     status_interval_ms: Annotated[int, Meta(ge=1)] = 100
-    """So often a replica that lacks something says so. One that lacks nothing does so ten times less often."""
     clock_skew_ms: Annotated[int, Meta(ge=1)] = 5000
-    """A proposed time may be so far ahead of a backup's clock. If it stays so far behind for a timeout, the primary
-    is left."""
     batch_requests_max: Annotated[int, Meta(ge=1, le=1024)] = 256
     batch_bytes_max: Annotated[int, Meta(ge=1024)] = 4 << 20
     request_bytes_max: Annotated[int, Meta(ge=1024)] = 2 << 20
     batches_in_flight: Annotated[int, Meta(ge=1)] = 4
-    """So many batches the primary orders at a time. What arrives meanwhile waits for the next one."""
     reply_bytes_max: Annotated[int, Meta(ge=1024)] = 16 << 20
-    """The largest results of one request. Results beyond it are not returned, though the operations are executed."""
     waiting_requests_max: Annotated[int, Meta(ge=16)] = 8192
     waiting_bytes_per_client_max: Annotated[int, Meta(ge=1024)] = 16 << 20
-    """Maximum bytes of one client's requests that wait at a replica. Their number is limited too
-    (`core.sessions`)."""
     client_requests_per_second: Annotated[int, Meta(ge=1)] = 100_000
-    """So many frames a replica reads from one client in a second, over all its links. The rest waits in the client's
-    own sockets."""
     client_bytes_per_second: Annotated[int, Meta(ge=1024)] = 128 << 20
     sessions_per_client: Annotated[int, Meta(ge=1, le=4096)] = 64
     scrub_interval_ms: Annotated[int, Meta(ge=0)] = 250
-    """So often a replica checks a little of its state, in memory and on disk; 0: never."""
     durability: Literal["sync", "async", "memory"] = "memory"
-    """`sync`: votes are on disk before they are sent. `async`: they are on their way to the disk. A killed process
-    loses nothing, a power cut may lose the last milliseconds. `memory`: a replica that restarts has lost its votes
-    and recovers. A `cluster.toml` without this line means `sync`."""
     tentative_execution: bool = True
-    """Whether a batch is executed and answered when it is prepared, before it commits (OSDI'99 5.1)."""
     commit_delay_ms: Annotated[int, Meta(ge=0, le=1000)] = 10
-    """The COMMIT of a batch that was answered tentatively may wait so long for another message to travel with."""
     digest_replies: bool = True
-    """Whether one replica sends large results whole, and the others send their digest (OSDI'99 5.1)."""
     separate_requests: bool = True
-    """Whether clients send large requests to all replicas, so that PRE-PREPAREs carry only their digests (OSDI'99
-    4.2)."""
     read_only_path: bool = True
-    """Whether replicas answer operations that only read without ordering them (OSDI'99 5.1). While it is on, a
-    client believes only what a quorum of replicas says, also about ordered requests (RO-5)."""
     slow_primary_factor: Annotated[int, Meta(ge=0, le=1000)] = 4
-    """A primary is left if it proposes what waits so many times later than the replicas take to agree (TIMER-5); 0:
-    only if it does not propose in time."""
     transport: Literal["tcp", "tls"] = "tcp"
-    """`tls`: TLS 1.3, where both sides have a certificate. Connections without it are refused."""
-
     key_refresh_ms: Annotated[int, Meta(ge=0, le=2**31)] = 0
-    """So often a replica makes new session keys; 0: never. See docs/internals/recovery.md for what that is good for."""
     recovery_pause_ms: Annotated[int, Meta(ge=0, le=2**31)] = 10_000
-    """The recoveries of one replica are at least so far apart. A request that comes sooner is ignored."""
     recovery_interval_ms: Annotated[int, Meta(ge=0, le=2**40)] = 0
-    """So often each replica recovers by itself, one after the other; 0: never."""
     operation_work_ms: Annotated[int, Meta(ge=1, le=600_000)] = OPERATION_WORK_MS
-    """Redis: the budget of work for one command, script or transaction, from format 3 of the state on. Work is counted,
-    not timed, in about the time that it takes. From format 4 on, a request ends after a tenth of it (EXEC-3)."""
     checkpoint_bytes: Annotated[int, Meta(ge=1024)] = CHECKPOINT_BYTES
-    """The primary brings the next checkpoint forward when it has proposed so many bytes since the last (CP-6). Replicas
-    hold requests until a checkpoint is stable, so this bounds their memory."""
     early_proposals: bool = False
-    """Whether the primary sends PRE-PREPARE before its sync, and votes with a PREPARE after it (EARLY-1). New clusters
-    have it on (`for_new_cluster`). A `cluster.toml` without this line means the paper's form."""
 
     @property
     def window(self) -> int:
@@ -126,40 +92,44 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 SETTING_COMMENTS: Final = {
-    "checkpoint_interval": "a checkpoint every so many sequence numbers; the window is twice as long",
-    "request_authentication": '"signature", or "mac": faster, but a client that lies can then cost view changes',
-    "replica_authentication": '"mac", or "signature": slower, but third parties can check what a replica said',
-    "view_change_timeout_ms": "how long a request may wait before the primary is suspected; doubles while it fails",
-    "view_change_timeout_max_ms": "where the doubling ends",
-    "status_interval_ms": "how often a replica that lacks something says so",
-    "clock_skew_ms": "how far the primary's clock may be from a backup's; keep it below five minutes",
-    "batch_requests_max": "requests in one batch",
-    "batch_bytes_max": "bytes in one batch",
-    "request_bytes_max": "bytes in one request; at most batch_bytes_max",
-    "batches_in_flight": "batches that the primary orders at once",
-    "reply_bytes_max": "bytes of the result of one operation; a larger one is not returned",
-    "waiting_requests_max": "requests that wait at a replica; more are refused",
-    "waiting_bytes_per_client_max": "bytes of one client's requests that wait at a replica; more are refused",
-    "client_requests_per_second": "requests that a replica reads from one client, over all its links",
-    "client_bytes_per_second": "bytes that a replica reads from one client, over all its links",
-    "sessions_per_client": "sessions of one connection; a key may have 16 times as many connections, 64 to 8,192",
-    "scrub_interval_ms": "how often a replica checks a little of its state in memory and on disk; 0: never",
-    "durability": '"sync": on disk before it counts; "async": soon after; "memory": gone with the process',
-    "key_refresh_ms": "how often a replica draws new session keys for its MACs; 0: never; docs/internals/recovery.md",
-    "recovery_pause_ms": "how far apart two recoveries of one replica are at least",
-    "recovery_interval_ms": "how often each replica recovers by itself, one after the other; 0: never",
-    "tentative_execution": "execute and answer a batch when it is prepared, one message delay before it commits",
-    "commit_delay_ms": "how long a COMMIT may wait to travel with another message, when its batch is answered already",
-    "digest_replies": "one replica sends large results whole, the others their digest",
-    "separate_requests": "clients send large requests to all replicas, and the primary orders them by their digests",
-    "read_only_path": "answer what only reads without ordering it; every answer then needs a quorum of replicas",
-    "slow_primary_factor": "leave a primary that proposes so many times later than agreement takes; 0: never",
-    "transport": '"tcp", or "tls": TLS 1.3, every member with a certificate; docs/operations/security.md',
-    "operation_work_ms": "counted work of one Redis command, script or transaction; a request ends at a tenth",
-    "checkpoint_bytes": "a checkpoint also after so many bytes of requests; bounds the memory that they take",
-    "early_proposals": "the primary proposes before its sync: a write waits for two syncs in a row, not three",
+    "checkpoint_interval": "sequence numbers between checkpoints (K); the log window is twice this",
+    "request_authentication": '"signature", or "mac": faster, but a faulty client can force view changes',
+    "replica_authentication": '"mac", or "signature": slower, but third parties can verify replicas\' messages',
+    "view_change_timeout_ms": "how long a request may wait before a view change; doubles after each failed one",
+    "view_change_timeout_max_ms": "maximum view-change timeout",
+    "status_interval_ms": "interval between a replica's requests for missing messages; ten times this if it lacks none",
+    "clock_skew_ms": "maximum difference between the primary's clock and a backup's; keep it below five minutes",
+    "batch_requests_max": "maximum number of requests in a batch",
+    "batch_bytes_max": "maximum size of a batch",
+    "request_bytes_max": "maximum size of a request; at most batch_bytes_max",
+    "batches_in_flight": "maximum number of batches that the primary orders concurrently",
+    "reply_bytes_max": "maximum size of one operation's result; a larger one is not returned",
+    "waiting_requests_max": "maximum number of requests queued at a replica; more are refused",
+    "waiting_bytes_per_client_max": "maximum size of one client's requests queued at a replica; more are refused",
+    "client_requests_per_second": (
+        "maximum rate at which a replica reads one client's messages, over all its connections"
+    ),
+    "client_bytes_per_second": "maximum rate at which a replica reads one client's bytes, over all its connections",
+    "sessions_per_client": "maximum sessions per connection; a key may have 16 times as many connections, 64 to 8,192",
+    "scrub_interval_ms": "interval between integrity checks of a part of the state, in memory and on disk; 0: never",
+    "durability": '"sync": on disk before the reply; "async": a power cut may lose the last writes; "memory": no disk',
+    "tentative_execution": "execute and answer a batch once it is prepared, one message delay before it commits",
+    "commit_delay_ms": "maximum time that the COMMIT of an answered batch waits to be sent with another message",
+    "digest_replies": "only one replica sends a large result; the others send its digest",
+    "separate_requests": "clients send large requests to all replicas, and the primary orders only their digests",
+    "read_only_path": "answer reads without ordering them; every reply then needs a quorum of replicas",
+    "slow_primary_factor": (
+        "replace a primary that is slower to propose than replicas are to agree, by this factor; 0: never"
+    ),
+    "transport": '"tcp", or "tls": TLS 1.3, with a certificate for every member',
+    "key_refresh_ms": "interval between renewals of a replica's session keys; 0: never",
+    "recovery_pause_ms": "minimum time between two recoveries of one replica",
+    "recovery_interval_ms": "interval between proactive recoveries of each replica, which take turns; 0: never",
+    "operation_work_ms": "work budget of a Redis command, script or transaction; any request is split at a tenth of it",
+    "checkpoint_bytes": "take a checkpoint early after this many bytes of requests, which bounds their memory",
+    "early_proposals": "the primary proposes before its own sync, so a write waits for two syncs in a row, not three",
 }
-"""What `cluster.toml` says beside each setting."""
+"""The description of each setting, for `cluster.toml` and the manual."""
 
 SettingClass = Literal["local", "restart", "fixed"]
 SETTING_CLASSES: Final[dict[str, SettingClass]] = {
@@ -214,9 +184,11 @@ def shared_settings(settings: Settings) -> dict[str, bool | int | str]:
     return {name: value for name, value in structs.asdict(settings).items() if name != "early_proposals" or value}
 
 
-def for_new_cluster(settings: Settings) -> Settings:
-    """These settings, with what only a new cluster gets by default. Early proposals pay where votes wait for syncs."""
-    return structs.replace(settings, early_proposals=settings.durability == "sync")
+def new_settings(**changes: Any) -> Settings:
+    """The settings that users get for a new cluster, with these changes. Early proposals help only with `sync`."""
+    durability = changes.setdefault("durability", DEFAULT_DURABILITY)
+    changes.setdefault("early_proposals", durability == "sync")
+    return Settings(**changes)
 
 
 def check_settings(settings: Settings) -> None:

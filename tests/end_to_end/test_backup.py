@@ -11,14 +11,14 @@ from typing import Any
 import pytest
 
 from end_to_end.calling import Caller, await_progress
-from quorate.config import Settings
+from quorate.config import Settings, new_settings
 from quorate.folders.folder import create_cluster
 from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
 
 pytestmark = pytest.mark.processes
 
-SETTINGS = Settings(durability="sync", checkpoint_interval=16)
+SETTINGS = new_settings(checkpoint_interval=16)
 
 
 def make(path: Path, settings: Settings = SETTINGS) -> Path:

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from quorate.auth.authenticator import ClientAuthenticator
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster, load_client
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.messages.codec import Envelope, decode_envelope, encode_envelope
@@ -173,7 +173,7 @@ def test_a_client_that_lies_about_its_macs_to_the_backups(start_cluster: Any, he
     """The Big MAC attack (C1): a request that the primary can check and the backups cannot."""
     directory = tmp_path / "macs"
     addresses = [(LOOPBACK, port) for port in free_ports(4)]
-    create_cluster(directory, addresses, "redis", Settings(request_authentication="mac"))
+    create_cluster(directory, addresses, "redis", new_settings(request_authentication="mac"))
     cluster = start_cluster(directory=directory).wait_until_up()
     key_pair, configuration = load_client(directory)
     sealed = ClientAuthenticator(key_pair, configuration).seal(Request(key_pair.public_key, 0, 1, ()))

@@ -14,7 +14,6 @@ from typing import Any
 import pytest
 
 from quorate.client.sync import connect_sync
-from quorate.config import Settings
 from quorate.errors import QuorateError
 from quorate.folders.folder import ClusterFolder, create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
@@ -71,7 +70,7 @@ def ask_in_vain(cluster: ClusterFolder, operation: bytes, seconds: float) -> Non
 def test_it_is_refused_after_some_deaths_and_can_be_skipped(tmp_path: Path, helpers: Any) -> None:
     (tmp_path / "deadly.py").write_text(SERVICE)
     addresses = [(LOOPBACK, port) for port in free_ports(4)]
-    cluster = create_cluster(tmp_path / "cluster", addresses, "deadly:Deadly", Settings(durability="sync"))
+    cluster = create_cluster(tmp_path / "cluster", addresses, "deadly:Deadly")
     replicas = Restarted(cluster, tmp_path)
 
     def refusals() -> list[str]:
@@ -103,7 +102,7 @@ def test_a_restart_ends_the_refusal_of_a_batch_that_was_acknowledged(tmp_path: P
     """A broken release dies in the replay. Clients know the batch's results, so it cannot be skipped."""
     (tmp_path / "deadly.py").write_text(SERVICE)
     addresses = [(LOOPBACK, free_ports(1)[0])]
-    cluster = create_cluster(tmp_path / "cluster", addresses, "deadly:Deadly", Settings(durability="sync"))
+    cluster = create_cluster(tmp_path / "cluster", addresses, "deadly:Deadly")
     replicas = Restarted(cluster, tmp_path)
 
     def is_told_to_restart() -> bool:

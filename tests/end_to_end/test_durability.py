@@ -12,7 +12,7 @@ import pytest
 
 from end_to_end.calling import Caller, assert_linearizable, await_progress
 from quorate.client.sync import connect_sync
-from quorate.config import Settings, for_new_cluster
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster, load_replica
 from quorate.local.addresses import free_ports
 from quorate.redis.tools import redis_operation
@@ -22,7 +22,7 @@ from support.crashes import flip, kill, start
 
 pytestmark = pytest.mark.processes
 
-SETTINGS = for_new_cluster(Settings(durability="sync", checkpoint_interval=8))
+SETTINGS = new_settings(checkpoint_interval=8)
 """Checkpoints every now and then, so that the tests see many."""
 
 
@@ -164,7 +164,7 @@ def test_replicas_killed_in_turn_and_all_at_once_lose_nothing(
 ) -> None:
     """Under load: each is killed and started again, then all at once, twice."""
     addresses = [("127.0.0.1", port) for port in free_ports(4)]
-    settings = Settings(durability=durability, checkpoint_interval=8)
+    settings = new_settings(durability=durability, checkpoint_interval=8)
     directory = create_cluster(tmp_path / "durable", addresses, "redis", settings).path
     replicas = {number: start(helpers, directory, number) for number in range(4)}
     await_recovery(helpers, directory)

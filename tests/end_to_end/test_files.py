@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from quorate import connect, connect_sync
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.files.client import AsyncFiles, Files, result_of
 from quorate.files.protocol.calls import Call, encode_call, is_refusal
 from quorate.files.protocol.operations import FOUND, ROOT, Create, Lookup, Read, ReadBlocks, ReadDirectory, Write
@@ -74,7 +74,7 @@ async def read_from_single_replicas(directory, name):
 
 def test_every_acknowledged_file_is_whole_after_all_replicas_are_killed(helpers, tmp_path):
     addresses = [("127.0.0.1", port) for port in free_ports(4)]
-    settings = Settings(durability="sync", checkpoint_interval=8)
+    settings = new_settings(checkpoint_interval=8)
     directory = create_cluster(tmp_path / "cluster", addresses, "quorate.files", settings).path
     acknowledged = asyncio.run(write_until_killed(directory, start(helpers, directory)))
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from quorate.client.sync import connect_sync
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
 from quorate.runtime.health.lookout import LOOK_SECONDS
@@ -27,7 +27,7 @@ def test_a_new_folder_in_a_used_cluster_is_warned_of(helpers: Any, tmp_path: Pat
         return "warning new-folder-in-used-cluster" in (folder / "log").read_text()
 
     addresses = [("127.0.0.1", port) for port in free_ports(4)]
-    cluster = create_cluster(tmp_path / "shop", addresses, "counter", Settings(durability="sync"))
+    cluster = create_cluster(tmp_path / "shop", addresses, "counter")
     new = shutil.copytree(cluster.replica(3), tmp_path / "new")
     for folder in cluster.replicas():
         start(folder)
@@ -49,7 +49,7 @@ def test_a_new_cluster_that_is_used_at_once_is_not_warned(helpers: Any, tmp_path
         return all(peer["last_executed"] for each in replicas() for peer in each["peers"].values())
 
     addresses = [("127.0.0.1", port) for port in free_ports(4)]
-    settings = Settings(status_interval_ms=800)  # the request comes before the first regular STATUS
+    settings = new_settings(durability="memory", status_interval_ms=800)  # the request precedes the first STATUS
     cluster = create_cluster(tmp_path / "shop", addresses, "counter", settings)
     for folder in cluster.replicas():
         with (folder / "log").open("w") as log:

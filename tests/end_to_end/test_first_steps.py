@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 import redis
 
-from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
 from quorate.services.registry import DEFAULT_SERVICE
@@ -154,7 +153,7 @@ def test_who_else_listens_where_the_gateway_should_is_not_taken_for_it(helpers: 
 
 def test_a_gateway_that_exits_ends_the_start(helpers: Any, tmp_path: Any) -> None:
     directory, (port, gateway_port) = tmp_path / "one", free_ports(2)
-    create_cluster(directory, [("127.0.0.1", port)], DEFAULT_SERVICE, Settings())
+    create_cluster(directory, [("127.0.0.1", port)], DEFAULT_SERVICE)
     (directory / "client" / "redis.password").touch()
 
     ended = helpers.quorate("up", "--dir", str(directory), "--redis", f"127.0.0.1:{gateway_port}")

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from end_to_end import format_1
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
 from support.old_formats import move_to_free_ports, quorate
@@ -73,7 +73,7 @@ def test_a_backup_of_format_1_is_restored_into_a_new_cluster(start_cluster: Any,
     format_1.unpack(tmp_path)
     new = tmp_path / "new"
     addresses = [("127.0.0.1", port) for port in free_ports(4)]
-    create_cluster(new, addresses, "redis", Settings(durability="sync", checkpoint_interval=16))
+    create_cluster(new, addresses, "redis", new_settings(checkpoint_interval=16))
     quorate(helpers, "verify", tmp_path / "backup", "--keys", tmp_path / "cluster")
     quorate(helpers, "restore", tmp_path / "backup", new, "--keys", tmp_path / "cluster")
 

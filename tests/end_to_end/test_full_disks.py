@@ -14,7 +14,6 @@ from pathlib import Path
 import pytest
 
 import quorate
-from quorate.config import Settings
 from quorate.files.client import Files
 from quorate.files.protocol import operations as op
 from quorate.folders.folder import create_cluster
@@ -70,7 +69,7 @@ class Rig:
     def start(self, service, replicas, megabytes):
         (self.home / "blobs.py").write_text(BLOBS)
         addresses = [(LOOPBACK, port) for port in free_ports(replicas)]
-        create_cluster(self.directory, addresses, service, Settings(durability="sync"))
+        create_cluster(self.directory, addresses, service)
         self.mount_all(replicas, f"size={megabytes}m")
         for number in range(replicas):
             self.restart(number)

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster
 from support.clusters import eventually
 from support.deadlines import scaled
@@ -37,7 +37,7 @@ class Network:
 
     def create(self, replicas, service="redis"):
         addresses = [(f"node{n}.test", 7100) for n in range(replicas)]
-        create_cluster(self.folder / "c", addresses, service, Settings(durability="sync", view_change_timeout_ms=3000))
+        create_cluster(self.folder / "c", addresses, service, new_settings(view_change_timeout_ms=3000))
 
     def run(self, *command):
         done = subprocess.run([*self._enter, *command], capture_output=True, text=True, timeout=scaled(60), check=False)

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import redis
 
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster, load_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.samples import long_except
@@ -180,7 +180,7 @@ def test_an_own_service_and_the_counter_work_without_redis(start_cluster: Any, h
 
 
 def test_up_starts_a_cluster_of_which_one_replica_has_left_its_view_alone(start_cluster, helpers, tmp_path):
-    settings = Settings(durability="sync", view_change_timeout_max_ms=2000)  # so long it waits for a quorum (TIMER-12)
+    settings = new_settings(view_change_timeout_max_ms=2000)  # so long it waits for a quorum (TIMER-12)
     create_cluster(tmp_path / "cluster", [(LOOPBACK, port) for port in free_ports(4)], "redis", settings)
     cluster = start_cluster(directory=tmp_path / "cluster").wait_until_up()
     *others, _ = cluster.pids().values()

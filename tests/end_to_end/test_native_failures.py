@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.client.sync import connect_sync
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.needs import needs_native
@@ -54,7 +54,9 @@ def start(tmp_path, monkeypatch, helpers, count=4, **settings):
     (tmp_path / "treacherous.py").write_text(SERVICE)
     monkeypatch.chdir(tmp_path)
     addresses = [(LOOPBACK, port) for port in free_ports(count)]
-    folder = create_cluster(tmp_path / "cluster", addresses, "treacherous:Treacherous", Settings(**settings))
+    folder = create_cluster(
+        tmp_path / "cluster", addresses, "treacherous:Treacherous", new_settings(**{"durability": "memory"} | settings)
+    )
     return folder, [helpers.quorate_in_background("replica", str(folder.replica(one))) for one in range(count)]
 
 
@@ -106,7 +108,7 @@ def test_an_exception_hands_over_at_each_start(tmp_path, monkeypatch, helpers):
 def test_the_new_process_starts_as_the_first_one_did(tmp_path):
     """With a file that is named as a standard module, and a passphrase that can be read only once."""
     (tmp_path / "treacherous.py").write_text(SERVICE)
-    addresses, settings = [(LOOPBACK, free_ports(1)[0])], Settings(durability="sync")
+    addresses, settings = [(LOOPBACK, free_ports(1)[0])], new_settings()
     create_cluster(tmp_path / "cluster", addresses, "treacherous:Treacherous", settings, "secret")
     (tmp_path / "secrets.py").write_text("API_KEY = 'none'")
     command = (

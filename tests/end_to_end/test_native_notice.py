@@ -11,7 +11,6 @@ import sys
 import pytest
 
 from quorate.cli.common.native_notice import TOLD, install_command
-from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 
@@ -40,7 +39,7 @@ def test_a_cluster_says_it_once_and_json_stays_json(without_extension, start_clu
 
 @pytest.mark.processes
 def test_a_replica_by_itself_says_it_in_its_log(without_extension, tmp_path, helpers):
-    folder = create_cluster(tmp_path / "cluster", [(LOOPBACK, port) for port in free_ports(4)], "counter", Settings())
+    folder = create_cluster(tmp_path / "cluster", [(LOOPBACK, port) for port in free_ports(4)], "counter")
     with socket.create_server((LOOPBACK, folder.configuration.replicas[0].port)):  # so that it ends at once
         ended = helpers.quorate("replica", str(folder.replica(0)), "--log-format", "json")
     line = json.loads(ended.stderr.splitlines()[0])

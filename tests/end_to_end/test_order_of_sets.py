@@ -9,7 +9,6 @@ import sys
 import pytest
 
 import quorate
-from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
 
@@ -68,7 +67,7 @@ def test_replicas_agree_on_the_order_of_sets(helpers, tmp_path, monkeypatch) -> 
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     members = importlib.import_module("members")
-    create_cluster(directory, [("127.0.0.1", port) for port in free_ports(4)], "members", Settings(durability="sync"))
+    create_cluster(directory, [("127.0.0.1", port) for port in free_ports(4)], "members")
 
     def start(replica_id, hash_seed):
         monkeypatch.setenv("PYTHONHASHSEED", hash_seed)

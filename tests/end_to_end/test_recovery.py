@@ -8,15 +8,13 @@ from typing import Any
 
 import pytest
 
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
-SETTINGS = Settings(
-    durability="sync", checkpoint_interval=8, recovery_interval_ms=24_000, key_refresh_ms=5000, clock_skew_ms=1000
-)
+SETTINGS = new_settings(checkpoint_interval=8, recovery_interval_ms=24_000, key_refresh_ms=5000, clock_skew_ms=1000)
 LOOK_SECONDS = 3.0
 PATIENCE_SECONDS = 150.0
 

@@ -19,7 +19,6 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 
@@ -32,7 +31,7 @@ class Units:
     def __init__(self, place: Path, stack: ExitStack) -> None:
         *ports, self.port = free_ports(5)
         addresses = [(LOOPBACK, port) for port in ports]
-        self.cluster = create_cluster(place / "shop", addresses, "redis", Settings(durability="sync"))
+        self.cluster = create_cluster(place / "shop", addresses, "redis")
         self.told: list[str] = []
         self._manager = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
         self._manager.bind(str(place / "notify"))

@@ -17,7 +17,7 @@ import pytest
 from msgspec.structs import replace
 
 import quorate
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster, load_cluster
 from quorate.local.addresses import free_ports, hold
 from quorate.objects.code.archive import version_of
@@ -26,7 +26,7 @@ from quorate.redis.tools import redis_operation
 pytestmark = [pytest.mark.processes, pytest.mark.real_starts]
 
 PAGES = Path(__file__).parents[2] / "docs" / "operations"
-SETTINGS = Settings(durability="sync", transport="tls", checkpoint_interval=16, recovery_pause_ms=0)
+SETTINGS = new_settings(transport="tls", checkpoint_interval=16, recovery_pause_ms=0)
 EACH = "each replica's machine"
 """A command with this in its comment is given for replica 0, and meant for all."""
 

@@ -10,7 +10,7 @@ import pytest
 
 from end_to_end import rotting
 from quorate import connect_sync
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster, load_replica
 from quorate.local.addresses import free_ports
 from quorate.redis.engine.operation import Pipeline, encode_operation
@@ -19,7 +19,7 @@ from support.crashes import flip, kill, start
 
 pytestmark = pytest.mark.processes
 
-SETTINGS = Settings(durability="sync", checkpoint_interval=4, scrub_interval_ms=20)
+SETTINGS = new_settings(checkpoint_interval=4, scrub_interval_ms=20)
 
 
 @pytest.fixture

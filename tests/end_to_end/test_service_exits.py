@@ -8,7 +8,7 @@ import signal
 import pytest
 
 import quorate
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.errors import RequestFailed
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
@@ -49,7 +49,7 @@ def test_no_method_ends_the_replicas_and_one_with_other_code_is_named(helpers, t
     monkeypatch.syspath_prepend(tmp_path)
     till_class = importlib.import_module("tills").Till
     addresses = [("127.0.0.1", port) for port in free_ports(4)]
-    create_cluster(directory, addresses, "tills", Settings(durability="sync", checkpoint_interval=32))
+    create_cluster(directory, addresses, "tills", new_settings(checkpoint_interval=32))
 
     def start(replica_id):
         return helpers.quorate_in_background("replica", str(directory / f"replica-{replica_id}"))

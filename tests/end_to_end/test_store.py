@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from quorate import connect_sync
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster, load_replica
 from quorate.local.addresses import free_ports
 from quorate.runtime.disk.durability import storage_of
@@ -19,7 +19,7 @@ from support.crashes import kill
 pytestmark = pytest.mark.processes
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
-SETTINGS = Settings(durability="sync", checkpoint_interval=8, scrub_interval_ms=100)
+SETTINGS = new_settings(checkpoint_interval=8, scrub_interval_ms=100)
 
 
 class Archive:

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.client.changes import Wish, next_step
-from quorate.config import Settings, for_new_cluster
+from quorate.config import Settings, new_settings
 from quorate.core import admission
 from quorate.core.effects import Broadcast, Effect, Persist, Trace, begins_with_proposal
 from quorate.core.log import Phase, open_batch
@@ -234,4 +234,4 @@ def test_older_versions_never_see_the_setting_while_it_is_off() -> None:
 
 @pytest.mark.parametrize("durability", ["sync", "async", "memory"])
 def test_new_clusters_propose_early_where_votes_wait_for_syncs(durability) -> None:
-    assert for_new_cluster(Settings(durability=durability)).early_proposals is (durability == "sync")
+    assert new_settings(durability=durability).early_proposals is (durability == "sync")

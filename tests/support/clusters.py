@@ -17,10 +17,9 @@ from typing import Any
 
 import redis
 from click.testing import CliRunner
-from msgspec.structs import replace
 
 from quorate.cli import status
-from quorate.config import Settings, for_new_cluster
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.services.registry import SHORT_NAMES
@@ -63,9 +62,9 @@ def create_for_up(directory: Path, options: tuple[str, ...], **settings: Any) ->
     wanted, _ = parser.parse_known_args(options)
     addresses = [(LOOPBACK, port) for port in free_ports(wanted.replicas)]
     service = SHORT_NAMES.get(wanted.service, wanted.service)
-    usual = Settings(durability=wanted.durability, transport=wanted.transport)
-    usual = usual if "--lab" in options else for_new_cluster(usual)
-    create_cluster(directory, addresses, service, replace(usual, **settings))
+    usual = {"durability": wanted.durability, "transport": wanted.transport}
+    usual |= {"early_proposals": False} if "--lab" in options else {}
+    create_cluster(directory, addresses, service, new_settings(**usual | settings))
 
 
 class RunningCluster:

@@ -24,7 +24,6 @@ from typing import Final
 
 from benchmarks.files import andrew
 
-from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 
@@ -47,9 +46,7 @@ class Cluster:
 
     def __init__(self, folder: Path, replicas: int) -> None:
         self.port, *ports = free_ports(1 + replicas)
-        self._folder = create_cluster(
-            folder, [(LOOPBACK, port) for port in ports], "quorate.files", Settings(durability="sync")
-        )
+        self._folder = create_cluster(folder, [(LOOPBACK, port) for port in ports], "quorate.files")
         self._processes: list[subprocess.Popen[str]] = []
 
     def start(self) -> None:

@@ -27,7 +27,7 @@ from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
 from quorate.cli.settings import parse_setting
 from quorate.client.changes import named_replicas, refuse_extremes
-from quorate.config import Beginning, ClientEntry, ClusterConfiguration, Member, Settings, for_new_cluster
+from quorate.config import Beginning, ClientEntry, ClusterConfiguration, Member, new_settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import (
     CLIENT_FILE,
@@ -109,7 +109,7 @@ def found(
         raise ConfigurationError(f"{out} exists: name another file with --out")
     origin = refounding.Origin(**source)
     old = _old_cluster(origin, service)
-    settings = for_new_cluster(Settings(durability="sync")) if old is None else old.settings
+    settings = new_settings() if old is None else old.settings
     refuse_extremes(settings, wanted := dict(map(parse_setting, changes)), len(replicas))
     settings = replace(settings, **wanted | ({"transport": "tls"} if tls else {}))
     members, clients = [_member(one, old) for one in replicas], list(map(load_client_file, admins))
@@ -162,7 +162,7 @@ def show(configuration: ClusterConfiguration, as_json: bool) -> None:
     replicas, beginning = named_replicas(configuration), configuration.beginning
     admins = [one for one in configuration.clients if one.administrator and not configuration.chain]
     settings, options = configuration.settings, _restore_options(beginning)
-    usual = asdict(for_new_cluster(Settings(durability=settings.durability, transport=settings.transport)))
+    usual = asdict(new_settings(durability=settings.durability, transport=settings.transport))
     chosen = {name: value for name, value in asdict(settings).items() if value != usual[name]}
     if as_json:
         print_json(

@@ -20,7 +20,7 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.output import say
 from quorate.cli.common.passphrase import choose_passphrase, passphrase_option
 from quorate.cli.common.terminal import Terminal
-from quorate.config import Settings, for_new_cluster
+from quorate.config import new_settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder, create_cluster
 from quorate.folders.hosts import is_host
@@ -137,7 +137,7 @@ def init(
     if not encrypt_keys and context.get_parameter_source("passphrase_file") is ParameterSource.COMMANDLINE:
         raise ConfigurationError("--passphrase-file encrypts nothing by itself: add --encrypt-keys, or leave it out")
     load_service(service)
-    settings = Settings(
+    settings = new_settings(
         request_authentication=request_authentication,
         replica_authentication=replica_authentication,
         durability=durability,
@@ -145,7 +145,7 @@ def init(
     )
     addresses = addresses_of(replicas, hosts, port_base)
     passphrase = choose_passphrase() if encrypt_keys else None
-    cluster = create_cluster(directory, addresses, service, for_new_cluster(settings), passphrase, has_application=True)
+    cluster = create_cluster(directory, addresses, service, settings, passphrase, has_application=True)
     say(f"{directory}: {describe_group(replicas)}")
     _explain(cluster)
 

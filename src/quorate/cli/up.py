@@ -15,6 +15,7 @@ from typing import Final, Literal, NamedTuple
 
 import click
 import uvloop
+from msgspec.structs import replace
 
 from quorate.address import PORT_MAX, Address
 from quorate.admin.listening import Listener, probe_replicas
@@ -35,13 +36,12 @@ from quorate.cli.common.options import log_level_option
 from quorate.cli.common.output import say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.following import write_down
-from quorate.config import ClusterConfiguration, Settings, for_new_cluster
+from quorate.config import DEFAULT_DURABILITY, ClusterConfiguration, new_settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import (
     CLIENT_FOLDER,
     CLUSTER_FILE,
-    DEFAULT_DURABILITY,
     ClusterFolder,
     create_cluster,
     load_cluster,
@@ -243,9 +243,12 @@ def _make_cluster(directory: Path, wanted: Wanted, emit: Emit) -> ClusterFolder:
     replicas, service = wanted.replicas or DEFAULT_REPLICAS, wanted.service or DEFAULT_SERVICE
     load_service(service)
     addresses = [(LOOPBACK, port) for port in free_ports(replicas)]
-    settings = Settings(durability=wanted.durability or DEFAULT_DURABILITY, transport="tls" if wanted.tls else "tcp")
-    # A laboratory shows the protocol as the paper has it.
-    cluster = create_cluster(directory, addresses, service, settings if wanted.lab else for_new_cluster(settings))
+    settings = new_settings(
+        durability=wanted.durability or DEFAULT_DURABILITY, transport="tls" if wanted.tls else "tcp"
+    )
+    if wanted.lab:  # it shows the protocol as the paper has it
+        settings = replace(settings, early_proposals=False)
+    cluster = create_cluster(directory, addresses, service, settings)
     emit("notice", f"made {directory}: keys and addresses of {replicas} replicas and a client")
     if not quorums_of(replicas).faults:
         emit("notice", f"it has {describe_group(replicas)}")

@@ -27,7 +27,16 @@ from quorate.auth.certificates import AUTHORITY_FILE, Authority, write_certifica
 from quorate.auth.files import is_empty, is_free, new_folder, read_text, replace_file, write_new
 from quorate.auth.keyfile import PassphraseSource, is_encrypted, new_salt, read_seed, render_key
 from quorate.auth.keys import SEED_BYTES, KeyPair
-from quorate.config import FORMAT, NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member, Settings
+from quorate.config import (
+    DEFAULT_DURABILITY,
+    FORMAT,
+    NEWEST_FORMAT,
+    ClientEntry,
+    ClusterConfiguration,
+    Member,
+    Settings,
+    new_settings,
+)
 from quorate.errors import ConfigurationError
 from quorate.folders.cluster_file import render_configuration as render_configuration
 from quorate.folders.hosts import is_host
@@ -45,8 +54,6 @@ ENDORSED_FILE: Final = "endorsed"
 CLIENT_FOLDER: Final = "client"
 APPLICATION_FOLDER: Final = "application"
 AUTHORITY_FOLDER: Final = "authority"
-DEFAULT_DURABILITY: Final = "sync"
-"""Of a `cluster.toml` that names none. Only who asks for `memory` may lose data at a restart."""
 
 
 class HasLeft(ConfigurationError):
@@ -185,13 +192,13 @@ def create_cluster(
     directory: Path,
     addresses: Sequence[tuple[str, int]],
     service: str,
-    settings: Settings,
+    settings: Settings | None = None,
     passphrase: str | None = None,
     has_application: bool = False,
 ) -> ClusterFolder:
     """Make the folders of a new cluster, a replica an address. Nothing is left behind when that fails.
 
-    With a *passphrase* all private keys are encrypted with it.
+    *settings* default to `new_settings()`. With a *passphrase* all private keys are encrypted with it.
     """
     if not 1 <= len(addresses) <= REPLICAS_MAX:
         raise ConfigurationError(f"a cluster has 1 to {REPLICAS_MAX} replicas, not {len(addresses)}")
@@ -209,7 +216,7 @@ def create_cluster(
             for (host, port), seed in zip(addresses, seeds, strict=True)
         ),
         clients=tuple(ClientEntry(name, KeyPair(clients[name]).public_key.hex(), name == names[0]) for name in names),
-        settings=settings,
+        settings=settings or new_settings(),
     )
     cluster = ClusterFolder(directory, configuration)
     _refuse_existing(directory)

@@ -15,7 +15,7 @@ from threading import Event
 import nfs_rs
 import pytest
 
-from quorate.config import Settings
+from quorate.config import new_settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.clusters import Helpers, RunningCluster, eventually, run_quorate
@@ -38,7 +38,7 @@ class Cluster:
 
     def __init__(self, folder, replicas):
         self.port, *ports = free_ports(1 + replicas)
-        addresses, settings = [(LOOPBACK, port) for port in ports], Settings(durability="sync", checkpoint_interval=8)
+        addresses, settings = [(LOOPBACK, port) for port in ports], new_settings(checkpoint_interval=8)
         self.folder, self.processes = create_cluster(folder, addresses, "quorate.files", settings), []
         self.gateway = ["gateway", "nfs", str(self.folder.client()), "--wait", str(SECONDS)]
 

@@ -8,7 +8,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-from quorate.config import Settings
 from quorate.errors import ConfigurationError
 from quorate.files.fuse import device
 from quorate.folders.folder import create_cluster
@@ -48,7 +47,7 @@ class Rig:
     def __init__(self, home: Path, replicas: int = 4) -> None:
         self.home = home.resolve()
         addresses = [(LOOPBACK, port) for port in free_ports(replicas)]
-        self.folders = create_cluster(home / "cluster", addresses, "quorate.files", Settings(durability="sync"))
+        self.folders = create_cluster(home / "cluster", addresses, "quorate.files")
         self.directory = self.folders.path
         self.client = self.directory / "client"
         self.replicas: dict[int, subprocess.Popen[bytes]] = {}

@@ -21,10 +21,9 @@ from quorate.cli.common.native_notice import tell_if_native_is_missing
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, say
 from quorate.client.aio import AsyncClient
-from quorate.config import Settings, for_new_cluster
+from quorate.config import new_settings
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.errors import ConfigurationError, QuorateError
-from quorate.folders.folder import DEFAULT_DURABILITY
 from quorate.host.own_command import own_command
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
@@ -255,7 +254,7 @@ async def _cluster(folder: Path, terms: Terms, gateways: Sequence[tuple[str, int
         addresses = [(namespaces.address_of(replica), NAMESPACE_PORT) for replica in range(terms.replicas)]
     else:
         addresses = [(LOOPBACK, port) for port in free_ports(terms.replicas)]
-    settings = for_new_cluster(Settings(durability=DEFAULT_DURABILITY)) if terms.has_default_settings else SETTINGS
+    settings = new_settings() if terms.has_default_settings else SETTINGS
     cluster = make_members(folder / "cluster", addresses, terms.service, settings)
     logs = folder / "logs"
     logs.mkdir()

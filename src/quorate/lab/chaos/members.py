@@ -9,18 +9,15 @@ from typing import Final
 
 import msgspec
 
-from quorate.config import ClientEntry, Settings, for_new_cluster
+from quorate.config import ClientEntry, Settings, new_settings
 from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, create_client, create_cluster, render_configuration
 from quorate.lab.chaos.plan import SMALL_WORK_MS
 
-SETTINGS: Final = for_new_cluster(
-    Settings(
-        durability="sync",
-        checkpoint_interval=32,
-        key_refresh_ms=5000,
-        recovery_pause_ms=1000,
-        operation_work_ms=SMALL_WORK_MS,
-    )
+SETTINGS: Final = new_settings(
+    checkpoint_interval=32,
+    key_refresh_ms=5000,
+    recovery_pause_ms=1000,
+    operation_work_ms=SMALL_WORK_MS,
 )
 """All replicas may be killed at once, so what is acknowledged has to be on disk. Checkpoints, new session keys,
 recoveries and requests that exceed their budget come often, so that a run sees many of them."""
