@@ -66,7 +66,7 @@ def test_a_cluster_of_format_1_is_upgraded_while_it_runs(start_cluster: Any, hel
         for number in range(40):  # two more checkpoints
             client.incr("counter", number)
     status = second.status()
-    assert (status["state_format"], status["problems"], status["notes"]) == (4, [], [])
+    assert (status["state_format"], status["problems"], status["notes"]) == (5, [], [])
 
 
 def test_a_backup_of_format_1_is_restored_into_a_new_cluster(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
