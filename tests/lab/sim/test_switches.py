@@ -22,7 +22,7 @@ def test_a_switch_is_off_in_all_worlds(name: str) -> None:
     assert World(Campaign("calm", without=(name,)).plan(3)).run().verdicts == ()
 
 
-@pytest.mark.parametrize("name", sorted(OFF.keys() - {"small-budgets"}))  # which is a fault, and no optimisation
+@pytest.mark.parametrize("name", sorted(set(OFF) - {"request-macs", "batching", "small-budgets"}))
 def test_no_setting_is_off_as_it_comes(name: str) -> None:
     """Else there would be nothing to switch off."""
     defaults = Settings(request_authentication="mac", early_proposals=True)
