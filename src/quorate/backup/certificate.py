@@ -1,4 +1,4 @@
-"""Who vouches for a checkpoint: CHECKPOINTs, checked with public keys alone. Pure."""
+"""Verification of checkpoint certificates, using only public keys. No I/O."""
 
 from __future__ import annotations
 
@@ -21,15 +21,14 @@ from quorate.messages.recoveries import decode_recoveries
 
 
 class Epochs:
-    """The recovery epochs of the replicas, as the tables of a checkpoint say (EPOCH-1): what was signed in another one
-    does not count for it."""
+    """The replicas' recovery epochs at a checkpoint. Signatures from other epochs do not count (EPOCH-1)."""
 
     def __init__(self, tables: TablesSnapshot) -> None:
         """Raises MalformedMessage."""
         self._epochs = {row.replica: row.epoch for row in decode_recoveries(tables.recoveries)}
 
     def of(self, replica: int) -> int:
-        """0: it never recovered."""
+        """Return a replica's epoch, or 0 if it has never recovered."""
         return self._epochs.get(replica, 0)
 
 
@@ -42,7 +41,7 @@ class Voucher:
         self._keys: list[PublicKey | None] = [_key(member.public_key) for member in configuration.replicas]
 
     def signer(self, target: Target, epochs: Epochs, frame: bytes) -> int | None:
-        """Who vouches for the checkpoint with this frame; None: nobody does."""
+        """Return the replica that signed *frame*, or None if it is not a valid CHECKPOINT for *target*."""
         try:
             envelope = decode_envelope(frame)
             message = decode(envelope.payload)
@@ -58,7 +57,7 @@ class Voucher:
         return message.replica
 
     def signers(self, target: Target, epochs: Epochs, frames: Iterable[bytes]) -> list[int]:
-        """The replicas that vouch for the checkpoint. Raises BackupRefused unless each frame is another one's."""
+        """Return the signers of *frames*. Raises BackupRefused if a frame is invalid or a signer is repeated."""
         signers = [self.signer(target, epochs, frame) for frame in frames]
         distinct = {signer for signer in signers if signer is not None}
         if len(distinct) != len(signers):
@@ -66,7 +65,7 @@ class Voucher:
         return sorted(distinct)
 
     def require_quorum(self, target: Target, epochs: Epochs, frames: Iterable[bytes]) -> list[int]:
-        """The same, if they make a quorum."""
+        """Like `signers`, but also raise BackupRefused if they are not a quorum."""
         signers = self.signers(target, epochs, frames)
         if len(signers) < self.quorum:
             raise BackupRefused(f"its certificate has {len(signers)} of the {self.quorum} signatures that it needs")
@@ -80,7 +79,7 @@ def is_signed(key: bytes, data: bytes, signature: bytes) -> bool:
 
 
 def _key(text: str) -> PublicKey | None:
-    """None for bytes that are no key: nobody can have signed with it."""
+    """Parse a hex public key. Returns None if it is invalid."""
     try:
         return PublicKey(bytes.fromhex(text))
     except CryptoError:

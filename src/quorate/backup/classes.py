@@ -34,19 +34,19 @@ from quorate.services.objects import VERSION_KEY, ObjectsService
 
 
 def module_of(service: str) -> FilePath | None:
-    """The file of such a service; None: it is none, or the file is not on this machine."""
+    """Return the source file of a service with replicated classes, or None if there is none on this machine."""
     search_current_folder()
     return source_of(service)
 
 
 def present_version(service: str) -> str | None:
-    """The version of that file."""
+    """Return the version of the service's source files on this machine, or None if there are none."""
     module = module_of(service)
     return None if module is None else version_of(whole_source(module))
 
 
 def sources_in(members: Iterable[FilePath]) -> dict[str, bytes]:
-    """By name the sources in these members' folders. No digest covers `IMPORTS`, so the most common contents win."""
+    """Return the members' archived sources by file name. No digest covers `IMPORTS`, so the most common copy wins."""
     copies = Counter(file for member in members for file in read_sources(member / VERSIONS_FOLDER).items())
     return dict(file for file, _ in reversed(copies.most_common()))
 
@@ -76,7 +76,7 @@ def keep_in(replica: FilePath, sources: Iterable[bytes]) -> None:
 
 
 def version_in(path: Path, leaf: bytes) -> str | None:
-    """The version that is in force, if this leaf of the state says so."""
+    """Return the active code version, if this state leaf stores it."""
     if VERSION_KEY not in leaf:
         return None
     service = ObjectsService({})
@@ -103,8 +103,11 @@ def unpack(service: str, sources: Sequence[bytes], version: str | None) -> FileP
 
 
 def begin_with(service: ObjectsService, sources: Sequence[bytes], version: str | None, adopts: bool) -> None:
-    """Put the version into force that was so at the checkpoint. If neither the backup's *sources* nor this machine
-    have it, and the operator *adopts* the present file, that takes its place."""
+    """Activate *version*, the code version of the backup's checkpoint.
+
+    If it is neither in *sources* nor on this machine, use the current file if *adopts* is set, or else raise
+    ConfigurationError.
+    """
     if service.versions is None:
         return
     archive, present = service.versions.archive, service.versions.present
@@ -134,8 +137,11 @@ def upgrade(service: ObjectsService, name: str, context: Context) -> None:
 
 
 def end_with(service: ObjectsService, name: str, adopts: bool, made: FilePath | None) -> None:
-    """The batches are executed. If the module was *made* from the backup, it becomes the version that is in force now.
-    Otherwise the operator may have chosen that it is put into force."""
+    """Reconcile the module's files with the active version after the backup's batches have run.
+
+    A module that was *made* from the backup is updated to the active version. Otherwise, if *adopts* is set, the
+    current files become the active version.
+    """
     version, present = service.version_in_force, present_version(name)
     if made is not None and version != present:
         archive = Archive(made)
@@ -145,7 +151,7 @@ def end_with(service: ObjectsService, name: str, adopts: bool, made: FilePath | 
 
 
 def _spread(module: FilePath, source: bytes) -> None:
-    """Write a version as the files that it was made of. Files of the user's that are there already stay."""
+    """Unpack a version into its source files, without overwriting imported files that the user wrote."""
     own, others = split(source)
     kept = [split(one)[1] for one in read_sources(folder_of(module)).values()]
     _write(module, own)

@@ -16,7 +16,7 @@ from quorate.folders.folder import (
 
 
 class _PublicPart(NamedTuple):
-    """All of a key pair that reading a replica's storage takes."""
+    """A stand-in for a key pair: reading a replica's storage needs only the public key."""
 
     public_key: bytes
 
@@ -30,5 +30,5 @@ def load_copy(folder: Path, public_key: str | None) -> ReplicaFolder:
 
 
 def has_key(replica: ReplicaFolder) -> bool:
-    """Whether it can sign."""
+    """Whether the folder has its private key."""
     return isinstance(replica.key_pair, KeyPair)

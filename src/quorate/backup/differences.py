@@ -22,7 +22,7 @@ class Difference(NamedTuple):
 
     sequence_number: int
     is_disputed: bool
-    """Whether other replicas noted just these results."""
+    """Whether some replicas recorded the same results as the restore."""
     calls: tuple[str, ...]
     """Its distinct calls. A checksum covers a whole batch, so it cannot tell which of them differ."""
 
@@ -41,7 +41,7 @@ def is_settled(agreeing: int, total: int, faults: int) -> bool:
 
 
 def checksums_in(rings: Iterable[bytes]) -> Iterator[Checksum]:
-    """The notes of several replicas. The seed tells apart tentative batches with the same number."""
+    """Decode the replicas' checksum rings. The seed distinguishes tentative batches with the same number."""
     return (Checksum(number, *note) for ring in rings for number, note in decode_ring(ring).items())
 
 

@@ -1,4 +1,4 @@
-"""The file of a backup: written and read from its beginning to its end, node by node, never held whole.
+"""The backup file format. Files are streamed node by node, and never held in memory.
 
     magic, checksum, version, length     20 bytes; the checksum (CRC-32) covers them and what follows
     description                          msgpack: the cluster's public part, the checkpoint, its certificate
@@ -7,9 +7,9 @@
     kind, length, node                   each node of the service's tree that is not empty, parents before children
     SHA-256                              of all of it
 
-A node is what its parent vouches for, the root what the CHECKPOINTs of the certificate vouch for together with the
-tables: so paths need not be written, and no byte is used before it is known to be right. The checksums are for what
-no signature covers, and so that damage is told from forgery.
+Each node is verified against the digest in its parent, and the root and tables against the certificate. So paths need
+not be stored, and no byte is used unverified. The checksums protect the unsigned parts, and distinguish corruption from
+forgery.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ _LEAF: Final[bytes] = NodeKind.LEAF.value
 
 
 class Description(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """What a backup is of, and who vouches for it."""
+    """The backup's header: its cluster, checkpoint and certificate."""
 
     cluster: bytes
     """The public part of the cluster's configuration, as JSON."""
@@ -72,12 +72,12 @@ _decode = msgspec.msgpack.Decoder(Description).decode
 
 
 def canonical_tables(tables: TablesSnapshot) -> bytes:
-    """One encoding for equal tables."""
+    """Encode the tables with sorted rows, so that equal tables give equal bytes."""
     return encode_snapshot(msgspec.structs.replace(tables, rows=dict(sorted(tables.rows.items()))))
 
 
 class BackupWriter:
-    """Writes a backup. Whoever calls it has verified what it writes, and keeps the order."""
+    """Writes a backup file. The caller must verify the nodes and add them in order."""
 
     def __init__(
         self,
@@ -102,12 +102,12 @@ class BackupWriter:
             self._write(signed)
 
     def add(self, kind: NodeKind, data: bytes) -> None:
-        """The next node, parents before children, in the order of the paths."""
+        """Append a node. Nodes must come in path order, parents before children."""
         body = _pack_children(data) if kind is NodeKind.INNER else data
         self._write(_NODE.pack(kind.value, len(body)) + body)
 
     def end(self) -> None:
-        """Nothing follows."""
+        """Write the final checksum and flush the file."""
         self._file.write(self._hash.digest())
         self.written += TRAILER_BYTES
         self._file.flush()
@@ -119,10 +119,11 @@ class BackupWriter:
 
 
 class BackupReader:
-    """Reads a backup; what it hands out is what the checkpoint's digest covers. Raises BackupRefused where the file is
-    not what it was, ConfigurationError where it is no backup or a newer one.
+    """Reads a backup file, and verifies its contents against the checkpoint digest.
 
-    That someone vouches for the digest and for the supplement is for `verification.verify` to say."""
+    Raises BackupRefused if the file is corrupt, and ConfigurationError if it is not a backup or has a newer format. The
+    signatures of the digest and the supplement are checked by `verification.verify`.
+    """
 
     def __init__(self, file: BinaryIO, name: str) -> None:
         self._file = file
@@ -138,10 +139,10 @@ class BackupReader:
         self.supplement: Final = self._decode_supplement(signed.supplement)
         self.signatures: Final = signed.signatures
         self.statement: Final = None if version == 1 else statement(encoded, signed.supplement)
-        """What the signatures have to be of; None: the file has no supplement."""
+        """The bytes that `signatures` sign, or None if the file has no supplement."""
 
     def leaves(self) -> Iterator[tuple[Path, bytes]]:
-        """The leaves in the order of their paths. Only when they have come to an end is the file known to be whole."""
+        """Yield the leaves in path order. The file is fully verified only once the iterator is exhausted."""
         root = self.description.service_digest
         unread: list[tuple[Path, bytes]] = [] if root == EMPTY else [((), root)]
         while unread:
@@ -240,7 +241,7 @@ class BackupReader:
         return data
 
     def refused(self, what: str) -> BackupRefused:
-        """The error that names the file."""
+        """Build a BackupRefused error prefixed with the file's name."""
         return BackupRefused(f"{self.name}: {what}")
 
 
@@ -253,14 +254,14 @@ def describe(
 
 
 def _pack_children(data: bytes) -> bytes:
-    """An inner node without its empty children: of a small state most are."""
+    """Encode an inner node without its empty children, which are the majority in a small state."""
     children = child_digests(data)
     packed = [_CHILD.pack(child, digest) for child, digest in enumerate(children) if digest != EMPTY]
     return _COUNT.pack(len(children)) + b"".join(packed)
 
 
 def _unpack_children(body: bytes) -> bytes | None:
-    """The inner node; None: it is none. There is one way to write it."""
+    """Decode the output of `_pack_children`. Returns None if it is malformed or not canonical."""
     count = int.from_bytes(body[: _COUNT.size], "big")
     entries = body[_COUNT.size :]
     if len(body) < _COUNT.size or len(entries) % _CHILD.size or count > _CHILDREN_MAX:

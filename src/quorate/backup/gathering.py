@@ -1,7 +1,7 @@
-"""Putting a checkpoint's tree together from pieces that anybody may have sent, in any order. Pure.
+"""Assembles a checkpoint's tree from untrusted nodes that arrive in any order. No I/O.
 
-Each node must have the digest that its parent vouches for; so what comes out is what the root's digest covers, and a
-liar only delays. Nodes come out in the order of their paths, parents before children, which is the order of the file.
+Each node is verified against the digest in its parent, so a faulty replica can only cause delay. Nodes are emitted in
+file order: by path, parents before children.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from quorate.messages.protocol import BACKUP_PATHS_MAX
 from quorate.messages.tree import EMPTY, NodeKind, Path, child_digests, kind_of_node
 
 AHEAD_BYTES: Final = 32 << 20
-"""What has come and waits for nodes before it. Beyond this only what the next one waits for is asked for."""
+"""Limit on buffered out-of-order nodes. Above it, only requests that unblock the output are made."""
 
 
 class Node(NamedTuple):
-    """A node that is known to be right."""
+    """A verified tree node."""
 
     path: Path
     kind: NodeKind
@@ -28,14 +28,14 @@ class Node(NamedTuple):
 
 
 class Gathering:
-    """The nodes that are wanted, those that somebody was asked for, and those that are here."""
+    """Tracks which nodes of a tree are missing, requested and received."""
 
     def __init__(self, service_digest: bytes) -> None:
         self._wanted: list[Path] = []
         self._vouched: dict[Path, bytes] = {}
-        """Nodes that are not here, with the digests that their parents vouch for."""
+        """The expected digest of each missing node."""
         self._order: list[Path] = []
-        """Nodes that did not come out yet, the first in front."""
+        """Min-heap of the paths not yet emitted."""
         self._here: dict[Path, Node] = {}
         self._waiting_bytes = 0
         self._want((), service_digest)
@@ -46,7 +46,7 @@ class Gathering:
         return not self._vouched
 
     def take(self, count: int) -> tuple[Path, ...]:
-        """Up to so many nodes to ask somebody for; none: there is nothing to ask for now."""
+        """Return up to *count* paths to request next. Empty if there is nothing to request now."""
         is_far_ahead = self._waiting_bytes > AHEAD_BYTES
         if is_far_ahead and self._wanted and self._wanted[0] != self._order[0]:
             return ()
@@ -58,13 +58,13 @@ class Gathering:
         return tuple(taken)
 
     def give_back(self, paths: Sequence[Path]) -> None:
-        """Those of *paths* that did not come have to be asked for again."""
+        """Requeue those of *paths* that are still missing."""
         for path in paths:
             if path in self._vouched:
                 heappush(self._wanted, path)
 
     def put(self, path: Path, data: bytes) -> bool:
-        """A piece came; whether it is the node that was asked for. One that is here already is no lie."""
+        """Verify and store a received node. Returns False if its digest is wrong. Duplicates are ignored."""
         digest = self._vouched.get(path)
         if digest is None:
             return True
@@ -80,7 +80,7 @@ class Gathering:
         return True
 
     def come_out(self) -> Iterator[Node]:
-        """The nodes whose turn it is."""
+        """Yield and remove the received nodes that are next in file order."""
         while self._order and self._order[0] in self._here:
             node = self._here.pop(heappop(self._order))
             self._waiting_bytes -= len(node.data)

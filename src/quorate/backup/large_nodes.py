@@ -1,7 +1,7 @@
-"""A node that is too large for one answer: the replica sends the list of its parts, and is asked for one after another.
+"""Fetches a node that is too large for one reply: first the list of its parts, then the parts.
 
-Example: a Redis hash of 20 MB stands in one leaf. The same goes for the root entry, when many clients' last results are
-in it. What the parts make has to prove itself like any other node, so nobody is believed here.
+Examples are a leaf with a Redis hash of 20 MB, or a root entry with many clients' last results. The reassembled node is
+verified like any other, so the sender need not be trusted.
 """
 
 from __future__ import annotations
@@ -18,19 +18,18 @@ from quorate.messages.protocol import BackupAnswer
 from quorate.messages.tree import PARTS, PARTS_A_QUESTION, ROOT_ENTRY, Path, child_digests, leaf_digest, parted_node_of
 
 PARTS_MAX: Final = 4096
-"""A gibibyte. A replica that claims more lies: no service can hold it in one value."""
+"""Maximum number of parts per node (1 GiB). No service can hold a larger value."""
 SECONDS_A_PART: Final = 2.0
-"""Who is slower than 1 Mbit/s is passed over: it may want to delay."""
+"""Time allowed per part (1 Mbit/s), so that a faulty replica cannot stall the backup."""
 PAUSE_SECONDS: Final = 0.1
-"""Before a busy replica is asked again."""
+"""Delay before retrying a busy replica."""
 
 Ask = Callable[[tuple[Path, ...]], Awaitable[Pieces]]
 """Asks the replica that sent the list."""
 
 
 async def complete(pieces: Pieces, ask: Ask) -> Pieces:
-    """The answer with the whole node in the place of the list of its parts; without it, if the parts do not come or do
-    not fit the list."""
+    """Replace a trailing list of parts in *pieces* by the whole node, or drop it if parts are missing or invalid."""
     if not pieces.paths or pieces.paths[-1][-1:] != (PARTS,) or len(pieces.paths) != len(pieces.data):
         return pieces
     *paths, place = pieces.paths
@@ -49,7 +48,7 @@ async def complete(pieces: Pieces, ask: Ask) -> Pieces:
 
 
 async def _gather(place: Path, digests: list[bytes], ask: Ask) -> bytes | None:
-    """All parts, one behind the other."""
+    """Fetch, verify and concatenate the parts. Returns None on failure."""
     if len(digests) > PARTS_MAX:
         return None
     parts: list[bytes] = []

@@ -29,7 +29,7 @@ class Absent(NamedTuple):
 
 
 def latest_members(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> tuple[list[ReplicaFolder], list[Absent]]:
-    """The members of the latest configuration of which a folder has the state: those that are in it, and the others."""
+    """Return the members of the latest configuration that any folder entered, as (entered, absent)."""
     members = _of_one_incarnation([replica for replica in replicas if replica.is_member])
     if not members:
         raise ConfigurationError("these replicas are newcomers, or have left: name the folders of members")
@@ -73,7 +73,7 @@ def read_log(replica: ReplicaFolder) -> Log:
 
 
 def whole_log(replica: ReplicaFolder) -> Log:
-    """The same, but without records if it is damaged."""
+    """Like `read_log`, but return an empty log if it is damaged or unreadable."""
     try:
         return read_log(replica)
     except (StorageDamaged, ConfigurationError, OSError):

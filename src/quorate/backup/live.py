@@ -1,9 +1,8 @@
-"""Backing up a living cluster: nobody is believed but the quorum whose signatures vouch for what is fetched.
+"""Online backup of a running cluster. Only data certified by a quorum is trusted.
 
-First the cluster is made to pass a checkpoint that has all that was acknowledged before. Then replicas are asked what
-they hold; of what a quorum signed, the pieces are fetched from all of them, each verified before it is written. A
-replica that lies is asked no more, one that is slow is passed over, and when nobody holds that checkpoint any more a
-newer one is begun with.
+The cluster is first driven to a checkpoint that includes every acknowledged operation. The nodes of a certified
+checkpoint are then fetched from all replicas, and verified before they are written. Faulty replicas are excluded, and
+slow ones avoided. If no replica holds the checkpoint any more, the backup restarts from a newer one.
 """
 
 from __future__ import annotations
@@ -38,14 +37,14 @@ ANSWER_SECONDS: Final = 2.0
 GRACE_SECONDS: Final = 0.3
 """How long, once a checkpoint is found, the other replicas may take to say what they hold."""
 PAUSE_SECONDS: Final = 0.1
-"""Before a busy replica is asked again."""
+"""Delay before retrying a busy replica."""
 STRIKES_MAX: Final = 5
 BUSY_MAX: Final = 100
 _NONCE_BITS: Final = 62
 
 
 class Progress(NamedTuple):
-    """How far it is, for people."""
+    """A progress report for display."""
 
     what: str
     nodes: int
@@ -56,8 +55,7 @@ Tell = Callable[[Progress], None]
 
 
 class Offer(NamedTuple):
-    """A checkpoint that a replica says it holds. That all of it belongs together is verified; that it is the cluster's
-    only the certificate says."""
+    """A checkpoint that a replica claims to hold. It is self-consistent, but untrusted until it has a certificate."""
 
     target: Target
     tables: TablesSnapshot
@@ -66,12 +64,12 @@ class Offer(NamedTuple):
 
 
 class Result(NamedTuple):
-    """What is in the file."""
+    """The outcome of a backup."""
 
     target: Target
     signers: list[int]
     liars: list[int]
-    """Replicas that sent something else than what a quorum vouches for."""
+    """Replicas that sent invalid data."""
     written: int
     remarks: tuple[str, ...] = ()
     """What an operator should know of the folders that were read."""
@@ -91,7 +89,7 @@ class LiveBackup:
     ) -> None:
         self._client = client
         self._beside = beside
-        """What the administrator adds to the checkpoint, and its key."""
+        """The administrator's supplement, and the key that signs it."""
         self._configuration = client.configuration
         self._quorums = quorums_of(self._configuration.replica_count)
         self._voucher = Voucher(self._configuration)
@@ -99,10 +97,10 @@ class LiveBackup:
         self._patience = patience
         self._nonce = secrets.randbits(_NONCE_BITS)
         self._frames: dict[Target, dict[int, bytes]] = {}
-        """Who vouches for what, as far as anybody said."""
+        """The valid CHECKPOINT frames received, by checkpoint and signer."""
         self._liars: set[int] = set()
         self._slow: set[int] = set()
-        """Replicas that did not answer in time, again and again: what only they hold is the last to be chosen."""
+        """Replicas that timed out repeatedly. Checkpoints that only they hold are chosen last."""
         self._refusing: set[int] = set()
         """Replicas that say that this client is no administrator."""
         self._unreadable: set[int] = set()
@@ -136,8 +134,7 @@ class LiveBackup:
         self._tell(Progress(what, self._nodes, written))
 
     async def _pass_checkpoint(self) -> int:
-        """Have the cluster order what does nothing until it comes to a checkpoint; the lowest one that has everything
-        that was acknowledged before."""
+        """Submit no-ops up to the next checkpoint, and return its number. It covers all acknowledged operations."""
         interval = self._configuration.settings.checkpoint_interval
         number = await self._client.access.mark()
         lowest = -(-number // interval) * interval
@@ -149,7 +146,7 @@ class LiveBackup:
     # ------------------------------------------------------------------------------------- what is held
 
     async def _survey(self, lowest: int) -> Offer:
-        """Ask all replicas what they hold until a quorum vouches for one of it: that which most of them hold."""
+        """Poll until a checkpoint at or above *lowest* is certified, and return the most widely held one."""
         while True:
             offers = await self._ask_all(lowest)
             vouched = {replica: offer for replica, offer in offers.items() if self._is_vouched(offer, lowest)}
@@ -170,7 +167,7 @@ class LiveBackup:
             await asyncio.sleep(PAUSE_SECONDS)
 
     async def _ask_all(self, lowest: int) -> dict[int, Offer]:
-        """What each replica offers; those that are late are not waited for once there is one to begin with."""
+        """Collect the replicas' offers. Once one is certified, wait only `GRACE_SECONDS` for the others."""
         offers: dict[int, Offer] = {}
         asked = {asyncio.create_task(self._ask_for_root(replica)): replica for replica in self._believable()}
         waiting = set(asked)
@@ -221,7 +218,7 @@ class LiveBackup:
     # ------------------------------------------------------------------------------------- fetching it
 
     async def _fetch(self, offer: Offer, file: BinaryIO) -> int:
-        """Write the whole of it; how many bytes, 0: nobody holds it any more."""
+        """Download a checkpoint to *file*. Returns the bytes written, or 0 if no replica serves it any more."""
         file.seek(0)
         file.truncate()
         writer = self._begin(offer, file)
@@ -245,7 +242,7 @@ class LiveBackup:
         return writer.written
 
     def _begin(self, offer: Offer, file: BinaryIO) -> BackupWriter:
-        """An administrator who was added after the checkpoint adds nothing: nobody could check its signature."""
+        """Start the file. Omit the supplement if its signer was added after the checkpoint, and so is unverifiable."""
         certificate = tuple(frame for _, frame in sorted(self._frames[offer.target].items()))
         description = describe(public_part(self._configuration), offer.target, offer.service_digest, certificate)
         if self._beside is None or self._beside[1].public_key not in administrators_of(offer.tables):
@@ -254,7 +251,7 @@ class LiveBackup:
         return BackupWriter(file, description, offer.tables, supplement, [key_pair])
 
     async def _ask_on(self, replica: int, number: int, gathering: Gathering, writer: BackupWriter) -> None:
-        """Ask one replica for one piece after the other, as long as it has some and something is wanted."""
+        """Fetch nodes from one replica until the tree is complete or the replica stops serving them."""
         strikes = busy = 0
         while not gathering.is_complete and strikes < STRIKES_MAX and busy < BUSY_MAX:
             paths = gathering.take(BACKUP_PATHS_MAX)
@@ -298,7 +295,7 @@ class LiveBackup:
         return await complete(pieces, ask)
 
     def _take_in(self, replica: int, pieces: Pieces, gathering: Gathering, writer: BackupWriter) -> int:
-        """Verify what came, and write what can be written; how many pieces were right."""
+        """Verify received nodes and write those that are next. Returns the number received, or 0 if any is invalid."""
         if len(pieces.paths) != len(pieces.data):
             if pieces.answer == BackupAnswer.GIVEN:
                 self._liars.add(replica)
@@ -316,7 +313,7 @@ class LiveBackup:
 
 
 def _offer_of(pieces: Pieces) -> Offer | None:
-    """The root entry, if it is one."""
+    """Parse a root entry. Returns None if it is malformed."""
     if len(pieces.data) < 2 or len(pieces.data[1]) != 32:
         return None
     try:

@@ -69,13 +69,13 @@ class _Kept(NamedTuple):
 
     @property
     def has_run(self) -> bool:
-        """What `quorate restore` wrote has not. It says nothing of the votes of its copy on another machine."""
+        """Whether a replica has run from this folder. A freshly restored one may have a copy that voted elsewhere."""
         has_more = any(not isinstance(record, CheckpointRecord | StableRecord) for record in self.log.records)
         return has_more or has_started(self.replica.path, self.replica.configuration.incarnation)
 
     @property
     def has_its_votes(self) -> bool:
-        """A replica that recovers has not. It knows only what the others told it since."""
+        """Whether the log has all of the replica's votes. A recovering replica knows only what peers sent it."""
         return self.has_run and not self.log.is_recovering and not self.is_outdated
 
     def is_witness(self, checkpoint: int, last: int) -> bool:
@@ -202,7 +202,7 @@ def _is_overtaken(record: CheckpointRecord, kept: Sequence[_Kept]) -> bool:
 
 
 def _checkpoints_of(kept: _Kept) -> dict[int, CheckpointRecord]:
-    """Those from the stable one on, and the state that the replica saved when it stopped."""
+    """Return the replica's checkpoint records from the stable one on, including any saved at shutdown."""
     saved = read_saved(kept.replica)
     records = [saved and saved.checkpoint, *of_kind(CheckpointRecord, kept.log.records)]
     return {one.sequence_number: one for one in records if one and one.sequence_number >= kept.log.stable}
@@ -272,9 +272,9 @@ def _read_all(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> list[_Ke
 
 
 def _kept_by(replica: ReplicaFolder, log: Log, remarks: list[str]) -> _Kept:
-    """Without notes the batches are executed unchecked, as at a restart."""
+    """Load a replica's result checksums and progress. Without checksums, batches run unchecked, as at a restart."""
     path, configuration, notes = storage_of(replica) / RESULTS_FILE, replica.configuration, b""
-    read_skipped(replica.path, configuration.incarnation)  # without its list the folder is of no use
+    read_skipped(replica.path, configuration.incarnation)  # raises if the skip list is unreadable
     with suppress(OSError):
         notes = path.read_bytes()
     if len(notes) not in (0, ring_bytes(configuration.settings.window)):
@@ -284,7 +284,10 @@ def _kept_by(replica: ReplicaFolder, log: Log, remarks: list[str]) -> _Kept:
 
 
 def _compared(own: _Kept, kept: Sequence[_Kept], remarks: list[str]) -> _Kept:
-    """An old copy of a folder looks whole, and so does one that was started on a new disk without a recovery."""
+    """Mark *own* as outdated if other logs hold a later checkpoint that it signed.
+
+    This detects an old copy of a folder, or a start on a new disk without recovery. Both look intact.
+    """
     signed = max(highest_signed(own.replica.replica_id, one.log.records) for one in kept)
     if not own.has_its_votes or signed <= highest_known(own.log.records):
         return own
@@ -293,9 +296,11 @@ def _compared(own: _Kept, kept: Sequence[_Kept], remarks: list[str]) -> _Kept:
 
 
 def _with_usual_settings(kept: Sequence[_Kept], remarks: list[str]) -> list[_Kept]:
-    """Give all folders the configuration that most have: the batches will be executed under it, as they were when
-    clients were told their results. A file that was edited after its replica ran has no say. Nor has a replica that is
-    behind a say in the settings: it may have been off while they were changed, which is done at a checkpoint."""
+    """Give all folders the most common configuration, so that the batches execute as they did originally.
+
+    Files edited after their replica ran are ignored. So are the settings of a lagging replica: it may have been down at
+    the checkpoint where they changed.
+    """
     unchanged, refusals = [], []
     for one in kept:
         try:
@@ -330,7 +335,7 @@ def _what_results_depend_on(configuration: ClusterConfiguration) -> tuple[object
 
 
 def _usual(what: str, values: Mapping[FilePath, _Value], remarks: list[str]) -> _Value:
-    """What most folders say. No single one decides, as its replica may have been the faulty one."""
+    """Return the most common value, and add a remark for each folder that differs. Any one replica may be faulty."""
     ((usual, _),) = Counter(values.values()).most_common(1)
     remarks += (f"{folder}: it has another {what} than the backup" for folder in values if values[folder] != usual)
     return usual
@@ -411,8 +416,7 @@ def _base_of(kept: _Kept, number: int, stack: ExitStack) -> _Base:
 
 
 def _signatures_under(base: _Base, kept: Sequence[_Kept], voucher: Voucher) -> dict[int, bytes]:
-    """By signer the CHECKPOINTs for just this checkpoint. A laggard's may be for later ones (CP-5): they say nothing
-    of it."""
+    """Return the CHECKPOINT frames for *base*, by signer. A lagging replica's may be for later ones (CP-5)."""
     epochs = Epochs(base.tables)
     frames = [
         frame for one in kept for record in of_kind(StableRecord, one.log.records) for frame in record.certificate
@@ -444,7 +448,7 @@ def _lost_ends(checkpoint: int, tail: Tail, kept: Sequence[_Kept]) -> Iterator[s
 
 
 class _Skip(NamedTuple):
-    """A batch that an operator had skipped, and what the replicas did that came to it."""
+    """A batch on an operator's skip list, and the replicas that skipped or executed it."""
 
     batch: Batch
     skipped_by: list[int]
@@ -480,7 +484,7 @@ def _disputed(checkpoint: int, kept: Sequence[_Kept]) -> Iterator[str]:
 
 
 def _deadly_batches(kept: Sequence[_Kept]) -> list[str]:
-    """What ended a replica again and again may end a restore too."""
+    """Return warnings about batches that repeatedly crashed a replica, and may crash a restore too."""
     remarks = []
     for replica in (one.replica for one in kept):
         suspect = read_notes(replica.path, replica.configuration.incarnation).suspect

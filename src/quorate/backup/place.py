@@ -1,4 +1,4 @@
-"""A file that is there whole, or not at all."""
+"""Atomic file creation."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from quorate.host import system
 from quorate.host.folder_sync import sync_folder
 
 _WITHOUT_LINKS: Final = frozenset({errno.EPERM, errno.EOPNOTSUPP, errno.ENOTSUP, errno.ENOSYS})
-"""What the system answers where a file cannot have two names: on USB sticks (FAT, exFAT) and many network mounts."""
+"""Errors from file systems without hard links, such as FAT, exFAT and many network mounts."""
 
 
 def refuse_existing(path: Path, may_replace: bool) -> None:
-    """Raise ConfigurationError when *path* is not to be written to."""
+    """Raise ConfigurationError if *path* is a directory, or exists and may not be replaced."""
     if path.is_dir():
         raise ConfigurationError(f"{path} is a folder; name a file")
     if not may_replace and (path.exists() or path.is_symlink()):
@@ -28,8 +28,7 @@ def refuse_existing(path: Path, may_replace: bool) -> None:
 
 @contextmanager
 def put_in_place(path: Path, may_replace: bool) -> Iterator[BinaryIO]:
-    """A new file, readable by its owner alone, that takes the place of *path* when it is filled and on disk; when that
-    fails, nothing is left of it."""
+    """Yield a temporary file with mode 0600. On success, fsync it and rename it to *path*. On failure, delete it."""
     refuse_existing(path, may_replace)
     temporary = path.with_name(f".{path.name}-{secrets.token_hex(4)}")
     try:

@@ -64,7 +64,7 @@ def first_checkpoint(
 
 
 def _tables_for(new: ClusterConfiguration, state: State, number: int, time: int) -> TablesSnapshot:
-    """The administrators are those of the new configuration. The others are revoked: a lost key may have been found."""
+    """Build the new incarnation's tables. Revoke administrators not in *new*, as their keys may be compromised."""
     tables = state.tables
     rows = {row.grant.public_key: row for row in decode_rows(tables.access)}
     wanted = {grant.public_key: grant for grant in new.grants()}
@@ -134,15 +134,14 @@ def refuse_loss(first: First, beginning: Beginning, replica: ReplicaFolder, name
 
 
 def restore_own(replica: ReplicaFolder, first: First) -> None:
-    """Write the storage with which a replica begins in its new configuration, and see that it does. What it has of
-    another incarnation is not touched."""
+    """Write and verify a replica's initial storage. The storage of other incarnations is not touched."""
     state, digest, number = first.state, first.digest, first.state.sequence_number
     checkpoint = CheckpointRecord(number, digest, state.service_digest, canonical_tables(state.tables))
-    shutil.rmtree(storage_of(replica), ignore_errors=True)  # of a restore that was cut off
+    shutil.rmtree(storage_of(replica), ignore_errors=True)  # left by an interrupted restore
     try:
         classes.keep_in(replica.path, first.sources)
         write_storage(replica, number, state, [checkpoint, StableRecord(number, digest, ())])
-        state.leaves.clear()  # the replica's rules need the memory now
+        state.leaves.clear()  # free the memory for the replica's core
         read_back(replica, number, digest)
     except BaseException:
         shutil.rmtree(storage_of(replica), ignore_errors=True)

@@ -55,7 +55,7 @@ class Repaired(NamedTuple):
 
 
 def left_by_replicas(cluster: ClusterFolder, passphrase_of: PassphraseSource) -> Iterator[dict[int, Saved]]:
-    """What the stopped replicas know of their last batches: first what they have saved, then what their logs have."""
+    """Yield two accounts of the stopped replicas' last batches: as saved at shutdown, then from their logs."""
     folders = {at: load_replica(path, passphrase_of) for at, path in cluster.replicas_here().items()}
     logs = {at: whole_log(folder) for at, folder in folders.items()}
     saved = {at: one for at, folder in folders.items() if (one := read_saved(folder)) is not None}
@@ -64,7 +64,7 @@ def left_by_replicas(cluster: ClusterFolder, passphrase_of: PassphraseSource) ->
 
 
 def _from_log(folder: ReplicaFolder, log: Log) -> Saved:
-    """A replica that was killed has saved no values, but its checksums and operations are on disk."""
+    """Build a `Saved` from the checksums and operations on disk, for a replica that was killed before saving."""
     ring, classes = (
         bytearray(ring_bytes(folder.configuration.settings.window)),
         has_classes(folder.configuration.service),
@@ -130,7 +130,7 @@ def _refuse_repetition(cluster: ClusterFolder) -> None:
 
 
 def _refuse_endless_batch(cluster: ClusterFolder) -> None:
-    """The restore would execute it too."""
+    """Raise ConfigurationError if the replicas are stuck in a batch, because the restore would execute it too."""
     incarnation, folders = cluster.configuration.incarnation, cluster.replicas()
     notes = [read_notes(folder, incarnation) for folder in folders]
     batches = Counter(one.suspect.batch for one in notes if one.suspect is not None)

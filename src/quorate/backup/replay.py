@@ -81,7 +81,7 @@ def configuration_after(sequence_number: int, latest: ClusterConfiguration) -> C
 
 
 class _Notes(Replay):
-    """The notes that are whole in a folder's ring, which may have been damaged to any size."""
+    """The intact checksums in a replica's ring file, which may have a wrong size."""
 
     def __init__(self, ring: bytes, window: int, stored: array[int] | None) -> None:
         super().__init__(memoryview(bytearray(ring) + bytes(-len(ring) % ring_bytes(window))), stored=stored)
@@ -130,14 +130,15 @@ class Executor:
 
     @property
     def administrator(self) -> Context:
-        """The context of an operation by whoever restores."""
+        """The execution context for the restore's own administrative operations."""
         tables, number = self._core.tables, self._core.last_executed
         return Context(b"", tables.time, tables.seed, number, (), tables.state_format, is_administrator=True)
 
     def execute(self, tail: Tail, skipped: Collection[int], tell: Callable[[int], None]) -> list[Difference]:
-        """Execute the batches, but for the numbers *skipped*. *tell* is given each number before its turn.
+        """Execute the batches, except those in *skipped*. Call *tell* with each sequence number first.
 
-        Returns those whose results may not be the ones that clients were told."""
+        Returns those whose results may not be the ones that clients were told.
+        """
         numbered = list(enumerate(tail.batches, self._core.last_executed + 1))
         attempts = Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
         notes = self._notes_of(tail)

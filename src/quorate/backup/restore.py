@@ -1,9 +1,9 @@
-"""A cluster that begins with the state of a backup: a new incarnation, all of whose replicas hold one checkpoint.
+"""Restores a backup as a new incarnation of the cluster, whose replicas all start from one checkpoint.
 
-Everything is made beside what is there, read back, and compared; only then it takes its place. The sequence numbers go
-on from the backup's, and the client table is kept: what was executed is not executed again, and no name of a session
-comes twice. Signatures and MACs are bound to the incarnation, so nothing of the old history counts in the new one; the
-recoveries of the old one, which say from where on a replica's signatures and keys count, are left behind.
+New files are written next to the old ones and verified before they replace them. Sequence numbers continue from the
+backup's, and the client table is kept, so no request is executed twice and no session id is reused. Signatures and MACs
+are bound to the incarnation, so old messages are invalid. The old recovery table, which says from when a replica's
+signatures and keys are valid, is dropped.
 """
 
 from __future__ import annotations
@@ -64,22 +64,22 @@ from quorate.storage.state import StateLog
 from quorate.storage.votes import FileJournal
 
 UNFINISHED_FILE: Final = "restore.unfinished"
-"""Stands in a cluster's folder while its members change over to a restored state."""
+"""Marker file that exists in a cluster's folder while its members switch to a restored state."""
 
 
 class Wanted(NamedTuple):
-    """Where a new cluster's replicas are to be, and how it is to run."""
+    """The addresses and settings of a new cluster."""
 
     addresses: Sequence[tuple[str, int]]
     settings: Settings
     passphrase: str | None
-    """With it all private keys are encrypted."""
+    """Encrypts all private keys, if given."""
     authority: FilePath | None = None
     """With TLS the folder of the old cluster's authority, which becomes the new one's. None: a new one is made."""
 
 
 class Choices(NamedTuple):
-    """What an operator wants to be different from the history in the backup."""
+    """Restore options that depart from the history in the backup."""
 
     is_certified_only: bool = False
     """The batches after the checkpoint are left out."""
@@ -88,20 +88,20 @@ class Choices(NamedTuple):
     adopts: bool = False
     """The present code of the service is put into force, even if it gives the batches other results."""
     time: int = 0
-    """What counts as the present, in microseconds since 1970, so that several get the same state. 0: this clock's."""
+    """The restore time in microseconds since 1970, fixed so that members get the same state. 0: use the local clock."""
     checks_upgrade: bool = False
     """Adopted classes have to fit the stored objects, as in `quorate upgrade`."""
 
 
 class Restored(NamedTuple):
-    """What was made."""
+    """The outcome of a restore."""
 
     cluster: ClusterFolder
     summary: Summary
     digest: bytes
-    """Of the checkpoint that every replica begins with."""
+    """The digest of every replica's first checkpoint."""
     administrator: str | None
-    """The name under which the client of the folder was let in; None: it was known."""
+    """The name under which the folder's client was added, or None if it was already known."""
     left_out: list[str]
     """Clients that may use the cluster, but cannot be written into `cluster.toml`."""
     has_new_authority: bool
@@ -109,7 +109,7 @@ class Restored(NamedTuple):
     module: FilePath | None
     """The file of the replicated classes, if it was made from the backup."""
     skipped: tuple[int, ...] = ()
-    """The batches that were left out at the operator's wish."""
+    """The batches skipped at the operator's request."""
     different: Sequence[Difference] = ()
     """The batches that have other results than replicas had."""
 
@@ -136,7 +136,7 @@ class Restorer:
         self.different: Sequence[Difference] = ()
         """The batches that had other results in `state` than at the replicas."""
         self.on_batch: Callable[[int], None] = lambda number: None
-        """Is told the number of each batch before it is executed."""
+        """Called with each batch's sequence number before it is executed."""
 
     def into_new_folder(self, directory: FilePath, wanted: Wanted) -> Restored:
         """Make the folder of a new cluster, with new keys. Nothing is left behind when that fails."""
@@ -172,8 +172,10 @@ class Restorer:
         return restored._replace(cluster=restored.cluster._replace(path=directory), has_new_authority=has_new_authority)
 
     def into_cluster(self, directory: FilePath, may_replace: bool) -> Restored:
-        """Give a stopped cluster, all of whose members are in *directory*, a new incarnation that begins with the
-        backup. Until everything is made and compared nothing of the present one is touched."""
+        """Restore into a stopped cluster whose members are all in *directory*, as a new incarnation.
+
+        The current incarnation is not touched until the new one is written and verified.
+        """
         _mend_unfinished(directory)
         cluster = load_cluster(directory, self._passphrase_of)
         with ExitStack() as stack:
@@ -196,7 +198,7 @@ class Restorer:
         return restored._replace(has_new_authority=has_new_authority)
 
     def _authorities(self) -> str:
-        """Those that the old cluster believed, as the backup and the operator's folder say."""
+        """Return the CA certificates that the old cluster trusted, from the backup and the operator's folder."""
         folder = self._anchor.folder
         own = "" if folder is None else trust.authorities_in(folder, self._anchor.configuration)
         return self._reader.supplement.authorities + own
@@ -255,7 +257,7 @@ class Restorer:
     def _begin(
         self, cluster: ClusterFolder, configuration: ClusterConfiguration, summary: Summary, state: State
     ) -> Restored:
-        """Write what each replica begins with, and see that it begins with it."""
+        """Write each replica's initial storage, and verify it by loading it."""
         interval = configuration.settings.checkpoint_interval
         number = max(1, -(-state.sequence_number // interval)) * interval
         client, _ = load_client(cluster.client(), self._passphrase_of)
@@ -281,7 +283,7 @@ class Restorer:
         for replica in replicas:
             classes.keep_in(replica.path, self._reader.supplement.sources)
             write_storage(replica, number, state, records)
-        state.leaves.clear()  # a replica's rules need the memory now: they read the same state from the disk
+        state.leaves.clear()  # free the memory: `read_back` loads the same state from disk
         for replica in replicas:
             read_back(replica, number, digest)
         begun = cluster._replace(configuration=configuration)
@@ -373,8 +375,10 @@ def _authenticator(replica: ReplicaFolder) -> ReplicaAuthenticator:
 
 
 def _let_in(tables: TablesSnapshot, client: bytes) -> tuple[TablesSnapshot, str | None]:
-    """The tables in which the client of the restored folder is an administrator, and its new name; no name when it may
-    use the cluster anyway. In the new incarnation nobody has recovered yet."""
+    """Reset the tables for a new incarnation, and add *client* as an administrator if it is unknown.
+
+    Returns the tables and the client's new name, or None for the name if it was already known.
+    """
     tables = replace(tables, recoveries=b"", disks=b"", members=members.for_new_incarnation(tables.members))
     rows = {row.grant.public_key: row for row in decode_rows(tables.access)}
     present = rows.get(client)
@@ -398,7 +402,7 @@ def _let_in(tables: TablesSnapshot, client: bytes) -> tuple[TablesSnapshot, str 
 
 
 def write_storage(replica: ReplicaFolder, number: int, state: State, records: list[Record]) -> None:
-    """What the replica finds when it starts; on disk when this returns."""
+    """Write and fsync a replica's initial state and journal."""
     place = storage_of(replica)
     make_place(place)
     owner = owner_of(replica)
@@ -416,7 +420,7 @@ def write_storage(replica: ReplicaFolder, number: int, state: State, records: li
 
 
 def read_back(replica: ReplicaFolder, number: int, digest: bytes) -> None:
-    """Start the replica's rules from what was written: they have to hold just this checkpoint."""
+    """Load a replica from its storage. Raises BackupRefused unless it holds exactly this checkpoint."""
     found = find(replica)
     try:
         rules = Replica(
@@ -479,7 +483,7 @@ def refuse_unfinished(directory: FilePath) -> None:
 
 
 def _mend_unfinished(directory: FilePath) -> None:
-    """A restore that was cut off may have left members that list different clients."""
+    """Make the members' client lists consistent again after an interrupted restore."""
     if (directory / UNFINISHED_FILE).exists():
         try:
             _write_clients(ClusterFolder(directory, load_configuration(directory / CLIENT_FOLDER)))
@@ -488,7 +492,7 @@ def _mend_unfinished(directory: FilePath) -> None:
 
 
 def _change_over(cluster: ClusterFolder, configuration: ClusterConfiguration, command: list[str]) -> None:
-    """The restored state becomes the cluster's. Until that is done a marker has the *command* that finishes it."""
+    """Switch the cluster to the restored incarnation. Meanwhile a marker file names the *command* that resumes it."""
     incarnation = configuration.incarnation
     marker = cluster.path / UNFINISHED_FILE
     try:
@@ -513,7 +517,7 @@ def _change_over(cluster: ClusterFolder, configuration: ClusterConfiguration, co
 
 
 def _forget(cluster: ClusterFolder, incarnation: str) -> None:
-    """Nothing came of it: the cluster is as it was."""
+    """Delete the storage written by a failed restore."""
     for folder in cluster.replicas():
         storage = folder / STORAGE_FOLDER
         shutil.rmtree(storage / incarnation, ignore_errors=True)
@@ -522,7 +526,7 @@ def _forget(cluster: ClusterFolder, incarnation: str) -> None:
 
 
 def sync_all(folder: FilePath) -> None:
-    """See that the names below a folder are on disk; the files are."""
+    """fsync a directory and its subdirectories. Their files must already be synced."""
     for path in folder.rglob("*"):
         if path.is_dir():
             sync_folder(path)

@@ -20,11 +20,11 @@ from quorate.store.nodes import Nodes, StoreDamaged
 from quorate.store.tree import Tree
 
 _LEAVES_A_CHECKPOINT: Final = 4096
-"""A store remembers the digest of each changed leaf until its next checkpoint."""
+"""Leaves written between checkpoints. This bounds memory, as a store keeps their digests until then."""
 
 
 class Filling:
-    """A service whose store gets the leaves of a backup."""
+    """Loads the leaves of a backup into a service's store."""
 
     def __init__(self, service: Service, tree: Tree) -> None:
         self.service: Final = service
@@ -33,14 +33,14 @@ class Filling:
         tree.install(0, {(): b""})  # without what its constructor has put in
 
     def take(self, path: Path, data: bytes) -> None:
-        """The next leaf."""
+        """Write one leaf to the store."""
         self.tree.write(path, data)
         self._count += 1
         if self._count % _LEAVES_A_CHECKPOINT == 0:
             self._write(self._count)
 
     def end(self, digest: bytes) -> None:
-        """All leaves have come, and have to make this root."""
+        """Finish loading. Raises BackupRefused unless the root digest equals *digest*."""
         if self._write(self._count + 1) != digest:
             raise BackupRefused("the backup's state is not that of a store: restore it with the service that made it")
 

@@ -30,11 +30,11 @@ class Tail(Struct, frozen=True, forbid_unknown_fields=True):
     highest: Natural
     """The highest sequence number of which a folder knew. It may lie behind a gap."""
     notes: tuple[bytes, ...] = ()
-    """Of each folder the checksums of the results that its replica gave (DISK-7)."""
+    """Each replica's ring of result checksums (DISK-7)."""
 
 
 class Supplement(Struct, frozen=True, forbid_unknown_fields=True):
-    """All of it."""
+    """The uncertified part of a backup: later batches, class sources and CA certificates."""
 
     tail: Tail | None = None
     """None: the backup was fetched from a running cluster."""
@@ -43,7 +43,7 @@ class Supplement(Struct, frozen=True, forbid_unknown_fields=True):
     first_version: str | None = None
     """The version that is in force as long as the state names none."""
     authorities: str = ""
-    """The text of `authority.pem`: whose certificates the members believed."""
+    """The text of `authority.pem`: the CA certificates that the members trusted."""
 
 
 class Signed(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
@@ -54,8 +54,7 @@ class Signed(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
 
 
 def statement(description: bytes, supplement: bytes) -> bytes:
-    """What is signed. The description names the cluster, its settings and the checkpoint, so a supplement fits no other
-    backup."""
+    """Return the bytes to sign. They include the description, which binds the supplement to one backup."""
     return b"quorate backup" + sha256(description).digest() + sha256(supplement).digest()
 
 

@@ -1,6 +1,6 @@
-"""TLS over a restore: the clients of the cluster that was backed up keep their certificates.
+"""Preserves TLS trust across a restore, so that existing clients keep their certificates.
 
-To go on believing an old authority lets nobody in: a certificate makes nobody a member (`auth.certificates`).
+Trusting an old CA grants no access, because a certificate does not confer membership (`auth.certificates`).
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ class OldAuthority(NamedTuple):
 
 
 def open_old_authority(folder: Path, passphrase_of: PassphraseSource) -> OldAuthority:
-    """Raises ConfigurationError."""
+    """Load a certificate authority and its private key. Raises ConfigurationError."""
     seed = read_seed(folder / KEY_FILE, passphrase_of)
     return OldAuthority(folder, seed, open_authority(folder, seed))
 
 
 def authorities_in(folder: Path, configuration: ClusterConfiguration) -> str:
-    """The certificates of the authorities that the member with this folder believes; none without TLS."""
+    """Return the PEM certificates of the CAs that a member's folder trusts. Empty without TLS."""
     path = folder / AUTHORITY_FILE
     if configuration.settings.transport != "tls" or not path.exists():
         return ""
@@ -46,13 +46,13 @@ def authorities_in(folder: Path, configuration: ClusterConfiguration) -> str:
 
 
 def is_believed(authority: Path, member: Path, configuration: ClusterConfiguration) -> bool:
-    """Whether a folder holds an authority with its private key, and the member with the other folder believes it."""
+    """Whether the folder *authority* holds a CA with its private key, and *member* trusts that CA."""
     own = authorities_in(authority, configuration)
     return bool(own) and own in authorities_in(member, configuration) and (authority / KEY_FILE).exists()
 
 
 def hand_over(cluster: ClusterFolder, old: OldAuthority, passphrase: str | None) -> None:
-    """Make the old authority that of a new cluster, so that old clients believe the new replicas."""
+    """Install the old CA in a new cluster and reissue its certificates, so that old clients trust the new replicas."""
     shutil.copytree(old.folder, cluster.authority(), dirs_exist_ok=True)
     if passphrase is not None:
         replace_file(cluster.authority() / KEY_FILE, render_key(old.seed, passphrase, new_salt()), 0o600)
@@ -61,8 +61,10 @@ def hand_over(cluster: ClusterFolder, old: OldAuthority, passphrase: str | None)
 
 
 def believe_too(cluster: ClusterFolder, authorities: str) -> bool:
-    """Let all members of a cluster believe the old *authorities* too. Returns whether they believe others besides:
-    then old clients need the new `authority.pem`."""
+    """Add the old *authorities* to every member's trusted CAs.
+
+    Returns True if the cluster also has other CAs, in which case old clients need the new `authority.pem`.
+    """
     if cluster.configuration.settings.transport != "tls":
         return False
     old = _certificates(authorities)

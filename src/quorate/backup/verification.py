@@ -1,4 +1,4 @@
-"""Who vouches for each part of a backup: every digest anew, with keys that the operator gives."""
+"""Verifies all signatures and digests of a backup, against keys that the operator supplies."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from quorate.services.upgrades import versions_named_in
 
 
 class Anchor(NamedTuple):
-    """What is believed of a cluster, and why."""
+    """A trust anchor: the trusted cluster configuration and its origin."""
 
     configuration: ClusterConfiguration
     source: str
@@ -61,7 +61,7 @@ class Summary(NamedTuple):
     """What a backup holds, and who vouches for it."""
 
     configuration: ClusterConfiguration
-    """As the file says."""
+    """The configuration stored in the backup."""
     source: str
     sequence_number: int
     digest: bytes
@@ -73,7 +73,7 @@ class Summary(NamedTuple):
     leaves: int
     state_bytes: int
     keys: int | None
-    """None: only the service can tell."""
+    """Number of keys in the state, or None if they cannot be counted without the service."""
     file_bytes: int
     tail: Uncertified | None
     """None: the backup was fetched from a running cluster."""
@@ -130,7 +130,7 @@ def configuration_at(path: FilePath) -> ClusterConfiguration:
 
 
 def member_folder_of(path: FilePath) -> FilePath:
-    """The folder with that `cluster.toml`."""
+    """Return the folder that contains the `cluster.toml` designated by *path*."""
     if not path.is_dir() and path.suffix != ".toml":
         raise ConfigurationError(
             f"{path} is no folder and no {CLUSTER_FILE}: name one of these, of the backup's cluster"
@@ -139,7 +139,7 @@ def member_folder_of(path: FilePath) -> FilePath:
 
 
 def anchor_of(reader: BackupReader, keys: FilePath | None, wanted_fingerprint: str | None) -> Anchor:
-    """What the operator believes of the cluster whose backup it is. Raises ConfigurationError and BackupRefused."""
+    """Build the trust anchor from the operator's keys or fingerprint. Raises ConfigurationError and BackupRefused."""
     own = fingerprint(reader.configuration)
     if keys is not None:
         configuration = configuration_at(keys)
@@ -156,7 +156,7 @@ def anchor_of(reader: BackupReader, keys: FilePath | None, wanted_fingerprint: s
 
 
 def _compare(reader: BackupReader, configuration: ClusterConfiguration, keys: FilePath) -> None:
-    """The operator's keys say who may vouch; that the file speaks of another cluster is told before that."""
+    """Raise BackupRefused if the backup's cluster, replicas or service do not match *configuration*."""
     theirs = reader.configuration
     if theirs.cluster_id != configuration.cluster_id:
         raise reader.refused(f"it is of the cluster {theirs.cluster_id}; {keys} is of {configuration.cluster_id}")
@@ -180,7 +180,7 @@ def vouches_for(known: ClusterConfiguration, other: ClusterConfiguration) -> boo
 
 @contextmanager
 def open_backup(path: FilePath) -> Iterator[BackupReader]:
-    """Read a backup's beginning. Raises ConfigurationError when it is none."""
+    """Open a backup and read its header. Raises ConfigurationError if it is unreadable or not a backup."""
     try:
         file = path.open("rb")
     except OSError as error:
@@ -274,7 +274,7 @@ def _check_supplement(reader: BackupReader, believed: ClusterConfiguration) -> U
 
 
 def _versions_named(tail: Tail, tables: TablesSnapshot) -> list[str]:
-    """In their order. Clients that are no administrators in *tables* were refused, and do not count."""
+    """Return the code versions named in the batches, in order. Non-administrators were refused, and are ignored."""
     refused = {row.grant.public_key for row in decode_rows(tables.access) if not row.grant.is_administrator}
     requests = (request for one in tail.batches if not one.is_skipped for request in open_batch(one.batch).requests)
     operations = (operation for one in requests if one.client not in refused for operation in one.operations)
