@@ -1,4 +1,4 @@
-"""Who is heavy, and how long heavy clients wait. Pure; times are microseconds.
+"""Per-client work accounting: identifies heavy clients and computes their delay. No I/O; times are microseconds.
 
 Example: a report job keeps a replica busy, and a web worker writes now and then. The job is heavy. After each
 millisecond of work for it, it waits for two. When the worker stops, the job gets all the time again.
@@ -18,16 +18,16 @@ SLOWDOWN: Final = 3
 """Throttled connections together get 1 / SLOWDOWN of the time."""
 HEAVY_CONNECTION: Final = 0.05
 HEAVY_KEY: Final = 0.25
-"""Below these shares of the time nobody is heavy."""
+"""Minimum shares of the replica's time at which a connection or key is heavy."""
 HEAVIER: Final = 2
 """Minimum ratio of a heavy client's work to somebody else's, so that equals never throttle each other."""
 WINDOW: Final = 500_000
 REPORT_WINDOW: Final = 10_000_000
 """The time constants of the moving averages, for the rule and for operators."""
 PRESENT: Final = 1_000_000
-"""How long after its last message a client makes others heavy, so that they keep their messages short."""
+"""How long after its last message a client counts as a competitor, so that heavy clients keep messages short."""
 ACTIVE: Final = 100_000
-"""How long it also makes them wait."""
+"""How long after a light client's last message heavy clients are delayed."""
 DEBT_MAX: Final = 2_000_000
 REVIEW_INTERVAL: Final = 25_000
 
@@ -78,7 +78,7 @@ class Accounts(Generic[Connection]):
         self._accounts[key, connection].work += work
 
     def note_message(self, key: bytes, connection: Connection | None, operations: int, now: int) -> None:
-        """A request or READ was served. A client that only watches is not active."""
+        """Record that a request or READ was served. Watching alone does not make a client active."""
         account = self._accounts[key, connection]
         account.operations += operations
         account.messages += 1
@@ -93,7 +93,7 @@ class Accounts(Generic[Connection]):
             self._accounts[key, None].work += closed.work
 
     def review(self, now: int) -> bool:
-        """Decide anew who is heavy, if that is due. Returns whether it was."""
+        """Reclassify the clients if a review is due. Returns whether it was."""
         if now < self._reviewed_at + REVIEW_INTERVAL:
             return False
         self._decay(now)

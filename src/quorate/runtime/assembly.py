@@ -53,16 +53,16 @@ from quorate.runtime.throttle import Throttle
 
 
 class Fittings:
-    """The parts for which the laboratory has its own. These are the ordinary ones."""
+    """The replaceable parts of a replica, with their production defaults. The laboratory overrides them."""
 
     def __init__(self) -> None:
         self.clock: Clock = SystemClock()
         self.tracing = is_watching()
-        """Whether the rules report their ordinary steps."""
+        """Whether the core emits trace events for normal steps."""
 
     @property
     def are_ordinary(self) -> bool:
-        """Whether no part is the laboratory's. Then compiled code may take turns without Python."""
+        """Whether no part is overridden, which lets native code run turns without Python."""
         return type(self) is Fittings
 
     def may_recover(self) -> bool:
@@ -70,31 +70,31 @@ class Fittings:
         return True
 
     def core_of(self, assembly: Assembly) -> Core:
-        """What the node drives."""
+        """Return the protocol core for the node to drive."""
         return assembly.replica
 
     def reception_of(self, assembly: Assembly, refusals: Refusals) -> Reception:
-        """What opens the frames that the links bring."""
+        """Create the decoder and authenticator of incoming frames."""
         return Reception(assembly.authenticator, refusals)
 
     def handler_of(self, assembly: Assembly) -> LinkHandler:
-        """What handles the replica's links."""
+        """Return the handler of connection events."""
         return assembly.node
 
     @asynccontextmanager
     async def around(self, assembly: Assembly) -> AsyncIterator[None]:
-        """What else runs while the replica runs."""
+        """Context manager that is active while the replica runs."""
         yield
 
     def has_started(self, assembly: Assembly) -> None:
-        """The replica has read its storage, and listens."""
+        """Called once the replica has loaded its storage and is listening."""
 
 
 class Assembly:
     """The parts of one replica, put together. Nothing runs yet."""
 
     def __init__(self, folder: ReplicaFolder, fittings: Fittings | None = None, ended: Assembly | None = None) -> None:
-        """*ended* is this replica in the configuration before, if it leaves its service and its open storage."""
+        """*ended* is the previous configuration's assembly, if its service and open storage are to be reused."""
         fittings = fittings or Fittings()
         clock, configuration = fittings.clock, folder.configuration
         self.folder: Final = folder
@@ -104,7 +104,7 @@ class Assembly:
         self.authenticator: Final = authenticator_of(folder.key_pair, configuration)
         greet = self.authenticator.greet_clients
         self.half: Final = greet(secrets.token_bytes(HALF_BYTES)) if names_halves(configuration) else NO_HALF
-        """KEY-5: the keys of its MACs to clients follow from this, until it stops."""
+        """KEY-5: this run's random contribution to the keys of its MACs to clients."""
         self.telemetry: Final = Telemetry(folder.replica_id, clock.now, lambda: _standing(self.replica))
         attempts = Executing(folder.path, configuration.incarnation)  # GUARD-4
         calls = attach_call_log(found.service, configuration.service, configuration.settings.window)
@@ -138,27 +138,26 @@ class Assembly:
         return self.replica.core.succession.has_lost_votes
 
     def disk(self) -> Disk:
-        """What is known of its disk. Any thread may ask."""
+        """Return the disk's health and free space. Thread-safe."""
         disk, space = self.disk_probe.disk, self.space_watch.space
         if space is None:
             return disk
         return replace(disk, room_bytes=self.replica.usable_room(space), promised_bytes=space.promised)
 
     def retire(self) -> None:
-        """Its configuration has ended. Cut the references from the core back to here: they are cycles through the
-        native core, which the garbage collector cannot see."""
+        """Break reference cycles when the configuration ends. The garbage collector cannot see through native code."""
         self.telemetry.standing = dict
         self.replica.core.succession.learning.is_hindered = bool
 
     def hear_of(self, chain: tuple[bytes, ...]) -> None:
-        """Somebody says that the configuration is over."""
+        """Verify a peer's configuration chain, and move to its latest configuration if that is newer."""
         present = self.folder.configuration
         latest = follow(present, chain)
         if latest.number > present.number:
             self.node.in_next_turn(partial(self.replica.move, latest))
 
     def _check_newcomers(self, clock: Clock) -> Reachability:
-        """Let the rules ask whether this replica, if it is a newcomer, could work as a member."""
+        """Install the readiness check that a newcomer must pass before it joins."""
         reachability = Reachability(self.folder, self._next_replicas, self.roster, clock.now)
         hindrances = Hindrances(self.folder, self.found.service, reachability, self.telemetry, clock.now)
         self.replica.core.succession.learning.is_hindered = hindrances.check
@@ -198,14 +197,14 @@ class Assembly:
         return results
 
     def _driver(self, fittings: Fittings) -> Outlet:
-        """What carries out the effects of the rules."""
+        """Create the driver that performs the core's effects."""
         if fittings.are_ordinary and self.switchboard is not None and isinstance(self.replica, CompiledReplica):
             keeper = self.found.keeper if isinstance(self.found.keeper, CompiledKeeper) else None
             return CompiledDriver(self.replica, self.switchboard, keeper, self.roster, self.telemetry.trace)
         return self.found.driver(self.roster, self.telemetry.trace)
 
     def _replica(self, attempts: Executing, tracing: bool, ended: Assembly | None) -> Replica:
-        """The rules, with what was found in the folder."""
+        """Create the protocol core from the stored records."""
         configuration = self.folder.configuration
         replica = replica_for(
             configuration,
@@ -246,8 +245,7 @@ class Assembly:
         return None if self.credentials is None else self.credentials.expires
 
     def name_of_client(self, public_key: bytes) -> str | None:
-        """The name of a client by the tables as they are executed here, of a newcomer, or of a monitor; None: it is a
-        stranger. A newcomer itself lets nobody in."""
+        """Return the name of a client, newcomer or monitor, or None for an unknown key. A newcomer admits no others."""
         core = self.replica.core
         if not self.folder.is_member:
             return "newcomer" if public_key == self.authenticator.public_key else None

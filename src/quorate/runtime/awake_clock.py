@@ -1,4 +1,4 @@
-"""The clock of a replica, without the time in which the replica heard nobody.
+"""A replica's clock, which excludes the time when the replica could not receive messages.
 
 The rules measure with it how long a primary takes. Two things must not count against a primary:
 
@@ -19,9 +19,9 @@ from typing import Final
 from quorate.runtime.ports import Clock
 
 STANDSTILL: Final = 500_000
-"""Microseconds. A process that wakes up so much later than it wanted to did not run meanwhile."""
+"""A wake-up that is later than this, in microseconds, means that the process was suspended."""
 LONG_TURN: Final = 20_000
-"""Microseconds. A turn that takes less is ordinary work."""
+"""Minimum duration of a turn that is excluded from the clock, in microseconds."""
 GRANTED_MAX: Final = 30_000_000
 """Microseconds of work that may be left out at once. A longer command may cost a view."""
 
@@ -51,20 +51,19 @@ class AwakeClock:
 
     @property
     def left_out(self) -> int:
-        """So many microseconds are left out of `now`."""
+        """Total microseconds excluded from `now`."""
         return self._left_out
 
     def on_time(self, deadline: int) -> int:
-        """Until when the next turn is not late. The process wants it by *deadline* at the latest."""
+        """Return the latest time at which a turn scheduled for *deadline* is still on time."""
         return max(deadline, self._latest)
 
     def told(self, began: int) -> None:
-        """The native core was told this time of the machine's clock. No later turn has an earlier one."""
+        """Record a system time that the native core has seen, so that no later turn gets an earlier one."""
         self._latest = max(self._latest, began - self._left_out)
 
     def woke(self, deadline: int | None, began: int | None = None) -> None:
-        """A turn begins, or has begun at this time of the machine's clock. The process wanted it by *deadline* at the
-        latest."""
+        """Start a turn scheduled for *deadline*, and exclude any suspension. *began* defaults to the system time."""
         self._began = self._clock.now() if began is None else began
         # A deadline may have passed before the last turn: the process did not stand still since then.
         late = 0 if deadline is None else self._began - self._left_out - self.on_time(deadline)
@@ -74,7 +73,7 @@ class AwakeClock:
         self._is_in_turn = True
 
     def worked(self) -> int:
-        """The turn ends. Returns how many microseconds of it are left out: usually all of a long one."""
+        """End the turn. Returns the microseconds excluded from the clock: usually all of a long turn."""
         ended, self._is_in_turn = self._clock.now(), False
         took = ended - self._began
         if took < LONG_TURN:

@@ -56,16 +56,16 @@ _NEVER_READY: Final = (
     "`quorate member cancel`, and begin again with a new folder"
 )
 _LOOK_SECONDS: Final = 0.5
-"""So often a replica checks whether it is its turn to recover."""
+"""Interval between checks for a scheduled recovery."""
 _ALONE_SECONDS: Final = 2.0
-"""So often a replica checks whether it is the only one whose replay differs."""
+"""Interval between checks of whether only this replica's replay differs."""
 _RETRY_SECONDS: Final = 2.0
 _STATUS_INTERVALS: Final = 30
-"""A replica that sent no STATUS for so many status intervals may be away. An idle one sends three in that time."""
+"""Status intervals without a STATUS after which a peer is presumed down. An idle peer sends three in that time."""
 _FILES: Final = 65_536
-"""So many open files a replica asks the system for. Each link is one."""
+"""The open file limit to request. Each link needs one descriptor."""
 _STOP_SECONDS: Final = 2.0
-"""When the replica stops, queued messages have so much time to leave."""
+"""Time allowed for flushing queued messages at shutdown."""
 
 
 async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -> bool:
@@ -122,9 +122,10 @@ async def _run_configurations(
 async def _successor_of(
     ended: Assembly, folder: ReplicaFolder, fittings: Fittings, end: asyncio.Future[bool]
 ) -> Assembly:
-    """The next assembly takes over the service. If it cannot, it reads the state as after a restart.
+    """Build the next configuration's assembly, reusing the service if possible, or else reloading its state.
 
-    All replicas get here at once. So it always keeps the results that clients may still ask for."""
+    Results that clients may still fetch are always kept, because all replicas switch at once.
+    """
     ended.retire()
     is_in_memory = folder.configuration.settings.durability == "memory"
     has_storage = is_in_memory or ended.found.keeper is not None
@@ -209,7 +210,7 @@ async def _work(
 def _chores(
     assembly: Assembly, identity: Identity, end: asyncio.Future[bool], fittings: Fittings
 ) -> Iterator[Coroutine[Any, Any, None]]:
-    """What runs beside the turns."""
+    """Yield the replica's background tasks."""
     yield _recover_in_time(assembly, end, fittings)
     yield assembly.lookout.watch()
     if isinstance(service := unwrapped(assembly.found.service), ObjectsService):
@@ -237,7 +238,7 @@ async def _retry_version(assembly: Assembly, service: ObjectsService) -> None:
 
 
 async def _log_missing_peers(assembly: Assembly) -> None:
-    """Say whom the replica waits for, until it has been connected to a quorum."""
+    """Periodically log the unconnected peers, until a quorum is connected."""
     folder, quorums = assembly.folder, quorums_of(assembly.folder.configuration.replica_count)
     peers = [peer for peer in range(quorums.replica_count) if peer != folder.replica_id]
     while True:

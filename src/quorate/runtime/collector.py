@@ -16,14 +16,14 @@ SLOW_SECONDS: Final = 0.04
 
 
 class Freezer:
-    """A callback of the garbage collector."""
+    """A `gc` callback that freezes the survivors of a slow full collection."""
 
     def __init__(self, slow_seconds: float = SLOW_SECONDS) -> None:
         self._slow_seconds = slow_seconds
         self._began = 0.0
 
     def __call__(self, phase: str, info: dict[str, int]) -> None:
-        """A collection starts or stops."""
+        """Time each full collection, and call `gc.freeze` after a slow one."""
         if info["generation"] != _OLDEST:
             return
         if phase == "start":

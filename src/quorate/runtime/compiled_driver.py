@@ -1,9 +1,8 @@
-"""Joins the turns that compiled code takes by itself with those of `runtime.node`.
+"""Coordinates the turns that run in native code with those that `runtime.node` runs in Python.
 
-If the rules, the links and the journal are compiled, an ordinary turn needs no Python. The event loop calls
-`Turns.take` whenever something has come. Whatever that cannot do alone comes here, for example a STATUS, a new link or
-a view change. Then the node takes a turn, and lets `Turns` go on afterwards. The effects of both go the same way, so
-they keep their order.
+If the core, links and journal are all native, a normal turn needs no Python: the event loop calls `Turns.take` on
+input. For anything else, such as a STATUS, a new link or a view change, the node runs a turn and then hands back to
+`Turns`. Both send their effects through one queue, which preserves their order.
 """
 
 from __future__ import annotations
@@ -36,20 +35,20 @@ class TurnTaker(Protocol):
     """The part of `runtime.node.Node` that is needed here."""
 
     def go_on(self, users: Iterable[Link], began: int) -> None:
-        """A turn that began at this time needs Python. By these links clients take part from now on."""
+        """Continue in Python a native turn that started at *began*. *users* are newly active client links."""
 
     def set_alarm(self, deadline: int) -> None:
         """Take a turn at this time at the latest."""
 
     def settle_accounts(self) -> None:
-        """Book the work that was done for clients."""
+        """Charge recent work to the clients' accounts."""
 
     def stop(self) -> None:
-        """No more turns."""
+        """Stop running turns."""
 
 
 class CompiledDriver(Outlet):
-    """Carries out effects. What the rules want to be kept is written before; without a *keeper*, to memory."""
+    """Performs effects in native code, after persisting their records: to disk, or without a *keeper* to memory."""
 
     node: TurnTaker
     """Takes the turns for which Python is needed."""
@@ -71,7 +70,7 @@ class CompiledDriver(Outlet):
             keeper.when_changed = self._look_again
 
     def start(self, node: TurnTaker) -> None:
-        """From now on turns are taken."""
+        """Register with the event loop and start running turns."""
         self.node = node
         self._switchboard.use(self.turns.take)
         if self._keeper is not None:
@@ -79,12 +78,12 @@ class CompiledDriver(Outlet):
             asyncio.get_running_loop().add_reader(self._keeper.writer.fileno(), self.turns.written)
 
     def begin_quick_turns(self, clock: AwakeClock, deadline: int, alarm: int | None) -> None:
-        """Python's turn is over. The next one is due at *deadline*, and the alarm will ring at *alarm*."""
+        """Hand control to native code. The next turn is due at *deadline*, and the timer is set for *alarm*."""
         if self._roster.is_compiled:
             self.turns.begin(clock.left_out, clock.on_time(deadline), deadline if alarm is None else alarm)
 
     def end_quick_turns(self, deadline: int | None) -> int | None:
-        """Python takes the next turn. Returns until when that is not late; *deadline* if Python took the last one."""
+        """Take control back from native code. Returns the next turn's deadline: *deadline* if no native turn ran."""
         on_time = self.turns.end()
         return deadline if on_time is None else on_time
 
@@ -100,7 +99,7 @@ class CompiledDriver(Outlet):
 
     @property
     def is_behind(self) -> bool:
-        """Whether the next turn has to wait: too many wait for the disk."""
+        """Whether the next turn must wait because too many are queued for the disk."""
         return self.turns.is_behind
 
     @property
@@ -110,7 +109,7 @@ class CompiledDriver(Outlet):
 
     @property
     def trouble(self) -> str | None:
-        """Why nothing can be kept just now."""
+        """The current disk write error, or None."""
         return None if self._keeper is None else self._keeper.trouble
 
     @property
@@ -129,11 +128,11 @@ class CompiledDriver(Outlet):
         return not self._roster.is_compiled
 
     def wake(self) -> None:
-        """Something has come, and it is not for compiled code alone."""
+        """Process input that native code cannot handle alone."""
         self._switchboard.wake()
 
     def go_on(self, received: list[tuple[int, list[bytes]]], users: Sequence[int], began: int) -> None:
-        """A turn needs Python. These frames are left of it."""
+        """Continue a native turn in Python, with its unprocessed frames."""
         self.node.go_on(map(self._switchboard.link, users), began)
         self._switchboard.work(received)
 
@@ -142,20 +141,20 @@ class CompiledDriver(Outlet):
         self.node.set_alarm(deadline)
 
     def settle_accounts(self) -> None:
-        """Book the work that was done for clients."""
+        """Charge recent work to the clients' accounts."""
         self.node.settle_accounts()
 
     def stop(self) -> None:
-        """A rule is broken."""
+        """Stop the node after an invariant violation."""
         self.node.stop()
 
     def release_left(self, effects: Sequence[Effect], dropped: int) -> None:
-        """Carry out what compiled code has left. It has dropped so many frames."""
+        """Perform the effects that native code left to Python, and count the frames that it *dropped*."""
         self.dropped_frames += dropped
         self.release(effects)
 
     def look_after_links(self) -> None:
-        """Some links have ended, or sent too fast."""
+        """Handle links that have closed or exceeded their rate limit."""
         self._switchboard.look_after_links()
 
     def call_soon(self, again: Callable[[], None]) -> None:
@@ -163,6 +162,6 @@ class CompiledDriver(Outlet):
         asyncio.get_running_loop().call_soon(again)
 
     def hear(self, trouble: int, stable: int) -> None:
-        """What the disk says: see `VotesWriter.news`."""
+        """Pass the vote writer's status to the keeper. See `VotesWriter.news`."""
         if self._keeper is not None:
             self._keeper.learn(trouble, stable)

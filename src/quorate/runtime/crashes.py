@@ -28,9 +28,9 @@ if TYPE_CHECKING or native.is_used:
 FILE: Final = "crash"
 REPORTED_FILE: Final = "crash.reported"
 _PANIC: Final = "PanicException"
-"""What compiled code raises when it finds a defect of its own."""
+"""Name of the exception raised for a Rust panic."""
 _REASON_MAX: Final = 300
-"""So many characters of an error are passed on."""
+"""Maximum length of a reported error, in characters."""
 
 
 def watch_for_crashes(folder: Path) -> None:
@@ -42,7 +42,9 @@ def watch_for_crashes(folder: Path) -> None:
 
 
 def take_crash(folder: Path) -> str | None:
-    """How the last process crashed, in one line; None: it did not. It is told once, and the whole report is kept."""
+    """Return a one-line summary of the previous process's crash, or None. Renames the report, so it is returned
+    once.
+    """
     path = folder / FILE
     try:
         lines = path.read_text(errors="replace").splitlines()
@@ -62,7 +64,7 @@ def is_bus_error(crash: str) -> bool:
 
 
 def is_panic(error: BaseException) -> bool:
-    """Whether compiled code has found a defect of its own."""
+    """Whether *error* is a Rust panic."""
     return type(error).__name__ == _PANIC
 
 
@@ -79,13 +81,13 @@ def raise_if_failed() -> None:
 
 
 def first_failure(error: BaseException) -> str:
-    """In one line what has failed first: the extension, or else whatever raised *error*. It is used no further."""
+    """Mark the extension as failed, and return one line on its first failure, or on *error* if it had none."""
     described = f"{type(error).__name__}: {error}".encode(errors="replace").decode()
     first = quorate_native.note_failure(described)
     return " ".join(first.replace("\0", " ").split())[:_REASON_MAX]
 
 
 def go_on_in_python(crash: str) -> NoReturn:
-    """Replace this process by one that runs without the compiled parts, and knows why."""
+    """Re-execute this process without the native extension, passing *crash* as the reason."""
     os.environ[native.CRASH] = crash
     begin_anew()

@@ -1,4 +1,4 @@
-"""The one place where the effects of the rules become reading and writing."""
+"""Drivers, which turn the core's effects into disk and network I/O."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ from quorate.runtime.ports import Journal, Link
 from quorate.storage.memory import MemoryJournal
 
 TURNS_AHEAD_MAX: Final = 16
-"""So many turns may wait for the disk while others are taken."""
+"""Maximum number of turns whose effects may be waiting for the disk."""
 REVOKED: Final = "its client was revoked"
 
 
 class _Answer(NamedTuple):
-    """An effect of the process, which keeps its place among those of the rules."""
+    """A frame sent by the runtime, queued in order with the core's effects."""
 
     link: Link
     frame: bytes
@@ -43,7 +43,7 @@ def records_of(effects: Sequence[Effect]) -> list[Record]:
 
 
 class Outlet:
-    """Carries out effects. Its subclasses see to it that records are written before what depends on them is sent."""
+    """Base class of drivers. Subclasses must persist records before sending messages that depend on them."""
 
     def __init__(self, roster: Roster, trace: Callable[[Trace], None]) -> None:
         self._roster = roster
@@ -75,7 +75,7 @@ class Outlet:
 
     @property
     def trouble(self) -> str | None:
-        """Why nothing can be written at the moment; None: it can."""
+        """The current disk write error, or None."""
         return None
 
     @property
@@ -88,7 +88,7 @@ class Outlet:
         return []
 
     def release(self, effects: Sequence[Effect]) -> None:
-        """The records of these effects are written. Carry out the others."""
+        """Perform all effects except `Persist`. Call this once the records are written."""
         for effect in effects:  # the frequent ones first; `match` would try each pattern for each effect
             if isinstance(effect, Persist):
                 continue
@@ -134,7 +134,7 @@ class Driver(Outlet):
         self._journal = journal
 
     def perform(self, effects: Sequence[Effect]) -> None:
-        """Do what the core wants done."""
+        """Write a turn's records, then perform its other effects."""
         if self._journal is not None:
             records = records_of(effects)
             if records:
@@ -147,8 +147,10 @@ class Driver(Outlet):
 
 
 class PatientDriver(Outlet):
-    """A driver for a journal that takes its time. Turns go on meanwhile, and their effects wait in order. What
-    gathers during one commit makes the next."""
+    """A driver that commits asynchronously.
+
+    Turns continue during a commit. Their effects queue in order, and form the next group commit.
+    """
 
     def __init__(self, keeper: Keeper, roster: Roster, trace: Callable[[Trace], None]) -> None:
         super().__init__(roster, trace)
@@ -164,7 +166,7 @@ class PatientDriver(Outlet):
 
     @property
     def trouble(self) -> str | None:
-        """Why nothing can be kept just now."""
+        """The current disk write error, or None."""
         return self._keeper.trouble
 
     @property

@@ -25,7 +25,7 @@ from quorate.services.objects import ObjectsService
 from quorate.storage.memory import MemoryJournal
 
 DESCRIPTOR: Final = "QUORATE_HANDED_OVER"
-"""The variable of the environment that has the number of the open file."""
+"""The environment variable that holds the file descriptor."""
 
 
 class _Memory(msgspec.Struct, array_like=True):

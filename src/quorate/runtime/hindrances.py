@@ -19,7 +19,7 @@ from quorate.runtime.telemetry import Telemetry
 from quorate.services.objects import ObjectsService
 
 QUIET_US: Final = 3_000_000
-"""Missing links are logged after so long. The first probes take a moment in a healthy network too."""
+"""Grace period before missing links are logged. The first probes take time even in a healthy network."""
 
 
 class Hindrances:

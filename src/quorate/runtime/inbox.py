@@ -1,4 +1,4 @@
-"""The frames that wait for the next turn: bounded for each link, and taken from all links alike."""
+"""The queue of incoming frames, with per-link limits and fair scheduling."""
 
 from __future__ import annotations
 

@@ -50,7 +50,7 @@ class _Proofs:
 
 
 async def leave(folder: ReplicaFolder, credentials: Credentials | None) -> None:
-    """Hand out the chain for as long as that is needed, and destroy the key."""
+    """Serve the configuration chain until enough new members have it, then destroy this replica's key."""
     configuration, leaver = folder.configuration, folder.member
     departure = Departure(configuration, _state_format(folder))
     names = {folder.key_pair.public_key: "former"}

@@ -69,7 +69,7 @@ def environment_for(service: str | None) -> dict[str, str]:
 
 
 def use_common_hash_seed(service: str | None) -> None:
-    """Begin anew if this process lacks the hash seed that the service needs: Python takes it only at its start."""
+    """Re-execute this process if it lacks the service's hash seed, which Python reads only at startup."""
     if (needed := environment_for(service)) and sys.flags.hash_randomization:
         os.environ |= needed
         begin_anew()

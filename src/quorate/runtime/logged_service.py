@@ -1,7 +1,8 @@
-"""Wraps a service so that its failures are logged. The rules get every exception as before, and what is no `Exception`
-as one (`runtime.service_exits`). That includes `KeyboardInterrupt`: a replica's event loop handles SIGINT itself.
+"""Wraps a service to log its exceptions and slow calls.
 
-A call that does not end is logged while it lasts, by a thread of its own.
+Exceptions still reach the core. Any other `BaseException` is converted to an `Exception` (`runtime.service_exits`),
+including `KeyboardInterrupt`, since the event loop handles SIGINT itself. A separate thread logs slow calls while they
+run.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ R = TypeVar("R")
 _KINDS_MAX: Final = 256
 _OTHERS: Final = ("others", "others", "0")
 SLOW_SECONDS: Final = 5.0
-"""A call that lasts so long is logged, again after twice the time, and then at least once a minute."""
+"""Duration after which a running call is logged. It is logged again at doubling intervals, up to a minute."""
 _REPEAT_SECONDS: Final = 60.0
 _LOOK_SECONDS: Final = 1.0
 _ENDLESS: Final = (
@@ -77,8 +78,9 @@ OnTrouble = Callable[[object, bytes, Context], None]
 class Execution:
     """Runs operations of a service.
 
-    Each operation is noted in *words* before, in case the process dies of it. *on_trouble* is told what the service
-    raises, or returns if that is not bytes. It may raise something else instead."""
+    Each operation is first recorded in *words*, in case it crashes the process. *on_trouble* is called with any
+    exception or non-bytes result, and may raise a different exception.
+    """
 
     def __init__(
         self,
@@ -95,7 +97,7 @@ class Execution:
         """The operation that is being executed, and its context. Another thread reads it."""
 
     def execute(self, operation: bytes, context: Context) -> bytes:
-        """The service's result, or what it raises."""
+        """Record and execute one operation. Exceptions propagate."""
         if self._words is not None:
             note_operation(self._words, context.client, operation)
         if self._calls is not None:
@@ -120,8 +122,10 @@ if native.is_used:
 
 
 class WatchedService(WithoutExits):
-    """A service that logs what it raises, and raises it all the same. Only `fetch` and `release` do not raise:
-    `fetch` then says that it has nothing, and `release` leaves something for the next time."""
+    """A service wrapper that logs exceptions and re-raises them.
+
+    Those of `fetch` and `release` are swallowed: `fetch` returns None, and a later `release` frees the rest.
+    """
 
     def __init__(
         self, service: Service, telemetry: Telemetry, words: memoryview | None = None, calls: CallLog | None = None
@@ -166,7 +170,7 @@ class WatchedService(WithoutExits):
             self._say((name, "execute", "0"), f"execute returned a {name}, not bytes", call, None)
 
     def _tell(self, error: BaseException, call: Call) -> None:
-        """Log an exception: one line now and then for each kind, with its place. The first one has the traceback."""
+        """Log an exception, rate-limited by type and location. The first occurrence includes the traceback."""
         places = traceback.extract_tb(error.__traceback__)  # a service that is compiled itself has none
         place = (places[-1].filename, str(places[-1].lineno)) if places else ("", "0")
         kind = (type(error).__name__, *place)
@@ -193,8 +197,10 @@ def _ignoring_errors(method: Callable[P, R]) -> Callable[P, R | None]:
 
 
 class SlowCalls:
-    """Logs calls that do not end. The replica does nothing else meanwhile, so a thread checks. *publish* is told
-    of such a call earlier than the log, and gets None when it has returned."""
+    """A watchdog thread that logs long-running service calls, which block the event loop.
+
+    *publish* is called with such a call before it is logged, and with None once it returns.
+    """
 
     def __init__(
         self, service: WatchedService, telemetry: Telemetry, publish: Callable[[SlowCall | None], None] = lambda _: None
@@ -208,14 +214,14 @@ class SlowCalls:
         self._seen: Call | Present | None = None
         self._since = 0.0
         self._due = SLOW_SECONDS
-        """After so many seconds of the present call the next line is logged."""
+        """Duration of the current call at which to log next, in seconds."""
 
     def start(self) -> None:
-        """Begin to look."""
+        """Start the watchdog thread."""
         self._thread.start()
 
     def stop(self) -> None:
-        """No more looks."""
+        """Stop the watchdog thread."""
         self._end.set()
 
     def _run(self) -> None:

@@ -26,11 +26,11 @@ def drop_state(service: Service) -> None:
 
 
 def settle_memory() -> None:
-    """The state was read. The garbage collector need not look at it again, and memory that was needed only for
-    reading is given back to the system. The C library would keep it.
+    """After loading the state, freeze it for the garbage collector and return unused heap to the OS.
 
-    From now on it keeps some of what is freed: each checkpoint frees the bodies of an interval, and to get fresh pages
-    for the next ones takes a quarter of the time of large writes."""
+    From then on the allocator retains some freed memory. Each checkpoint frees an interval's batches, and faulting in
+    fresh pages would take a quarter of the time of large writes.
+    """
     if _FREEZER in gc.callbacks:
         gc.callbacks.remove(_FREEZER)
         _collect_earlier_configurations()
@@ -42,7 +42,7 @@ def settle_memory() -> None:
 
 
 def _collect_earlier_configurations() -> None:
-    """The collector cannot look into native objects. It finds what they held only in the pass after it freed them."""
+    """Collect repeatedly: what a native object held becomes collectable only in the pass after it is freed."""
     gc.unfreeze()
     for _ in range(_COLLECTIONS_MAX):
         if not gc.collect():

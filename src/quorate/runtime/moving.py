@@ -1,4 +1,4 @@
-"""How a running replica hears of a later configuration, and what it takes along (MEMBER-7, MEMBER-8)."""
+"""Helpers for discovering and entering a later configuration (MEMBER-7, MEMBER-8)."""
 
 from __future__ import annotations
 
@@ -49,8 +49,10 @@ def may_save_configuration(folder: Path) -> bool:
 
 
 async def keep_trying(write: Callable[[], _Result], telemetry: Telemetry, end: asyncio.Future[bool]) -> _Result:
-    """Repeat a step of the crossing for as long as the disk refuses it, or until *end*. All replicas may have a full
-    disk, and those without storage would lose the state if they exited."""
+    """Retry *write* on disk errors until it succeeds or *end* is done.
+
+    All replicas may have a full disk, and in-memory ones would lose the state if they exited.
+    """
     while True:
         try:
             return write()

@@ -1,5 +1,7 @@
-"""A running replica. Frames come in, the rules draw their conclusions once in each turn of the event loop, and the
-effects are carried out. The node owns its replica, and nothing else calls it."""
+"""A replica's event loop. Each *turn* feeds queued frames to the core, calls `settle`, and performs the effects.
+
+The node owns its replica, and nothing else calls it.
+"""
 
 from __future__ import annotations
 
@@ -31,10 +33,9 @@ from quorate.runtime.telemetry import Telemetry
 from quorate.runtime.throttle import CHARGED, Throttle
 
 TURN_FRAMES_MAX: Final = 256
-"""One turn handles so many frames. The rest waits for the next, so that a flood of false signatures delays the
-others by milliseconds only."""
+"""Maximum frames per turn, so that a flood of bad signatures delays other work by only milliseconds."""
 COUNT_INTERVAL: Final = 50_000
-"""Microseconds. The rules are told at most this often how many bytes the links have brought."""
+"""Minimum interval between reports of received byte counts to the core, in microseconds."""
 
 
 class Core(Protocol):
@@ -44,26 +45,28 @@ class Core(Protocol):
         """Take in one message."""
 
     def take(self, frame: bytes, peer: int | None, key: bytes, now: int, wall: int) -> bool:
-        """Check a frame that came by the link of the replica *peer*, or of the client with this key, and take it in.
-        False: nothing has happened, and it has to be opened."""
+        """Fast path: verify and process a frame from replica *peer* or client *key*.
+
+        Returns False, with no effect, if the caller must decode the frame and call `receive`.
+        """
 
     def settle(self, now: int, wall: int) -> list[Effect]:
-        """Draw the conclusions."""
+        """Run the protocol rules that are due, and return their effects."""
 
     def greet(self, replica: int) -> None:
         """A link to another replica opened."""
 
     def note_received(self, replica: int, total: int) -> None:
-        """So many bytes have come by the link to another replica."""
+        """Record the total bytes received from a replica."""
 
     def step_down(self, now: int, wall: int) -> None:
         """The replica is about to stop."""
 
     def worked(self, took: int) -> None:
-        """The last turn took long, and is left out of the times that the replica gets."""
+        """Record the duration of a long turn that was excluded from the core's clock."""
 
     def next_deadline(self) -> int | None:
-        """When to call `settle` although nothing came."""
+        """Return when `settle` must be called even without input, or None."""
 
 
 class Node:
@@ -105,15 +108,15 @@ class Node:
         self._next_turn: Callable[[], None] | None = None
         self._timed_actions: dict[str, Callable[[int, int], None]] = {}
         self._began: int | None = None
-        """When the next turn has begun already."""
+        """The start time of a native turn that Python is to continue."""
         self.disk_hangs: Callable[[], bool] = lambda: False
         """Whether a write to the disk does not end."""
         self.when_greeted: Callable[[int], None] = lambda replica_id: None
-        """Called in the turn after a link to another replica has opened, before the conclusions are drawn."""
+        """Called in the turn after a link to another replica opens, before `settle`."""
         driver.when_free = self._schedule
 
     def start(self) -> None:
-        """Begin. What came in before is handled now."""
+        """Start running turns, beginning with any frames already queued."""
         if isinstance(self._driver, CompiledDriver):
             self._driver.start(self)
         call_soon = asyncio.get_running_loop().call_soon
@@ -125,7 +128,7 @@ class Node:
         self.with_next_time("step down", self._core.step_down)
 
     def in_next_turn(self, action: Callable[[], None]) -> None:
-        """Tell the replica something from outside, just before it draws its conclusions. It replaces what waits."""
+        """Run *action* in the next turn, just before `settle`. It replaces any pending action."""
         self._next_turn = action
         self._schedule()
 
@@ -135,7 +138,7 @@ class Node:
         self._schedule()
 
     def stop(self) -> None:
-        """No more turns."""
+        """Stop running turns."""
         self._call_soon = None
         self._alarm.stop()
         self._release_alarm.stop()
@@ -143,22 +146,21 @@ class Node:
             self._driver.end_quick_turns(None)
 
     def who_is_in_view(self, view: int, patience: int) -> set[int]:
-        """The other replicas that said within so many microseconds, and since their links opened, that they are in
-        the view."""
+        """Return the peers that reported being in *view* on their current link, in the last *patience* microseconds."""
         return self._colleagues.in_view(view, self._clock.now() - patience)
 
     def first_heard(self) -> dict[int, int]:
-        """By replica what it had executed when it was first heard."""
+        """Return each peer's last executed sequence number as of its first STATUS."""
         return self._hearing.first_executed
 
     def heard(self) -> dict[int, Heard]:
-        """By replica what it said last. The time in which this one did not listen is not counted as silence."""
+        """Summarise each peer's latest STATUS. Time when this replica was not listening does not count as silence."""
         return self._hearing.heard(self._clock.now())
 
     # ------------------------------------------------------------------------------------- from the links
 
     def link_opened(self, link: Link) -> None:
-        """A link opened. The peer has proved who it is."""
+        """Register a newly authenticated link."""
         self._colleagues.forget(link.peer.replica_id)
         self._roster.add(link)
         self._telemetry.link_changed("link-opened", link.peer, {})
@@ -169,14 +171,14 @@ class Node:
             self._schedule()
 
     def frames_received(self, link: Link, frames: list[bytes]) -> None:
-        """Frames came in. They wait for the turn."""
+        """Queue frames for the next turn."""
         dropped = self._inbox.put(link, frames)
         if dropped:
             self._reception.refusals.count(link.peer.name, Reason("inbox full"), dropped)
         self._schedule()
 
     def link_closed(self, link: Link, reason: str) -> None:
-        """A link closed. Its frames that are not handled yet are forgotten."""
+        """Unregister a link and drop its queued frames."""
         self._roster.remove(link)
         self._colleagues.forget(link.peer.replica_id)
         self._inbox.discard(link)
@@ -188,7 +190,7 @@ class Node:
     # -------------------------------------------------------------------------------------------- the turn
 
     def go_on(self, users: Iterable[Link], began: int) -> None:
-        """Compiled code has begun a turn at this time, and needs Python for it. By these links clients take part."""
+        """Continue in Python a native turn that started at *began*. *users* are newly active client links."""
         for link in users:
             self._roster.takes_part(link)
         self._began = began
@@ -200,7 +202,7 @@ class Node:
         self._alarm.set(deadline)
 
     def settle_accounts(self) -> None:
-        """Book the work that was done for clients, and plan the turn for the frames that are held back."""
+        """Charge recent work to the clients' accounts, and schedule the release of throttled frames."""
         now = self._clock.now()
         self._throttle.settle(now)
         due = self._throttle.next_release(now)
@@ -308,7 +310,7 @@ class Node:
             action()
 
     def _tell_of_links(self, now: int) -> None:
-        """The rules see only whole frames. Without the counts they could not tell a long answer from silence."""
+        """Report new links and byte counts to the core, so that it can tell a long frame in transit from silence."""
         while self._newcomers:
             self._core.greet(newcomer := self._newcomers.pop())
             self.when_greeted(newcomer)
@@ -319,8 +321,7 @@ class Node:
                     self._core.note_received(link.peer.replica_id, link.bytes_received)
 
     def _answer_questions(self) -> None:
-        """Nothing can be written, so the replica takes part in nothing. It still answers whoever asks how it is. All
-        other frames are dropped, as if the network had failed. When the trouble is over, the next turn is taken."""
+        """While the disk is failing, answer only INSPECT, and drop all other frames as if the network had lost them."""
         for link, frame in self._inbox.take(TURN_FRAMES_MAX):
             opened = self._reception.open(link, frame)
             if opened is not None and isinstance(opened.message, Inspect):

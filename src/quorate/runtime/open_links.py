@@ -22,9 +22,9 @@ class Roster:
         self._replicas: dict[int, Link] = {}
         self._clients: dict[bytes, list[Link]] = {}
         self._users: set[Link] = set()
-        """The links of clients by which something came that a client wants from the cluster."""
+        """Client links that have sent more than INSPECT."""
         self._onlookers: set[Link] = set()
-        """The links of clients that have only asked how this replica is."""
+        """Client links that have sent only INSPECT."""
         self._backing_up: set[Link] = set()
         """The links of clients that have asked for a backup."""
         self._others: set[Link] = set()
@@ -47,7 +47,7 @@ class Roster:
             self._clients.setdefault(peer.public_key, []).append(link)
 
     def remove(self, link: Link) -> None:
-        """A link closed."""
+        """Unregister a closed link."""
         peer = link.peer
         self._others.discard(link)
         if peer.replica_id is not None:
@@ -77,28 +77,28 @@ class Roster:
         return self._clients.get(public_key, ())
 
     def looks_on(self, link: Link) -> None:
-        """A client asked by this link how the replica is."""
+        """Record an INSPECT on a link. Unless it is already active, it gets no broadcast replies."""
         if link not in self._users:
             self._onlookers.add(link)
             link.note(takes_part=False)
 
     def takes_part(self, link: Link) -> None:
-        """A client sent something else by this link."""
+        """Mark a client link as active: it has sent something other than INSPECT."""
         if link not in self._users:
             self._users.add(link)
             self._onlookers.discard(link)
             link.note(takes_part=True)
 
     def backs_up(self, link: Link) -> None:
-        """A client asked by this link for a part of a backup."""
+        """Mark a link as fetching a backup."""
         self._backing_up.add(link)
 
     def backing_up(self, public_key: bytes) -> Iterable[Link]:
-        """The links by which a client gets such parts. A gateway with the same key would get the whole state too."""
+        """Return a client's links that are fetching a backup. A gateway sharing the key must not be sent the state."""
         return [link for link in self.client(public_key) if link in self._backing_up]
 
     def learn_route(self, link: Link, message: Message) -> None:
-        """A client's message came by a link that Python reads."""
+        """Record the reply route for a client message received on a Python link."""
         key = link.peer.public_key
         if key not in self._routes:
             self._routes[key] = Routes()
@@ -120,8 +120,10 @@ class Roster:
         return self.audience(reply.client) if len(self._clients.get(reply.client, ())) <= BROADCAST_MAX else ()
 
     def audience(self, public_key: bytes) -> Iterable[Link]:
-        """The links that get a reply without a route: all but those that only look on. Example: `quorate up` watches
-        its cluster with the same key as the gateway. Without this rule each reply would wake up both of them."""
+        """Return the links that get a reply with no known route: all except the INSPECT-only ones.
+
+        For example, `quorate up` monitors with the gateway's key, and should not be woken by every reply.
+        """
         links = self._clients.get(public_key, ())
         return [link for link in links if link not in self._onlookers] if self._onlookers else links
 

@@ -65,14 +65,14 @@ class Link(Protocol):
 
     @property
     def brings_bytes(self) -> bool:
-        """Whether any have come in the last seconds; False if that is not known."""
+        """Whether bytes were received in the last few seconds. False if unknown."""
 
     @property
     def bytes_received(self) -> int:
-        """How many have come since it opened, also those of a frame that is not complete yet."""
+        """Total bytes received, including those of an incomplete frame."""
 
     def note(self, takes_part: bool) -> None:
-        """Its client has asked how this replica is, or for something else."""
+        """Record that the client sent an INSPECT (False) or another message (True)."""
 
     def send(self, frame: bytes) -> bool:
         """Queue *frame*. Returns False if the queue is full and the frame was dropped. The protocol repeats what
@@ -96,9 +96,9 @@ class SystemClock:
     """The machine's clocks."""
 
     def now(self) -> int:
-        """Monotonic: for deadlines."""
+        """Monotonic time in microseconds, for deadlines."""
         return time.monotonic_ns() // 1000
 
     def wall(self) -> int:
-        """Since 1970."""
+        """Microseconds since 1970."""
         return time.time_ns() // 1000

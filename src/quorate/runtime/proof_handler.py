@@ -59,7 +59,7 @@ class ProofHandler:
         return self._signer.is_waiting
 
     def take(self, link: Link, message: ForProofs, now: int) -> None:
-        """Take a client's message."""
+        """Handle a client's ATTEST, FETCH-EVIDENCE or COMPLAINT."""
         if link.peer.replica_id is not None:
             return
         match message:
@@ -73,7 +73,7 @@ class ProofHandler:
     def watch(
         self, peer: int, opened: Opened, receive: Callable[[Opened, int, int], None], now: int, wall: int
     ) -> None:
-        """Let the rules *receive* what came by a replica's link, and note what speaks against a replica."""
+        """Pass a peer's message to *receive*, and record any refusal or evidence of misbehaviour."""
         refusals = self._replica.refusals_of(peer)
         receive(opened, now, wall)
         if self._replica.refusals_of(peer) > refusals and is_from_sender(peer, opened.message):

@@ -26,8 +26,10 @@ VALID_US: Final = round((PROBE_SECONDS + 2 * PAUSE_SECONDS) * 1_000_000)
 
 
 class Reachability:
-    """One replica's probes, and those that it has got. *coming* returns the replicas of the next configuration while
-    that waits for its newcomers, and else none."""
+    """Tracks the probes that a replica has sent and received.
+
+    *coming* returns the next configuration's replicas while it waits for its newcomers, and otherwise none.
+    """
 
     def __init__(
         self, folder: ReplicaFolder, coming: Callable[[], tuple[Member, ...]], roster: Roster, now: Callable[[], int]

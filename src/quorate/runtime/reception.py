@@ -1,4 +1,4 @@
-"""Opens and checks the frames that come in. What is not valid is counted, and goes no further."""
+"""Decodes and authenticates incoming frames. Invalid ones are counted and dropped."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ FORWARDABLE: Final = (PrePrepare, ViewChange, Checkpoint, NewView, NewKey)
 peer needs that."""
 _OF_CLIENTS: Final = frozenset({Inspect, FetchBackup, Read, Await, Attest, FetchEvidence, Complaint})
 REFUSALS_MAX: Final = 256
-"""So many pairs of peer and reason are counted separately. Further ones are counted together."""
+"""Maximum number of (peer, reason) counters. Further pairs share one."""
 OTHERS: Final = "others"
 
 
@@ -54,7 +54,7 @@ class Refusals:
         self._report(key[0], key[1].text, total)
 
     def rows(self) -> list[Refused]:
-        """For `quorate status`."""
+        """Return the counts as rows for `quorate status`."""
         return [Refused(peer, reason.text, count) for (peer, reason), count in sorted(self._counts.items())]
 
     def reasons(self) -> list[Reason]:

@@ -48,7 +48,7 @@ class Routes:
         self._awaits = _Recent(AWAIT_ROUTES)
 
     def learn(self, message: Message, link: Link) -> None:
-        """A message came by this link."""
+        """Record *link* as the route for replies to *message*."""
         if type(message) is Request:
             self._sessions.put(place_of(message.session, message.timestamp), link)
         elif type(message) is Read:

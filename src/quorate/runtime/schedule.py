@@ -35,20 +35,22 @@ class Schedule:
 
 
 class Colleagues:
-    """Which other replicas take part, as they said lately and since their links opened. A replica that has just
-    begun to recover is connected again, and the others may not have heard of its request yet."""
+    """Tracks the view that each peer has reported on its current link.
+
+    A connection alone is not enough: a recovering replica may reconnect before its recovery request is known.
+    """
 
     def __init__(self) -> None:
         self._said: dict[int, tuple[int, int]] = {}
-        """By replica the view that it was in last, and when it said so."""
+        """Each replica's last reported view, and the time of the report."""
 
     def forget(self, replica: int | None) -> None:
-        """A link opened or closed. What the replica said before may have been said before a restart."""
+        """Discard a replica's report when its link opens or closes, since it may have restarted."""
         if replica is not None:
             self._said.pop(replica, None)
 
     def hear(self, message: Status, now: int) -> None:
-        """A replica sent STATUS. One that recovers says that it is in no view."""
+        """Record a STATUS. A recovering replica reports being in no view."""
         if message.is_changing_view:
             self.forget(message.replica)
         else:
@@ -60,5 +62,5 @@ class Colleagues:
 
 
 def may_be_spared(quorums: Quorums, well: int) -> bool:
-    """Whether this replica may recover if so many others take part. At most f replicas may be missing at a time."""
+    """Whether this replica may recover while *well* others are active. At most f may be missing at a time."""
     return quorums.replica_count - well <= quorums.faults

@@ -1,7 +1,7 @@
-"""GUARD-1 for what a service raises that is no `Exception`: `SystemExit`, `asyncio.CancelledError` and the like.
+"""GUARD-1: converts a service's `SystemExit`, `asyncio.CancelledError` and the like to an `Exception`.
 
-It would pass the rules and end every replica at the same operation. So it is turned into an `Exception` on its way to
-them. A panic of the native extension is not: it has to reach the top (`runtime.crashes`).
+Otherwise they would escape the core and stop every replica at the same operation. A native panic is not converted,
+because it must reach `runtime.crashes`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ R = TypeVar("R")
 
 
 class ServiceExit(QuorateError):
-    """A service raised something that is no `Exception`."""
+    """A service raised a `BaseException` that is not an `Exception`."""
 
 
 def raise_as_exception(error: BaseException) -> None:
@@ -31,7 +31,7 @@ def raise_as_exception(error: BaseException) -> None:
 
 
 def _is_ctrl_c(error: BaseException) -> bool:
-    """Whether it is a `KeyboardInterrupt` that no `raise` of the service began. Asyncio raises it for the signal."""
+    """Whether *error* is a `KeyboardInterrupt` caused by SIGINT, rather than raised by the service."""
     return isinstance(error, KeyboardInterrupt) and raising_module(error) in (None, "asyncio.runners")
 
 

@@ -11,14 +11,16 @@ from quorate.runtime.node import Node
 from quorate.runtime.open_links import Roster
 
 GRACE_SECONDS: Final = 0.1
-"""The primary works on for so long. If the whole cluster is being stopped, its links have closed by then."""
+"""Delay before the primary steps down. If the whole cluster is stopping, its links have closed by then."""
 WAIT_SECONDS: Final = 1.0
-"""It waits for so long at most for the next view, whose primary may be dead."""
+"""Maximum wait for the next view, whose primary may be down."""
 _LOOK_SECONDS: Final = 0.01
 
 
 class Stopping:
-    """Makes *end* done, with False, some time after SIGTERM or SIGINT, and at once after a second signal."""
+    """Graceful shutdown: resolves *end* to False on SIGTERM or SIGINT. A primary hands over first, unless signalled
+    again.
+    """
 
     def __init__(self, replica: Replica, node: Node, roster: Roster, end: asyncio.Future[bool]) -> None:
         self._replica = replica
@@ -33,7 +35,7 @@ class Stopping:
             asyncio.get_running_loop().add_signal_handler(number, self.ask)
 
     def ask(self) -> None:
-        """The replica is asked to stop."""
+        """Begin a graceful stop, or stop at once if one is already under way."""
         if self._task is not None or self._end.done() or not self._replica.core.is_primary:
             self._stop()
             return
@@ -46,7 +48,7 @@ class Stopping:
             self._end.set_result(False)
 
     async def _hand_over(self) -> None:
-        """Stay until the next view has begun: then the VIEW-CHANGE has left, and what waited here is passed on."""
+        """Step down and wait for the next view, so that the VIEW-CHANGE is sent and pending requests are forwarded."""
         view = self._replica.core.view
         await asyncio.sleep(GRACE_SECONDS)
         if not self._others_go_on():

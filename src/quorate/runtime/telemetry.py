@@ -110,7 +110,7 @@ class Telemetry:
         self.say(level, trace.event, trace.details)
 
     def link_changed(self, event: str, peer: Peer, fields: Fields) -> None:
-        """Log that a link opened or closed. Clients come and go, so a line for them is logged now and then only."""
+        """Log that a link opened or closed. Lines for clients are rate-limited."""
         fields = {"peer": peer.name, **fields}
         if peer.replica_id is None:
             self.say_now_and_then(logging.INFO, event, (peer.name,), fields)
@@ -118,14 +118,14 @@ class Telemetry:
             self.say(logging.INFO, event, fields)
 
     def handshake_refused(self, end: str, peer: str, reason: str) -> None:
-        """Log now and then that a handshake was refused: a line for each *end* of this replica and each reason."""
+        """Log a refused handshake, rate-limited per local endpoint and reason."""
         self.say_now_and_then(logging.WARNING, "handshake-refused", (end, reason), {"peer": peer, "reason": reason})
 
     def refused(self, peer: str, reason: str, total: int) -> None:
-        """Log, now and then, that a frame was refused."""
+        """Log a refused frame, rate-limited."""
         fields = {"peer": peer, "reason": reason, "total": total}
         self.say_now_and_then(logging.WARNING, "frame-refused", (peer, reason), fields)
 
     def service_failed(self, kind: tuple[str, ...], fields: Fields, error: BaseException | None) -> None:
-        """Log, now and then, that the service raised; with a traceback when there is an *error*."""
+        """Log a service exception, rate-limited, with a traceback if *error* is given."""
         self.say_now_and_then(logging.ERROR, "service-raised", kind, fields, error)

@@ -33,10 +33,11 @@ from quorate.runtime.disk.skipped import Batch, read_skipped
 
 FILE: Final = "executing"
 DEATHS_MAX: Final = 3
-"""So many deaths in one batch are no accident. If somebody kills replicas at random, it rarely happens twice during
-the same batch, as a batch takes milliseconds."""
+"""Number of crashes in one batch after which it is refused. A batch takes milliseconds, so unrelated kills rarely hit
+the same one twice.
+"""
 WARY: Final = 256
-"""After a death, batches are executed only once they are decided, for so many sequence numbers."""
+"""Number of batches after a crash for which tentative execution is disabled."""
 _MAGIC: Final = b"QUOREXE1"
 _SIZE: Final = 664
 _BATCH: Final = Struct("<Q32s")
@@ -45,7 +46,7 @@ _OPERATION: Final = Struct("<32sI220s")
 _PRESENT_AT, _DONE_AT, _SUSPECT_AT, _DEATHS_AT, _OPERATION_AT, _LAST_WORDS_AT = 24, 64, 104, 144, 152, 408
 _NOTHING: Final = bytes(_BATCH.size)
 _SHOWN_MAX: Final = 120
-"""So many characters of an operation are shown."""
+"""Maximum number of characters shown of an operation."""
 
 
 class Suspect(NamedTuple):
@@ -62,14 +63,14 @@ class Suspect(NamedTuple):
     """Whether the process is executing it now, or ended during it."""
 
     def describe(self) -> str:
-        """For people: the operation and its client."""
+        """Describe the operation and its client for display."""
         if not self.operation_bytes:
             return "no operation: it is the service's `tick`"
         return f"{show_operation(self.operation, self.operation_bytes)} of client {self.client.hex()[:8]}"
 
 
 class Notes(NamedTuple):
-    """What the file says."""
+    """The contents of the `executing` file."""
 
     done: int
     """The highest sequence number that was executed."""
@@ -85,12 +86,12 @@ def show_operation(operation: bytes, size: int | None = None) -> str:
 
 
 def note_operation(words: memoryview, client: bytes, operation: bytes) -> None:
-    """Note an operation that is about to be executed, in the words of `Executing`."""
+    """Record the operation about to be executed in *words*, which is `Executing.words`."""
     _OPERATION.pack_into(words, 0, client, len(operation), operation[:220])
 
 
 class Executing:
-    """The open file of one replica. It satisfies `core.guard.Attempts`."""
+    """A replica's memory-mapped record of the batch being executed. Implements `core.guard.Attempts`."""
 
     def __init__(self, folder: Path, incarnation: str) -> None:
         self._folder = folder
@@ -108,17 +109,17 @@ class Executing:
 
     @property
     def quiet_file(self) -> mmap.mmap | None:
-        """The file, if nothing speaks against any batch. Then compiled code does there what `begin` and `end` would."""
+        """The mapping, for native code to do `begin` and `end` itself. None after a recent failure, or with skips."""
         is_quiet = self._suspect is None and not self._skipped_now() and self._done() >= self._wary_until
         return self._map if is_quiet else None
 
     def begin(self, sequence_number: int, digest: bytes) -> None:
-        """A batch is executed from now on."""
+        """Record that a batch is starting."""
         self._map[_OPERATION_AT:_LAST_WORDS_AT] = _NO_OPERATION
         _BATCH.pack_into(self._map, _PRESENT_AT, sequence_number, digest)
 
     def end(self, is_executed: bool) -> None:
-        """The process survived the batch."""
+        """Record that the batch ended without a crash. If it was not executed, it becomes the suspect."""
         present = self._map[_PRESENT_AT:_DONE_AT]
         batch = Batch(*_BATCH.unpack(present))
         if not is_executed:
@@ -160,14 +161,14 @@ class Executing:
         return Batch(sequence_number, digest) in self._skipped_now()
 
     def _skipped_now(self) -> frozenset[Batch]:
-        """The file is read again if it has changed."""
+        """Return the skip list, reloading it if its file has changed."""
         stamp = self._stamp()
         if stamp != self._skipped_stamp:
             self._skipped, self._skipped_stamp = read_skipped(self._folder, self._incarnation), stamp
         return self._skipped
 
     def _stamp(self) -> tuple[int, int, int] | None:
-        """What changes whenever the list of skipped batches is written; None: there is none."""
+        """Return the skip list's inode, mtime and size, or None if it does not exist."""
         if not os.access(self._skipped_path, os.F_OK):  # the usual case, without the cost of an exception
             return None
         try:
@@ -205,8 +206,7 @@ _NO_OPERATION: Final = bytes(_OPERATION.size)
 
 
 def read_notes(folder: Path, incarnation: str) -> Notes:
-    """What the file of a replica says, whether the replica runs or not. A batch that it is executing now is its
-    suspect."""
+    """Read the `executing` file of a running or stopped replica. A batch in progress is reported as the suspect."""
     path = folder / FILE
     try:
         data = path.read_bytes()

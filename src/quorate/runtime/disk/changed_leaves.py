@@ -17,31 +17,34 @@ class ChangedLeaves(Protocol):
     """Finds the leaves that changed."""
 
     def begin(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """The service holds the checkpoint with these *leaves*, and it is written."""
+        """Set the baseline: a checkpoint with these *leaves* that is already on disk."""
 
     def search(self, sequence_number: int, root: bytes) -> Iterator[None]:
         """Look for what changed up to the checkpoint with this digest, in steps of one node."""
 
     def take(self) -> Leaves:
-        """Return what was found. The caller has written it."""
+        """Return and clear the changed leaves. The caller must write them."""
 
 
 def changed_leaves_of(service: Service) -> ChangedLeaves:
-    """The way to find out for this service. If it has `record_changes`, as `quorate.state.Table` and `Forest` do, it
-    notes the contents of leaves when it hashes them. Otherwise its tree is searched."""
+    """Return a change tracker for *service*.
+
+    It uses the `record_changes` hook if there is one, as in `quorate.state.Table` and `Forest`, which record leaves
+    while hashing them. Otherwise it searches the tree.
+    """
     record = hooks_of(service).record_changes
     return SearchedLeaves(service) if record is None else RecordedLeaves(record)
 
 
 class RecordedLeaves:
-    """For a service that notes what changed."""
+    """Change tracker for a service with a `record_changes` hook."""
 
     def __init__(self, record: Callable[[Leaves], None]) -> None:
         self._changed: Leaves = {}
         record(self._changed)
 
     def begin(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """The changes up to this checkpoint are written."""
+        """Discard the changes up to this checkpoint, which is already on disk."""
         self._changed.clear()
 
     def search(self, sequence_number: int, root: bytes) -> Iterator[None]:
@@ -49,7 +52,7 @@ class RecordedLeaves:
         return iter(())
 
     def take(self) -> Leaves:
-        """Hand over what was noted."""
+        """Return and clear the changed leaves."""
         taken = dict(self._changed)
         self._changed.clear()
         return taken
@@ -66,7 +69,7 @@ class SearchedLeaves:
         self._changed: Leaves = {}
 
     def begin(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """Learn the inner nodes."""
+        """Cache the inner nodes of the baseline checkpoint."""
         unread: list[Path] = [()] if leaves and () not in leaves else []
         while unread:
             path = unread.pop()
@@ -75,7 +78,7 @@ class SearchedLeaves:
             unread += [child for child in children if child not in leaves]
 
     def search(self, sequence_number: int, root: bytes) -> Iterator[None]:
-        """Go down one step where the digests differ."""
+        """Walk the subtrees whose digests changed, yielding after each node."""
         unread: list[tuple[Path, bytes]] = [((), root)]
         while unread:
             path, digest = unread.pop()
@@ -86,7 +89,7 @@ class SearchedLeaves:
             yield
 
     def take(self) -> Leaves:
-        """Hand over what was found."""
+        """Return and clear the changed leaves."""
         changed, self._changed = self._changed, {}
         return changed
 

@@ -87,7 +87,7 @@ def _has_votes(stored: Stored) -> bool:
 
 
 def _begins_empty(stored: Stored) -> bool:
-    """A checkpoint has its own access table and state format. Only without one `cluster.toml` provides them."""
+    """Whether the replica has votes but no checkpoint, so its access table and format come from `cluster.toml`."""
     return not stored.stable and _has_votes(stored)
 
 
@@ -113,7 +113,7 @@ MAY_GROW: Final = frozenset({"batch_requests_max", "batch_bytes_max"})
 
 
 def values_of(folder: ReplicaFolder) -> dict[str, str]:
-    """What the files of a replica say, by name, as it is shown to people."""
+    """Return the replica's configuration values by name, formatted for display."""
     configuration = folder.configuration
     values = msgspec.structs.asdict(configuration.settings) | {
         "service": configuration.service,

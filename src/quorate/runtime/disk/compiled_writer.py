@@ -1,4 +1,4 @@
-"""A keeper whose votes are written by compiled code, at once or in a thread that does not need Python's lock."""
+"""A `Keeper` that writes votes in native code, either inline or in a thread that does not hold the GIL."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class CompiledKeeper(Keeper):
         return state
 
     def detach(self) -> None:
-        """Call nobody any more, and leave the event loop."""
+        """Drop all callbacks and unregister from the event loop."""
         super().detach()
         self._unfinished.clear()
         asyncio.get_running_loop().remove_reader(self.writer.fileno())
@@ -66,7 +66,7 @@ class CompiledKeeper(Keeper):
         self.learn(trouble, stable)
 
     def learn(self, trouble: int, stable: int) -> None:
-        """The disk refuses with this error; 0: it does not. The stable checkpoint with this number is on it."""
+        """Apply the writer's status: *trouble* is its errno or 0, and *stable* the stable checkpoint on disk."""
         if trouble != self._trouble:
             self._trouble = trouble
             self._tell(VOTES, OSError(trouble, os.strerror(trouble)) if trouble else None)

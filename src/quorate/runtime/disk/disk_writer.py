@@ -1,8 +1,8 @@
 """Writes to the disk in threads of its own, so that a slow disk does not stop the replica.
 
-One thread writes votes, and another one checkpoints, which may be large. If the disk refuses, both try again for as
-long as it takes. `trouble` says so meanwhile, and the replica takes part in nothing. If the settings say that nobody
-waits for the disk, votes are given to the system at once, on the event loop, and synced in the background.
+One thread writes votes, and another writes checkpoints, which may be large. Failed writes are retried indefinitely;
+meanwhile `trouble` is set and the replica does not participate. With async durability, votes are written on the event
+loop and synced in the background.
 
 With the compiled parts, `runtime.disk.compiled_writer` writes the votes.
 """
@@ -26,12 +26,12 @@ from quorate.storage.patrol import Damage
 from quorate.storage.votes import FileJournal
 
 RETRY_SECONDS: Final = 0.5
-"""So long after a refusal the disk is asked again."""
+"""Delay before a failed write is retried."""
 ASYNC_SECONDS: Final = 0.005
-"""If nobody waits for the disk, votes are synced after so many seconds at the latest."""
+"""Maximum delay before votes are synced under async durability."""
 VOTES_A_LOOK: Final = 128 << 10
 STATE_A_LOOK: Final = 1 << 20
-"""So many bytes of the files are read at a time. Votes that have to be written wait for that."""
+"""Bytes read per scrub step. Vote writes wait for the step."""
 PAUSE_INTERVALS: Final = 40
 """Number of intervals skipped after a pass. Small files would otherwise be read several times a second."""
 VOTES: Final = "votes"
@@ -40,7 +40,7 @@ _Result = TypeVar("_Result")
 
 
 class GivenUp(Exception):
-    """The replica is stopping, and the disk still refuses a state."""
+    """A checkpoint write was still failing when the replica stopped."""
 
 
 class CheckedFile(Protocol):
@@ -59,7 +59,7 @@ class CheckedFile(Protocol):
         """Write the file anew."""
 
     def close(self) -> None:
-        """Use the file no more."""
+        """Close the file."""
 
 
 class States(Protocol):
@@ -71,17 +71,17 @@ class States(Protocol):
 
     @property
     def damaged(self) -> list[str]:
-        """The names of the files that are not written again yet. Any thread may ask."""
+        """The names of the damaged files not yet rewritten. Thread-safe."""
 
     @property
     def lacks_leaves(self) -> bool:
-        """Whether `write` has to be given leaves for that. Any thread may ask."""
+        """Whether `write` needs leaves to be supplied again to repair those files. Thread-safe."""
 
     def write(self, sequence_number: int, changes: Mapping[Any, bytes], /) -> list[TreePath]:
         """Write what changed. Returns the leaves that have to be written once more."""
 
     def stabilise(self, sequence_number: int) -> None:
-        """Nobody will go back behind this checkpoint."""
+        """Mark a checkpoint as stable, so that earlier states can be dropped."""
 
     @property
     def passes(self) -> int:
@@ -91,11 +91,11 @@ class States(Protocol):
         """Check that the files are in their places, and their next *size* bytes."""
 
     def close(self) -> None:
-        """Use the files no more."""
+        """Close the files."""
 
 
 class Keeper:
-    """The journal and the states of one replica. Its methods are called on the event loop."""
+    """Writes and scrubs a replica's journal and checkpoints in threads. Call its methods on the event loop."""
 
     def __init__(self, journal: CheckedFile, states: States) -> None:
         self._file = journal
@@ -107,7 +107,7 @@ class Keeper:
         self._newest_state: Future[list[TreePath]] | None = None
         self._next_look: asyncio.TimerHandle | None = None
         self._looks = 0
-        """The threads that are checking their files."""
+        """Number of scrub steps in progress."""
         self._passes = dict.fromkeys(self._writers, 0)
         self._pauses = dict.fromkeys(self._writers, 0)
         self.damages: Counter[str] = Counter()
@@ -119,7 +119,7 @@ class Keeper:
 
     @property
     def trouble(self) -> str | None:
-        """Why nothing can be written at the moment; None: it can."""
+        """The current disk write error, or None."""
         return next(iter(self._troubles.values()), None)
 
     @property
@@ -139,7 +139,7 @@ class Keeper:
         return self._newest_state
 
     def look(self, every: float) -> None:
-        """Check a little of what is on the disk, every so many seconds. Another call replaces the interval."""
+        """Scrub part of the files at intervals of *every* seconds. A later call replaces the interval; 0 stops it."""
         if self._next_look is not None:
             self._next_look.cancel()
         if self._closing.is_set() or not every:
@@ -171,7 +171,7 @@ class Keeper:
         )
 
     def close(self) -> None:
-        """Stop. What is being written is finished. What the disk refuses is given up."""
+        """Finish the writes in progress, abandon failing ones, and close the files."""
         if self._is_closed:
             return
         self._is_closed = True
@@ -182,12 +182,12 @@ class Keeper:
         self.states.close()
 
     def detach(self) -> None:
-        """Call nobody any more, so that a closed keeper and its replica can be freed."""
+        """Drop all callbacks, so that a closed keeper and its replica can be freed."""
         self.look(0)
         self.when_damaged, self.when_changed = lambda what: None, _nothing
 
     def _forget_states(self, stable: int) -> None:
-        """No state before this checkpoint is needed any more."""
+        """Schedule the removal of the states before checkpoint *stable*."""
         self._submit(self._writers[STATE], self._stabilise, stable, asyncio.get_running_loop())
 
     def _submit(self, thread: ThreadPoolExecutor, work: Callable[..., _Result], *arguments: object) -> Future[_Result]:
@@ -232,7 +232,7 @@ class Keeper:
     def _insist(
         self, name: str, work: Callable[[], None], again: Callable[[], None], loop: asyncio.AbstractEventLoop
     ) -> bool:
-        """Do some work on the disk, and after each refusal *again*. Returns False if it was given up."""
+        """Run *work*, and after an OSError retry with *again* until it succeeds. Returns False if closed first."""
         while True:
             try:
                 work()
@@ -298,7 +298,7 @@ class PythonKeeper(Keeper):
         work.add_done_callback(lambda _: _call(loop, end))
 
     def close(self) -> None:
-        """Stop, and give up what the disk refuses."""
+        """Stop the threads, abandoning failing writes."""
         self._closing.set()
         self._syncer.shutdown(wait=True, cancel_futures=True)
         super().close()
@@ -356,4 +356,4 @@ def _speak_of_a_state(records: Sequence[Record]) -> bool:
 
 
 def _nothing() -> None:
-    """There is nothing to do then."""
+    """Do nothing."""

@@ -41,7 +41,7 @@ from quorate.store import lmdb_engine
 
 STORAGE_FOLDER: Final = "storage"
 DAMAGED_FILE: Final = "votes.damaged"
-"""What is left of votes that cannot be believed any more."""
+"""File name under which a corrupt vote log is set aside."""
 _HISTORY: Final = re.compile("[0-9a-f]{32}")
 """A folder in `storage` is named after the incarnation of the cluster that it belongs to."""
 _NOT_THIS_NEWCOMER: Final = "it became a member, but not from this folder"
@@ -49,21 +49,21 @@ NOT_RESTORED: Final = "what this incarnation began with is not here: copy the fo
 
 
 class Found(NamedTuple):
-    """What a replica begins with."""
+    """The service, records and storage loaded at startup."""
 
     service: Service
     records: list[Record]
     votes_lost: str | None
-    """Why it does not know its old votes; None: it knows them. If it does not, it recovers."""
+    """Why the replica's votes are lost, so that it must recover. None if it has them."""
     damage: str | None
     """Which file of its state is damaged, and how."""
     keeper: Keeper | None
     """Writes to the disk; None where nothing is written."""
     conditions: Conditions | None = None
-    """What its storage is written under; None where nothing is written."""
+    """The settings and code recorded with the storage, or None without storage."""
 
     def driver(self, roster: Roster, trace: Callable[[Trace], None]) -> Outlet:
-        """Carries out what the rules want done."""
+        """Create the driver that performs the core's effects."""
         if self.keeper is not None:
             return PatientDriver(self.keeper, roster, trace)
         return Driver(MemoryJournal() if native.is_used else None, roster, trace)  # see `runtime.hand_over`
@@ -76,7 +76,7 @@ def storage_of(folder: ReplicaFolder) -> Path:
 
 
 def owner_of(folder: ReplicaFolder) -> Owner:
-    """Whose files these are: the replica's, in its present incarnation."""
+    """Return the identity stamped on the replica's files: cluster, incarnation and public key."""
     configuration = folder.configuration
     return Owner(
         bytes.fromhex(configuration.cluster_id), bytes.fromhex(configuration.incarnation), folder.key_pair.public_key
@@ -84,7 +84,7 @@ def owner_of(folder: ReplicaFolder) -> Owner:
 
 
 def find(folder: ReplicaFolder) -> Found:
-    """Read what the replica left, and get ready to go on. Raises ConfigurationError."""
+    """Load a replica's service and storage at startup. Raises ConfigurationError."""
     configuration = folder.configuration
     frame_bytes_max_of(configuration)  # settings that cannot run are never recorded, as some could not be taken back
     was_started = has_started(folder.path, configuration.incarnation)
@@ -134,7 +134,7 @@ def _in_memory(folder: ReplicaFolder, service: Service, was_there: bool) -> Foun
 
 
 def _why_not_this_newcomer(folder: ReplicaFolder, records: Sequence[Record]) -> str | None:
-    """MEMBER-11 at a start, for a newcomer that had written down its configuration and nothing else."""
+    """MEMBER-11: return why votes count as lost if a former newcomer has only key records, or else None."""
     first = folder.configuration.first()
     is_founder = folder.settings.replica_id is not None or (first and folder.key_pair.public_key in first.member_keys())
     was_newcomer = folder.is_member and not is_founder
@@ -143,8 +143,7 @@ def _why_not_this_newcomer(folder: ReplicaFolder, records: Sequence[Record]) -> 
 
 
 def go_on_with(found: Found, folder: ReplicaFolder, has_lost_votes: bool) -> Found:
-    """What the replica of an ended configuration leaves to that of the next one in the same process. The storage stays
-    open, so a change does not take longer for a large state."""
+    """Carry the service and open storage over to the next configuration, in time independent of the state's size."""
     lost = (found.votes_lost or _NOT_THIS_NEWCOMER) if has_lost_votes else None
     conditions = None if found.keeper is None else record_configuration(folder, storage_of(folder), owner_of(folder))
     return Found(found.service, [], lost, None, found.keeper, conditions)
@@ -194,7 +193,7 @@ def _check_settings(folder: ReplicaFolder, records: Sequence[Record]) -> None:
 
 
 def _keeper_of(journal: FileJournal, states: States, place: Path, owner: Owner, is_synced: bool) -> Keeper:
-    """Writes what is kept from now on, as quickly as it can be done here."""
+    """Create the native keeper if the extension is in use, or else the Python one."""
     if not native.is_used:
         return PythonKeeper(journal, states, is_synced)
     journal.close()
@@ -202,7 +201,7 @@ def _keeper_of(journal: FileJournal, states: States, place: Path, owner: Owner, 
 
 
 def _load(journal: FileJournal, was_there: bool) -> str | None:
-    """Read the votes, or make the file for the first ones. Returns why they are lost; None: they are not."""
+    """Load the journal, or create it on a first start. Returns why the votes are lost, or None if they are not."""
     try:
         journal.load()
     except FileNotFoundError:
@@ -240,7 +239,7 @@ def let_recover(folder: ReplicaFolder, is_clean: bool) -> None:
 
 
 def _put_store_aside(place: Path) -> None:
-    """A recovery checks the nodes of a store, and keeps those that are right. But the file may be what is wrong."""
+    """Set the store's file aside. A normal recovery reuses its valid nodes, but the file itself may be corrupt."""
     try:
         lmdb_engine.put_aside(place)
     except OSError as error:
@@ -248,15 +247,19 @@ def _put_store_aside(place: Path) -> None:
 
 
 def _begin_recovery(place: Path, journal: FileJournal, records: Sequence[Record] = ()) -> None:
-    """Put what is left of the votes aside, and begin a new file with the record that says so, and *records*. If the
-    process dies in between there is no file, which means the same."""
+    """Set the old votes aside, and start a journal with a recovery marker and *records*.
+
+    A crash in between leaves no journal, which also triggers recovery.
+    """
     _put_aside(place)
     _make(place, journal, (RecoveryRecord(False), *records))
 
 
 def _put_aside(place: Path) -> None:
-    """Let no later start believe the votes in *place*, or compare with the results that followed from them. A replica
-    that votes in memory does so too: they would be stale if its durability is changed back."""
+    """Rename the vote log and delete the result checksums, so that no later start uses them.
+
+    An in-memory replica does this too, because they would be stale if its durability were changed back.
+    """
     path = place / VOTES_FILE
     try:
         if path.exists():

@@ -1,4 +1,4 @@
-"""A service whose checkpoints are on disk before anybody hears of their digests."""
+"""A service wrapper that writes each checkpoint to disk before reporting its digest."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from quorate.runtime.disk.changed_leaves import changed_leaves_of
 from quorate.services.emptying import emptied
 
 NODES_A_CALL: Final = 32
-"""One call of `digest` looks at so many nodes of the tree. That takes about a millisecond."""
+"""Maximum number of tree nodes visited per call of `digest`: about a millisecond's work."""
 
 KeepState = Callable[[int, Mapping[Path, bytes]], Future[list[Path]]]
 
 
 class KeptService(ServiceWrapper):
-    """For the rules it is the service *inner*, with one difference: `digest` returns a checkpoint's digest only once
-    the checkpoint is on disk.
+    """Wraps *inner* so that `digest` returns a digest only once the checkpoint is on disk.
 
-    It satisfies `core.ports.Service`."""
+    It satisfies `core.ports.Service`.
+    """
 
     def __init__(self, inner: Service, keep: KeepState) -> None:
         super().__init__(inner)
@@ -63,7 +63,7 @@ class KeptService(ServiceWrapper):
         return digest if sequence_number <= self._version else None
 
     def digest(self, sequence_number: int) -> bytes | None:
-        """Hash a little, or look for changes, or see whether the disk has finished."""
+        """Do one step of hashing or writing a checkpoint. Returns its digest once it is on disk, or else None."""
         digest = self.inner.digest(sequence_number)
         if digest is None or sequence_number != self._frozen or sequence_number <= self._version:
             return digest
@@ -92,7 +92,7 @@ class KeptService(ServiceWrapper):
         self._version = self._frozen = sequence_number
 
     async def write_again(self, is_needed: Callable[[], bool]) -> None:
-        """Give the disk the leaves of the newest checkpoint that it asks for. A new checkpoint takes this work over."""
+        """Rewrite the leaves of damaged state files from the newest checkpoint. Stops if a new checkpoint starts."""
         number, writes, copies = self._version, self._writes, dict[Path, bytes]()
         while is_needed() and (self._frozen, self._writes) == (number, writes):
             # Shielded, since records wait for every state that was announced.

@@ -30,7 +30,7 @@ _UNKNOWN: Final = (
 
 
 def environment_of(folder: ReplicaFolder) -> dict[str, str]:
-    """By name what results may depend on. The service has to be imported."""
+    """Return everything that results may depend on, by name. The service must already be imported."""
     skipped = read_skipped(folder.path, folder.configuration.incarnation)
     return {
         **_sources_of(folder.configuration.service),
@@ -61,7 +61,7 @@ def _sources_of(service: str) -> dict[str, str]:
 
 
 def with_period(periods: Sequence[Period], present: Period) -> tuple[Period, ...]:
-    """The periods after a start. One in which no batch was executed for the first time is dropped."""
+    """Append *present* if the environment changed, and drop periods in which no new batch was executed."""
     kept = [period for period in periods if period.since < present.since]
     if not kept or kept[-1].environment != present.environment:
         kept.append(present)

@@ -42,7 +42,7 @@ class FileWatch:
                 self._constant[path] = path.read_bytes()
 
     def damaged_files(self) -> list[str]:
-        """The names of the files that are not written again yet."""
+        """Return the names of the damaged files not yet rewritten."""
         return self._unwritten + ([] if self._found.keeper is None else self._found.keeper.states.damaged)
 
     async def run(self) -> None:

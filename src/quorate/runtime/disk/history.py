@@ -1,4 +1,4 @@
-"""Keeps history as it was: before a replica votes, its storage records what a replay will need."""
+"""Records the settings and code versions that a replay will need, before the replica votes."""
 
 from __future__ import annotations
 
@@ -23,8 +23,10 @@ from quorate.storage.votes import VOTES_FILE
 
 
 def first_version_of(service: str, place: Path, owner: Owner, records: Sequence[Record]) -> str | None:
-    """The version of the replicated classes with which the execution of the *records* in *place* began. None: nothing
-    speaks against the present one, or the service has no versions."""
+    """Return the code version with which the execution of *records* began.
+
+    Returns None if the current version can be used, or the service has no versions.
+    """
     recorded = read_conditions(place, owner)
     path, batches = source_of(service), [record.batch for record in records if isinstance(record, BatchRecord)]
     if recorded is not None and recorded.first_version is not None:
@@ -53,7 +55,7 @@ def keep_classes(service: Service, replica: Path) -> None:
 def record_conditions(
     folder: ReplicaFolder, place: Path, owner: Owner, service: Service, records: Sequence[Record]
 ) -> Conditions:
-    """Record what the storage in *place* is written under from now on. Raises ConfigurationError."""
+    """Record the current settings, code version and environment in *place*. Raises ConfigurationError."""
     recorded, name = read_conditions(place, owner), folder.configuration.service
     first_version = None
     if isinstance(service, ObjectsService) and service.versions is not None:
@@ -63,7 +65,7 @@ def record_conditions(
 
 
 def record_configuration(folder: ReplicaFolder, place: Path, owner: Owner) -> Conditions:
-    """The same for a running replica whose configuration has changed."""
+    """Like `record_conditions`, for a running replica after a reconfiguration."""
     recorded = read_conditions(place, owner)
     return _record(folder, place, owner, recorded, None if recorded is None else recorded.first_version)
 

@@ -1,8 +1,8 @@
-"""The file `results` in a replica's storage: the notes of `core.replay` (DISK-7).
+"""The `results` file, which holds the per-batch checksums of `core.replay` (DISK-7).
 
-It is mapped into memory. So a note costs no system call, and survives the process from the moment that it is written,
-which is before its batch is answered. No answer waits for the disk because of it: a power cut may lose the notes of the
-last second, and their batches are then replayed unchecked.
+It is memory-mapped, so a checksum costs no system call and survives a crash as soon as it is written, which is before
+the batch is answered. Replies never wait for its sync: a power cut may lose the last second's checksums, and those
+batches are then replayed unchecked.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _REMEDY: Final = (
 
 
 def highest_noted(place: Path) -> int:
-    """The highest sequence number of which the storage in *place* has a note; 0: there is none."""
+    """Return the highest sequence number with a result checksum in *place*, or 0."""
     try:
         return Replay(memoryview((place / RESULTS_FILE).read_bytes())).until
     except OSError:
@@ -41,8 +41,10 @@ def highest_noted(place: Path) -> int:
 
 
 class ResultsFile:
-    """The open file of one replica. *periods* say what executed its batches, and *stored* is the service's sum of
-    its writes."""
+    """A replica's open `results` file.
+
+    *periods* are the environments that executed its batches, and *stored* is the service's checksum of its writes.
+    """
 
     def __init__(self, place: Path, window: int, periods: Sequence[Period], stored: array[int] | None = None) -> None:
         self._path = place / RESULTS_FILE
@@ -52,7 +54,7 @@ class ResultsFile:
         self.replay: Final = Replay(memoryview(self._map), self._explain, raise_if_failed, stored)
 
     async def keep_on_disk(self) -> None:
-        """Write new notes to the disk now and then, for ever."""
+        """Periodically sync new checksums to disk, until cancelled."""
         synced = b""
         while True:
             await asyncio.sleep(SYNC_SECONDS)
@@ -61,7 +63,7 @@ class ResultsFile:
                 await asyncio.to_thread(self.sync)
 
     def sync(self) -> None:
-        """Wait until the notes are on disk. A disk that fails is reported by the journal."""
+        """Sync the file. Errors are ignored, because the journal reports a failing disk."""
         with suppress(OSError), open(os.open(self._path, os.O_RDWR | os.O_CREAT, 0o600), "r+b", 0) as file:
             if os.fstat(file.fileno()).st_ino != self._inode:  # the mapped file was deleted, and this is a copy
                 file.write(self._map[:])

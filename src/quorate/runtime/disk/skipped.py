@@ -19,7 +19,7 @@ _LINE: Final = re.compile(r"([0-9a-f]{32}) ([0-9]{1,19}) ([0-9a-f]{64})")
 
 
 class Batch(NamedTuple):
-    """A batch, as the order names it."""
+    """A batch's identity: sequence number and digest."""
 
     sequence_number: int
     digest: bytes

@@ -94,7 +94,7 @@ class SpaceWatch:
         return await asyncio.wrap_future(result)
 
     def _work(self) -> None:
-        """In a daemon thread: a disk that hangs must block neither the event loop nor the exit."""
+        """Run measurements in a daemon thread, so that a hung disk blocks neither the event loop nor exit."""
         for spare_bytes, result in iter(self._jobs.get, None):
             if result.set_running_or_notify_cancel():
                 result.set_result(measure(self._folder, spare_bytes))

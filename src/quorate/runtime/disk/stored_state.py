@@ -51,11 +51,11 @@ class StoredStates:
 
     @property
     def spare_bytes(self) -> int:
-        """The file never shrinks, but reuses the pages of what was deleted."""
+        """Size of the reusable pages in the file, which never shrinks."""
         return self._engine.reusable_bytes
 
     def write_with(self, keeper: Keeper) -> None:
-        """From now on the keeper's thread writes the store."""
+        """Route the store's writes through the keeper's thread."""
         self._tree.nodes.writer = partial(keeper.keep_state, 0)
 
     def write(self, sequence_number: int, changes: Changes, /) -> list[TreePath]:
@@ -64,7 +64,7 @@ class StoredStates:
         return []
 
     def stabilise(self, sequence_number: int) -> None:
-        """Earlier checkpoints become garbage, once not even a power cut can take back the record of this one."""
+        """Release earlier checkpoints for garbage collection, after making sure that this one's record is durable."""
         if not self._is_synced:
             with (self._place / VOTES_FILE).open("rb") as votes:
                 system.sync_data(votes.fileno())
@@ -72,7 +72,7 @@ class StoredStates:
         self._tree.stabilise(sequence_number)
 
     def look(self, size: int) -> Damage | None:
-        """Write the file again if it has lost its name. The rules scrub its nodes, as only they can repair those."""
+        """Rewrite the file if it was deleted or replaced. The core scrubs the nodes, as only it can repair them."""
         self.passes += size > 0
         if not self._engine.is_unlinked():
             self.damaged = []
@@ -84,5 +84,5 @@ class StoredStates:
         return Damage(self._engine.path, "was deleted or replaced") if is_new else None
 
     def close(self) -> None:
-        """Use the file no more."""
+        """Close the store."""
         self._tree.nodes.engine.close()

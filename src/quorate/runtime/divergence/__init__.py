@@ -1,1 +1,1 @@
-"""What a replica contributes to naming a call that has diverged or does not return, and to a repair."""
+"""Replica-side diagnostics for calls that diverge or hang, and the data that a repair needs."""

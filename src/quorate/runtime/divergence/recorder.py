@@ -37,7 +37,7 @@ _SAVE_SECONDS: Final = 3.0
 
 
 class Saved(msgspec.Struct):
-    """What a replica knew when it stopped."""
+    """The checksums, batch reports and final checkpoint that a replica saves at shutdown."""
 
     checksums: dict[str, str]
     batches: dict[int, BatchReport]
@@ -45,7 +45,7 @@ class Saved(msgspec.Struct):
 
 
 def read_saved(folder: ReplicaFolder) -> Saved | None:
-    """None: it has saved nothing, or the file is damaged."""
+    """Read what a replica saved at shutdown. Returns None if the file is missing or damaged."""
     try:
         return msgspec.json.decode((storage_of(folder) / DIVERGENCE_FILE).read_bytes(), type=Saved)
     except (OSError, ValueError, msgspec.DecodeError):
@@ -66,7 +66,7 @@ def attach_call_log(service: Service, name: str, window: int) -> CallLog | None:
 
 
 class Recorder:
-    """The batches of one replica since its stable checkpoint."""
+    """Reports on a replica's batches since its stable checkpoint, and saves them at shutdown."""
 
     def __init__(self, folder: ReplicaFolder, replica: Replica, service: Service) -> None:
         self._folder = folder
@@ -83,7 +83,7 @@ class Recorder:
         return range(core.log.low_watermark + 1, max(core.last_executed, core.replay.differs_at) + 1)
 
     def checksums(self) -> dict[str, str]:
-        """For the status report. They are recomputed only after a change."""
+        """Return the batch checksums for the status report, cached until they change."""
         replay, numbers = self._replica.core.replay, self.numbers()
         writes = None if replay.calls is None else list(map(replay.calls.checksum, numbers))
         inputs = numbers, bytes(replay.ring or b""), writes
@@ -92,7 +92,7 @@ class Recorder:
         return self._checksums
 
     def report(self, number: int, shows_data: bool) -> BatchReport | None:
-        """What a batch did here; None: that is not known."""
+        """Describe a batch's calls and their outputs. Returns None if the batch is unknown."""
         core, classes = self._replica.core, has_classes(self._folder.configuration.service)
         self._disputed = {number, *self._disputed}.intersection(self.numbers())
         saved = read_saved(self._folder) if shows_data and number == core.replay.differs_at else None
@@ -106,8 +106,10 @@ class Recorder:
         return None if batch is None else report_operations(batch.requests, classes, shows_data)
 
     async def save(self, telemetry: Telemetry) -> None:
-        """The replica has taken its last turn. A replay may never reach its state again, even if all replicas agree:
-        the user's code may have read a coarse clock."""
+        """Save the final state and the disputed batches at shutdown.
+
+        A replay may not reproduce this state even if all replicas agree: user code may have read a coarse clock.
+        """
         replay = self._replica.core.replay
         disputed = sorted(self._disputed.intersection(self.numbers()))[:_SAVED_MAX]
         path = storage_of(self._folder) / DIVERGENCE_FILE

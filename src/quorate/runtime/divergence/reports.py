@@ -24,7 +24,7 @@ _LATER: Final = CallReport("a later call of the batch")
 
 
 def checksums_of(replay: Replay, numbers: Iterable[int]) -> dict[str, str]:
-    """By sequence number a checksum of the results and writes of those batches that are known."""
+    """Return a checksum of each known batch's results and writes, by sequence number."""
     log, checksums = replay.calls, {}
     for number in numbers:
         writes = log.checksum(number) if log is not None and log.sums_writes else 0
@@ -35,7 +35,7 @@ def checksums_of(replay: Replay, numbers: Iterable[int]) -> dict[str, str]:
 
 
 def _digest(seed: bytes, *parts: object) -> str:
-    """A short value could be guessed from a plain checksum. No report has the seed."""
+    """Hash *parts* with the batch's seed as key, so that short values cannot be guessed. Reports omit the seed."""
     return blake2b(encode(parts), key=seed, digest_size=6).hexdigest()
 
 
@@ -63,7 +63,7 @@ class Reporter:
         self._shows_data = shows_data
 
     def report(self, records: bytes, is_complete: bool) -> BatchReport:
-        """The arguments are what `CallLog.records` returns."""
+        """Build a batch's report from the output of `CallLog.records`."""
         groups = [[Record(TIMER, b"", b"")]]  # the tick comes first, and has no record of its own
         for record in decode_records(records):
             if record.kind in (OPERATION, TIMER):

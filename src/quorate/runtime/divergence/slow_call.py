@@ -1,4 +1,4 @@
-"""The file that names a call while it does not return. The replica answers nobody meanwhile."""
+"""The `slow-call` file, which names a long-running call while the replica is too busy to answer."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class SlowCall(NamedTuple):
 
 
 def write_slow_call(folder: Path, call: SlowCall | None) -> None:
-    """None: it has returned. Errors are ignored, since the log names the call too."""
+    """Write the file, or delete it if *call* is None. Errors are ignored, since the log names the call too."""
     with suppress(OSError):
         if call is None:
             (folder / SLOW_CALL_FILE).unlink()

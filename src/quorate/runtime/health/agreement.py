@@ -1,4 +1,4 @@
-"""Whether the replicas signed the same digest for a checkpoint, and what it means if they did not."""
+"""Detects and describes replicas that signed different digests for a checkpoint."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """Measures the disk of a replica's storage: its free space, and how long a small write takes to reach it.
 
-It has a thread of its own, and a file without a name. So it also tells of a disk that hangs, and of one that an idle
-cluster does not write to.
+It writes to an anonymous file from its own thread, so it detects a hung disk even in an idle cluster.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from quorate.messages.report import Disk
 
 PROBE_SECONDS: Final = 5.0
 HANGS_SECONDS: Final = 5.0
-"""A disk that has not finished one write after so long hangs."""
+"""Duration of a write after which the disk is considered hung."""
 _KEPT: Final = 12
 _BLOCK: Final = bytes(4096)
 
@@ -40,7 +39,7 @@ class DiskProbe:
 
     @property
     def disk(self) -> Disk:
-        """What was measured last. Any thread may ask, and none waits for the disk."""
+        """The latest measurement. Thread-safe and non-blocking."""
         began = self._began
         return replace(self._known, waiting_seconds=0.0 if began is None else time.monotonic() - began)
 
@@ -49,7 +48,7 @@ class DiskProbe:
         Thread(target=self._run, name="disk-probe", daemon=True).start()
 
     def stop(self) -> None:
-        """Probe no more. This does not wait, since the disk may hang."""
+        """Stop probing, without joining the thread: the disk may hang."""
         self._end.set()
 
     def _run(self) -> None:

@@ -22,7 +22,7 @@ _REMEDY: Final = (
 
 
 async def warn_if_late(first_heard: Callable[[], Mapping[int, int]], quorums: Quorums, telemetry: Telemetry) -> None:
-    """*first_heard* says how far each other replica was when it was first heard. It takes f + 1 to be believed."""
+    """Log a warning if f + 1 peers had already executed batches when they were first heard."""
     while quorums.faults:
         executed = first_heard().values()
         if sum(number > 0 for number in executed) >= quorums.weak:

@@ -14,7 +14,7 @@ LAG_SECONDS: Final = 3
 of 300 ms, if it has to ask."""
 _LAG: Final = LAG_SECONDS * 1_000_000
 _MARK_INTERVAL: Final = 50_000
-"""Microseconds between the words of a replica that are kept, however often it speaks."""
+"""Minimum interval between progress samples of one replica, in microseconds."""
 _SILENT_INTERVALS: Final = 50
 """A replica sends STATUS at least every ten status intervals."""
 _SILENT_SECONDS_MIN: Final = 5.0
@@ -26,17 +26,17 @@ class Hearing:
     def __init__(self) -> None:
         self._last: dict[int, tuple[int, Status | None]] = {}
         self._marks: dict[int, deque[tuple[int, int]]] = {}
-        """By replica when it said that it had executed how much, from the last word that is `LAG_SECONDS` old."""
+        """Each replica's (time, last executed) samples, back to the newest that is `LAG_SECONDS` old."""
         self.first_executed: Final[dict[int, int]] = {}
         """By replica what it had executed when this process first heard it."""
 
     def link_opened(self, replica_id: int, now: int) -> None:
-        """What the replica said before may have been said before a restart."""
+        """Discard a replica's earlier STATUS messages, since it may have restarted."""
         self._last[replica_id] = (now, None)
         self._marks.pop(replica_id, None)
 
     def hear(self, message: Status, now: int) -> None:
-        """A replica sent STATUS."""
+        """Record a STATUS."""
         self._last[message.replica] = (now, message)
         self.first_executed.setdefault(message.replica, message.last_executed)
         marks = self._marks.setdefault(message.replica, deque())
@@ -52,7 +52,7 @@ class Hearing:
         return next((executed for when, executed in reversed(marks) if when + _LAG <= now), marks[0][1])
 
     def heard(self, now: int) -> dict[int, Heard]:
-        """By replica what it said last."""
+        """Summarise each replica's latest STATUS."""
         return {
             replica_id: Heard(
                 max(0, now - when) / 1_000_000,
@@ -65,6 +65,6 @@ class Hearing:
 
 
 def is_silent(seconds: float, status_interval_ms: int) -> bool:
-    """Whether a replica with this setting should have been heard within so many seconds."""
+    """Whether *seconds* without a STATUS is too long for this status interval."""
     # No division: a liar may name an interval that no float holds.
     return seconds > _SILENT_SECONDS_MIN and 1000 * seconds > _SILENT_INTERVALS * status_interval_ms

@@ -1,4 +1,4 @@
-"""How a replica is: the answer to INSPECT. The process gives it, not the rules."""
+"""Builds the status report that answers INSPECT, outside the protocol core."""
 
 from __future__ import annotations
 
@@ -45,9 +45,9 @@ from quorate.services.objects import ObjectsService
 
 _NAMES_MAX: Final = 16
 _REPORT_US: Final = 10_000
-"""A report is made at most this often, however often somebody asks."""
+"""Minimum time for which a report is cached."""
 _CHECKSUM_US: Final = 20
-"""A long window makes it costlier, and so rarer."""
+"""Extra cache time per batch checksum, since a long window makes reports costlier."""
 _BATCH_PAUSE_FACTOR: Final = 50
 _BATCH_CREDIT_US: Final = 5_000_000
 """Reports of batches may take a fiftieth of the time, and 0.1 seconds in a burst."""
@@ -56,7 +56,7 @@ _HANDSHAKE_REASONS: Final = frozenset(refusal.text for refusal in Refusal if ref
 
 
 class Parts(NamedTuple):
-    """What the answer is made of."""
+    """The components that a status report draws on."""
 
     folder: ReplicaFolder
     replica: Replica
@@ -116,7 +116,7 @@ class Inspector:
         link.send(self._parts.authenticator.seal_inspection(inspection, inspect.client))
 
     def _batch_report(self, inspect: Inspect) -> BatchReport | None:
-        """Only an administrator sees data. All others together get a bounded share of the replica's time."""
+        """Report on the requested batch. Only administrators see data; other callers share a time budget."""
         nonce, began = inspect.nonce, self._parts.clock.now()
         is_administrator = self._parts.replica.core.tables.may_administer(inspect.client)
         if not is_administrator and began < self._batches_paused_until:
@@ -148,7 +148,7 @@ class Inspector:
         return Report(**fields, storage_trouble=parts.driver.trouble, disk=parts.lookout.disk)
 
     def report(self) -> Report:
-        """How this replica is."""
+        """Build the full status report."""
         folder, replica, _, _, refusals, driver, clock, found, lookout = self._parts
         others = [other for other in range(folder.configuration.replica_count) if other != folder.replica_id]
         told = self._with_clients(self._among_the_others(self.brief_report()))
@@ -227,7 +227,7 @@ class Inspector:
         return sorted(names)[:_NAMES_MAX]
 
     def _among_the_others(self, told: Report) -> Report:
-        """Add what it hears by its open links, and what follows from that for itself."""
+        """Add the connected peers' status, and this replica's resulting lag and readiness."""
         configuration = self._parts.folder.configuration
         quorums, interval = quorums_of(configuration.replica_count), configuration.settings.status_interval_ms
         peers, lately = {}, []
@@ -247,7 +247,7 @@ class Inspector:
         return "has not connected to us" if dialer is None else dialer.failure
 
     def _refused_handshakes(self) -> list[Refused]:
-        """Connections whose other end did not prove to be anybody known."""
+        """Return the counts of failed handshakes, by reason."""
         return [
             Refused(STRANGERS, reason, count)
             for reason, count in sorted(self._connections.items())

@@ -1,4 +1,4 @@
-"""Checks a replica now and then, and logs what an operator has to know.
+"""Periodic health checks of a replica.
 
 What it finds is a *condition*: something that begins, lasts and ends, such as a full disk. A condition is logged as
 a warning or an error when it begins, again after ten minutes if it still lasts, and once more when it has ended.
@@ -21,27 +21,27 @@ from quorate.runtime.ports import Clock
 from quorate.runtime.telemetry import Fields, Telemetry
 
 LOOK_SECONDS: Final = 0.25
-"""So often it checks. A disk that refuses is asked again after half a second, so no trouble is missed."""
+"""Polling interval. It is shorter than the disk's retry delay, so that no write error is missed."""
 SECOND: Final = 1_000_000
 IDLE_INTERVAL: Final = SECOND
 """Interval of the full check while nothing waits and nothing is wrong."""
 REMIND: Final = 600 * SECOND
 MINUTE: Final = 60 * SECOND
 STALLED: Final = 10 * SECOND
-"""If something waits and nothing is executed for so long, that is logged."""
+"""Time without progress on pending work after which a stall is logged."""
 RESTLESS: Final = 6
-"""So many view changes within a minute are logged. f faulty primaries cost f views, and then it is quiet."""
+"""View changes per minute that trigger a warning. f faulty primaries cause only f."""
 AHEAD: Final = 2 * SECOND
-"""The agreed time may be so far ahead of the clock before that is logged."""
+"""Lead of the agreed time over the local clock that triggers a warning."""
 INVARIANTS: Final = 10 * SECOND
-"""So often the invariants are checked. That reads the whole log."""
+"""Interval between invariant checks, which read the whole log."""
 DAY: Final = 24 * 3600
 EXPIRY: Final = 30 * DAY
-"""So many seconds before its end, a certificate should be renewed."""
+"""Remaining certificate lifetime that triggers a warning, in seconds."""
 
 
 class Report(Protocol):
-    """The part of a replica's report that it checks."""
+    """The fields of a replica's report that the health checks use."""
 
     @property
     def last_executed(self) -> int:
@@ -69,11 +69,11 @@ class Report(Protocol):
 
 
 class Sources(NamedTuple):
-    """What it asks."""
+    """Callbacks that supply the inputs of the health checks."""
 
     report: Callable[[], Report]
     trouble: Callable[[], str | None]
-    """Why nothing can be written; None: it can."""
+    """Returns the current disk write error, or None."""
     certificate_expires: Callable[[], int | None]
     """When the replica's certificate ends, in seconds since 1970; None without TLS."""
     check_invariants: Callable[[], None]
@@ -84,7 +84,7 @@ class Sources(NamedTuple):
 
 
 class Condition(NamedTuple):
-    """Something that an operator has to know."""
+    """An ongoing problem, as a log event."""
 
     event: str
     level: int
@@ -92,7 +92,7 @@ class Condition(NamedTuple):
 
 
 class Lookout:
-    """Looks at one replica."""
+    """Checks one replica's health, and logs when problems begin and end."""
 
     def __init__(
         self, sources: Sources, quorums: Quorums, clock: Clock, telemetry: Telemetry, service: str = ""
@@ -109,9 +109,9 @@ class Lookout:
         self._changed_at: deque[int] = deque(maxlen=1000)
         self._checked_at = clock.now()
         self._broken: str | None = None
-        """The invariant that did not hold then."""
+        """The invariant violated at the last check, if any."""
         self._standing: dict[str, tuple[int, int]] = {}
-        """By event the conditions that last: when each began, and when it was logged last."""
+        """The active conditions by event name: when each began, and when it was last logged."""
 
     @property
     def certificate_expires(self) -> int | None:
@@ -130,7 +130,7 @@ class Lookout:
 
     @property
     def conditions(self) -> list[str]:
-        """The events of the conditions that last."""
+        """The event names of the active conditions."""
         return sorted(self._standing)
 
     @property
@@ -145,7 +145,7 @@ class Lookout:
         return sum(1 for moment in self._changed_at if moment >= since)
 
     async def watch(self) -> None:
-        """Check now and then, for ever."""
+        """Poll until cancelled."""
         while True:
             self.poll()
             await asyncio.sleep(LOOK_SECONDS)

@@ -1,7 +1,7 @@
-"""Monitors: keys that may ask a replica how it is, and nothing else.
+"""Monitors: keys that may only request a replica's status.
 
-They stand in a file of the replica's folder, not in the access table. So the rules refuse them like any stranger,
-whatever the service is, and each operator decides who watches their own replica.
+They are listed in a file in the replica's folder, not in the access table. So the core rejects them like any unknown
+key, whatever the service, and each operator controls who monitors their own replica.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ MONITORS_FILE: Final = "monitors"
 LEFT_OUT: Final = "(left out, as it may quote data: the replica's log has it)"
 _FILE_BYTES_MAX: Final = 64 << 10
 _FRESH_US: Final = 1_000_000
-"""The file is read at most this often, however many strangers knock."""
+"""Minimum interval between reads of the file, however many unknown keys connect."""
 _LINE: Final = re.compile(r"([0-9a-f]{64})\s+(\S+)")
 _Report = TypeVar("_Report", bound=Report)
 
@@ -44,7 +44,7 @@ class Monitors:
         self._complaint: str | None = None
 
     def name_of(self, public_key: bytes) -> str | None:
-        """None: this key is no monitor's."""
+        """Return a monitor's name, or None if the key is not listed."""
         now = self._now()
         if self._read_at is None or now - self._read_at >= _FRESH_US:
             self._read_at = now

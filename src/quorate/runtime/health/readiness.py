@@ -1,4 +1,4 @@
-"""Whether a replica does its part of the cluster's work, as far as it can tell by itself. Without side effects."""
+"""A replica's readiness check, based on its local knowledge. No I/O."""
 
 from __future__ import annotations
 
@@ -10,8 +10,9 @@ from quorate.messages.report import NORMAL, Disk, Heard, Report
 from quorate.runtime.health.disk_probe import HANGS_SECONDS
 
 LAG_MAX: Final = 32
-"""So many batches may be on their way to a replica that keeps up. Fewer count too once they are overdue
-(`hearing.LAG_SECONDS`), as a batch may have megabytes."""
+"""Maximum lag of a ready replica, in batches. Batches can be large, so any lag older than `hearing.LAG_SECONDS` also
+makes it unready.
+"""
 
 
 def batches_behind(report: Report, heard: Collection[Heard], quorums: Quorums) -> int:
@@ -25,7 +26,7 @@ def _lacking(report: Report, executed: Collection[int | None], quorums: Quorums)
 
 
 def hangs(disk: Disk | None) -> bool:
-    """Whether a write to a disk does not end."""
+    """Whether a disk write has been pending for at least `HANGS_SECONDS`."""
     return disk is not None and disk.waiting_seconds >= HANGS_SECONDS
 
 
@@ -46,8 +47,10 @@ def why_not_voting(report: Report, statuses: Collection[str] = (NORMAL,)) -> str
 
 
 def why_not_ready(report: Report, heard: Collection[Heard], quorums: Quorums) -> str | None:
-    """None: it is ready. *heard* is from the replicas whose links work. The reason names no path and no data, as
-    `/readyz` tells it to anybody."""
+    """Return why a replica is not ready, or None if it is.
+
+    *heard* covers the peers with working links. The reason contains no paths or data, because `/readyz` is public.
+    """
     if (why := why_not_voting(report)) is not None:
         return why
     together = 1 + sum(each.view == report.view for each in heard)
