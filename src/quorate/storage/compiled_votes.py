@@ -1,9 +1,10 @@
-"""The journal on disk, written by compiled code. Commits are numbered, and finish in order.
+"""The on-disk journal, written by native code. Commits are numbered, and finish in order.
 
-A commit waits for a quick disk: to let a thread do it, and to be woken by it, takes longer than the disk itself. With a
-slow disk a thread writes. What gathers meanwhile is its next commit.
+On a fast disk a commit blocks, because handing it to a thread would take longer than the sync. On a slow disk a thread
+writes, and records that arrive meanwhile form its next commit.
 
-The files are those of `storage.votes`, which also reads them."""
+The files are those of `storage.votes`, which also reads them.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +25,9 @@ if TYPE_CHECKING or native.is_used:
     from quorate_native import VotesWriter
 
 QUICK_SECONDS: Final = 0.001
-"""A disk that syncs within this time is a quick one."""
+"""Maximum sync time at which commits are written inline."""
 RETRY_SECONDS: Final = 0.5
-"""So long after a refusal the disk is asked again."""
+"""Delay before a failed write is retried."""
 _NOT_OPEN: Final = (None, 0, ())
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -89,5 +90,5 @@ class CompiledJournal:
         return damage
 
     def close(self) -> None:
-        """Finish what can be finished, and use the file no more."""
+        """Finish pending commits if possible, and close the file."""
         self.writer.close()

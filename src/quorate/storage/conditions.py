@@ -1,6 +1,6 @@
-"""The file `conditions.log`: what a replica's votes and results were written under.
+"""The file `conditions.log`: the settings and code versions under which a replica's storage was written.
 
-A replica that starts again executes its log again. Whatever that depends on, and the log does not hold, is here.
+A restart replays the log. This file records the inputs of that replay that are not in the log itself.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ class Period(Struct, frozen=True):
 
 
 class Conditions(Struct, frozen=True):
-    """What storage was written under. Fields that a newer version adds are ignored."""
+    """The settings and code versions that a replay depends on. Unknown fields are ignored."""
 
     settings: dict[str, str]
-    """By name the values, as `cluster.toml` has them."""
+    """The values from `cluster.toml`, by name."""
     first_version: str | None = None
     """The version of the replicated classes that is in force while the state names none."""
     periods: tuple[Period, ...] = ()
@@ -37,7 +37,7 @@ class Conditions(Struct, frozen=True):
 
 
 def read_conditions(folder: Path, owner: Owner) -> Conditions | None:
-    """None: nothing was recorded, or the file is damaged. Raises ConfigurationError if it is another replica's."""
+    """Read the file, or return None if it is missing or damaged. Raises ConfigurationError if it has another owner."""
     try:
         groups, damage = read_log_file(folder / CONDITIONS_FILE, _KIND, owner)
         return None if damage or not groups else msgspec.json.decode(groups[0], type=Conditions)

@@ -1,4 +1,4 @@
-"""A file of groups: a header that says whose it is, then checksummed sectors."""
+"""The log file format: a header that identifies the owner, then commit groups in checksummed sectors."""
 
 from __future__ import annotations
 
@@ -20,8 +20,10 @@ from quorate.storage.segments import decode_segments
 FORMAT: Final = 3
 """The version of the files. The magic, the version and the checksum stay where they are in all versions."""
 _OLDEST_FORMAT: Final = 2
-"""Its votes are written once and in order, as all other files are, and not in `storage.segments`. Version 1, from
-before the first release, had no access table in its checkpoints, and is refused."""
+"""The oldest readable format. Its vote log is append-only, without `storage.segments`.
+
+Format 1 predates the first release and has no access table in its checkpoints, so it is refused.
+"""
 _MAGIC: Final = b"\x89quorate"
 _HEADER: Final = Struct(">8sII8s16s16s32sQI")
 """Magic, checksum, version; then of this version: kind, cluster, incarnation, public key, place, the file's number."""
@@ -54,18 +56,18 @@ class LogFile:
     contents are not certain, and it must not be used any more."""
 
     def __init__(self, path: Path, kind: Kind, owner: Owner, place: int = 0, room: int = ROOM_BYTES) -> None:
-        """Make the file. Whatever was at *path* is gone. It is on disk when `sync` has returned."""
+        """Create or truncate the file. It is durable after `sync`."""
         self.path: Final = path
         self._sector = kind.sector
         self._room = room
         self._closing = Lock()
         self.number = secrets.randbits(32)
-        """Stands in every sector, so that those of another file do not count."""
+        """A random file id stored in every sector, so that sectors of other files are rejected."""
         self._groups = 0
         self._known = 0
         self._size = 0
         self.used = 0
-        """The bytes of the header and of what was appended, without the room that is kept."""
+        """Bytes written, including the header but not preallocated space."""
         self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
             self._write(encode_header(kind.name, owner, place, self.number).ljust(kind.sector, b"\0"))
@@ -83,7 +85,7 @@ class LogFile:
         """Write sectors, and make room for them if there is none."""
         lacking = offset + len(sectors) + self._sector - self._size
         if lacking > 0:
-            # The file grows, for good, before anything is written there: a file without a zero sector was cut off.
+            # Extend the file durably before writing, since a missing final zero sector signals truncation.
             more = -(-lacking // self._room) * self._room
             system.allocate(self._descriptor, self._size, more)
             system.sync_data(self._descriptor)
@@ -115,10 +117,11 @@ class LogFile:
 
 
 def read_log_file(path: Path, kind: Kind, owner: Owner, place: int = 0) -> tuple[list[bytes], str | None]:
-    """The groups of a file, and what is damaged. Without damage these are all groups that count.
+    """Return a file's groups, and a description of any damage. Without damage, no committed group is missing.
 
-    Raises FileNotFoundError; and ConfigurationError if the file cannot be read, or is of another version, kind or
-    owner. Then the file itself is not damaged, but somebody has to look after it."""
+    Raises FileNotFoundError, or ConfigurationError for wrong permissions or another version, kind or owner. These are
+    not corruption, and need an operator.
+    """
     try:
         data = path.read_bytes()
     except FileNotFoundError:
@@ -148,13 +151,13 @@ def read_log_file(path: Path, kind: Kind, owner: Owner, place: int = 0) -> tuple
 
 
 def rename_durably(new: Path, path: Path) -> None:
-    """Put *new*, which is on disk, in the place of *path*, for good."""
+    """Rename the already synced file *new* to *path*, and fsync the directory."""
     new.replace(path)
     sync_folder(path.parent)
 
 
 def damaged(path: Path, damage: str) -> StorageDamaged:
-    """The error that names the file."""
+    """Build a StorageDamaged error prefixed with *path*."""
     return StorageDamaged(f"{path}: {damage}")
 
 

@@ -24,7 +24,7 @@ class MemoryJournal:
         self.append(tuple(records))
 
     def append(self, records: Sequence[Record]) -> None:
-        """Apply *records* in order. There is nothing to wait for: memory is as durable as it will ever be."""
+        """Apply *records* in order."""
         for record in records:
             if isinstance(record, Forget):
                 self._forget(record.sequence_number)
@@ -33,7 +33,7 @@ class MemoryJournal:
                 self._records[record.key()] = record
 
     def records(self) -> list[Record]:
-        """What a replica that is built anew has to know, in the order in which it was written last."""
+        """Return the live records, in the order in which they were last written."""
         return list(self._records.values())
 
     def _forget(self, sequence_number: int) -> None:
@@ -43,7 +43,7 @@ class MemoryJournal:
 
 
 def _is_forgotten(record: Record, sequence_number: int) -> bool:
-    """Some records are of no one sequence number. The stable checkpoint is kept."""
+    """Whether a stable checkpoint at *sequence_number* makes *record* obsolete."""
     if isinstance(record, ViewRecord | StableRecord | KeyRecord | RecoveryRecord | ProposingRecord):
         return False
     if isinstance(record, CheckpointRecord):

@@ -1,4 +1,4 @@
-"""Reads files that are in use, a piece at a time, to check that they are still as they were written."""
+"""Incremental scrubbing of log files that are in use."""
 
 from __future__ import annotations
 
@@ -24,8 +24,11 @@ class Damage(NamedTuple):
 
 
 class Patrol:
-    """Goes through the files of one kind, again and again. Nobody may write meanwhile, unless *settle* waits for a
-    write that is in progress: a sector that is being overwritten may look rotten."""
+    """Scrubs the files of one kind in repeated passes.
+
+    A sector that is being overwritten may look corrupt, so concurrent writes require a *settle* callback that waits for
+    them.
+    """
 
     def __init__(self, kind: Kind, settle: Callable[[], object] | None = None) -> None:
         self._kind = kind
@@ -37,11 +40,13 @@ class Patrol:
         self._open: tuple[object, int] | None = None
         """The file that is being written, and its inode."""
         self.rounds = 0
-        """How often all files were read."""
+        """Number of completed passes."""
 
     def find_lost(self, paths: Sequence[Path], writer: object) -> Damage | None:
-        """The last of the *paths* that is missing. The very last is written through an open file, for which *writer*
-        stands, so it must not be replaced by a copy either."""
+        """Report the last missing path, if any.
+
+        The final path is open for writing, so it is also reported if its inode changed while *writer* stayed the same.
+        """
         for path in reversed(paths):
             try:
                 inode = path.stat().st_ino
@@ -54,9 +59,11 @@ class Patrol:
         return None
 
     def look(self, files: Mapping[Path, int], size: int, stretches: Sequence[Stretch] = ()) -> Damage | None:
-        """Read the next piece of *files*, which are given in order with their lengths. Returns what is wrong with
-        it; None: nothing. The rest of a damaged file is not read in this round. In a file of segments, *stretches*
-        say where a stale sector means that a write was lost."""
+        """Check the next *size* bytes of *files*, an ordered map of paths to lengths. Returns any damage found.
+
+        The rest of a damaged file is skipped in this pass. In a segmented file, *stretches* give the ranges in which a
+        stale sector means a lost write.
+        """
         names = list(files)
         if not names:
             self.rounds += 1
@@ -97,7 +104,7 @@ class Patrol:
         return what or self._check(number, data, stretches)
 
     def _check(self, number: int, data: bytes, stretches: Sequence[Stretch]) -> str | None:
-        """Go on to the end of *data*, or to the sector that is wrong."""
+        """Verify the sectors in *data*, stopping at the first bad one. Returns its fault, or None."""
         size = self._kind.sector
         blank, first = bytes(size), self._offset // size
         groups = group_numbers(number, data, size)

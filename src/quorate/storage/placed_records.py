@@ -1,9 +1,9 @@
-"""The records that are kept, and in which group of a file each stands. Pure: the groups go to `Segments`.
+"""Tracks which commit group holds each live record, and compacts the journal. I/O is left to `Segments`.
 
-A record is written once, and its segment is used again after a checkpoint has made it needless. But a few records
-outlast checkpoints, and would hold on to every segment after their own. So a commit that begins a segment takes along
-the records that lie further back than twice the size of all that is kept: a segment's worth, and as much as it has
-itself. The file then stays within a multiple of what is kept, and no commit copies much.
+A segment is reused once a checkpoint makes its records obsolete. A few records outlive checkpoints, and would pin every
+later segment. So a commit that starts a segment copies forward the records that lie further back than twice the live
+size, up to one segment plus its own size. This bounds the file to a multiple of the live size, and the copying per
+commit.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from quorate.storage.segments import Medium, Segments
 _GROUP_BYTES: Final = 1 << 20
 """A new file begins with groups of about this size."""
 _ARRAY_BYTES: Final = 5
-"""The head of an array has so many bytes at most."""
+"""Maximum size of a msgpack array header."""
 
 _encode = msgspec.msgpack.Encoder().encode
 decode_group = msgspec.msgpack.Decoder(list[Record]).decode
@@ -37,7 +37,7 @@ class PlacedRecords(MemoryJournal):
     def __init__(self, records: Iterable[Record] = ()) -> None:
         super().__init__(records)
         self._homes: dict[tuple[object, ...], _Home] = {}
-        """By key. Those of forgotten records go when a segment is begun."""
+        """The group and size of each record, by key. Obsolete entries are dropped when a segment starts."""
 
     def begin_file(self, medium: Medium, segment_bytes: int) -> Segments:
         """Write all records into a new file. They are on disk when this returns."""

@@ -43,9 +43,9 @@ class Sector(NamedTuple):
     known: int
     """All groups up to this one were on disk when the sector was written."""
     place: int
-    """So many sectors of the group come before this one."""
+    """The index of this sector in its group."""
     left: int
-    """So many sectors of the group follow."""
+    """Number of later sectors in the group."""
     data: bytes
 
 
@@ -53,9 +53,9 @@ class Contents(NamedTuple):
     """What was found in a file."""
 
     groups: list[tuple[int, bytes]]
-    """The whole groups with their numbers. Without damage these are all that were ever promised, without a gap."""
+    """The complete groups and their numbers. Without damage, they include every committed group, with no gap."""
     damage: str | None
-    """What is wrong; None: nothing that was promised is missing."""
+    """A description of the damage, or None if no committed data is missing."""
 
 
 def encode_group(file: int, group: int, known: int, data: bytes, size: int = SECTOR) -> bytes:
@@ -72,7 +72,7 @@ def encode_group(file: int, group: int, known: int, data: bytes, size: int = SEC
 
 
 def group_size(size: int) -> int:
-    """How many bytes the sectors of a group have, each of `SECTOR` bytes."""
+    """Return the encoded size of a group with *size* bytes of data, in whole sectors."""
     return -(-(_LENGTH_BYTES + size) // (SECTOR - _HEADER.size)) * SECTOR
 
 
@@ -98,7 +98,7 @@ def decode_sectors(file: int, data: bytes, size: int = SECTOR) -> Contents:
     if damage is None and (len(data) % size or not data or sectors[-1] is not None):
         damage = CUT_OFF
     if damage is None:
-        # Groups that nobody waited for may be there behind one that is not: they build on it, and do not count.
+        # Unsynced groups may survive after a missing one. They depend on it, so drop them.
         groups = [(number, group) for place, (number, group) in enumerate(groups, 1) if number == place]
     return Contents(groups, damage)
 
@@ -123,7 +123,7 @@ def group_numbers(file: int, data: bytes, size: int) -> list[int | None]:
 
 
 def body_of(group: Iterable[Sector]) -> bytes:
-    """What was written as a group, from all its sectors in order."""
+    """Extract a group's payload from its sectors, given in order."""
     body = b"".join(sector.data for sector in group)
     length = int.from_bytes(body[:_LENGTH_BYTES], "big")
     return body[_LENGTH_BYTES : _LENGTH_BYTES + length]

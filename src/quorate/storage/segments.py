@@ -26,11 +26,11 @@ from typing import Final, NamedTuple, Protocol
 from quorate.storage.sectors import CUT_OFF, SECTOR, Contents, Sector, body_of, encode_group, group_size, read_sectors
 
 SPARE_SEGMENTS: Final = 4
-"""So many segments of garbage are never worth copying a record."""
+"""Number of garbage segments tolerated before live records are copied forward."""
 SEGMENTS_KEPT: Final = 16
-"""A file of so many segments is never too large."""
+"""Number of segments up to which a file is never shrunk."""
 OVERSIZED_CHECKPOINTS: Final = 16
-"""A larger one is, if less than a quarter of it was in use at so many checkpoints in a row."""
+"""Consecutive checkpoints with less than a quarter in use after which a larger file is shrunk."""
 _OLDEST_BYTES: Final = 8
 
 
@@ -47,7 +47,7 @@ class Medium(Protocol):
 
 
 class Stretch(NamedTuple):
-    """From `begin` to `end` in the file, no sector is of a group before `group`."""
+    """A byte range of the file in which no sector may be older than `group`."""
 
     begin: int
     end: int
@@ -65,21 +65,23 @@ class _Segment:
 
 
 class Segments:
-    """Writes the groups of a new file. Its first *promised* groups will be on disk before anybody reads it, and say so.
-    After an OSError it must not be used any more."""
+    """Writes commit groups into the reusable segments of a new file. Unusable after an OSError.
+
+    The first *promised* groups are marked as durable, so they must be synced before the file is read.
+    """
 
     def __init__(self, medium: Medium, segment_bytes: int, promised: int) -> None:
         self._medium = medium
         self.segment_bytes: Final = segment_bytes
         self._ring: deque[_Segment] = deque()
-        """In the order in which they were begun."""
+        """The segments, oldest first."""
         self._known = promised
         self._oldest = 1
         self._oversized_at = 0
-        """At so many checkpoints in a row."""
+        """Number of consecutive checkpoints at which the file was oversized."""
         self.groups = 0
         self.reached = SECTOR
-        """Up to here the file was written, once or more often."""
+        """The highest offset ever written."""
 
     def append(self, data: bytes) -> None:
         """Write a group. It survives a crash of the machine once `sync` has returned."""
@@ -99,7 +101,7 @@ class Segments:
         self._known = groups
 
     def has_room_for(self, size: int) -> bool:
-        """Whether a group of so many bytes fits into the present segment."""
+        """Whether a group of *size* bytes fits into the current segment."""
         return bool(self._ring) and self._ring[-1].used + group_size(_OLDEST_BYTES + size) <= self.segment_bytes
 
     def horizon(self, size: int) -> int:
@@ -108,14 +110,14 @@ class Segments:
         return self._ring[-count].first_group if count <= len(self._ring) else 0
 
     def release(self, oldest: int) -> None:
-        """From the next group on, none before *oldest* is needed. That group may begin in the present segment."""
+        """Free the segments before group *oldest*, once the next group is durable. The current segment stays in use."""
         self._oldest = oldest
         for segment in self._ring:
             if segment.freed_by is None and segment.last_group < oldest and segment is not self._ring[-1]:
                 segment.freed_by = self.groups + 1
 
     def note_checkpoint(self) -> None:
-        """A checkpoint is about to free segments, so now the most are in use."""
+        """Sample the file's peak usage, just before a checkpoint frees segments."""
         in_use = sum(segment.freed_by is None for segment in self._ring)
         is_large = len(self._ring) > max(SEGMENTS_KEPT, 4 * in_use)
         self._oversized_at = self._oversized_at + 1 if is_large else 0
@@ -126,11 +128,11 @@ class Segments:
         return self._oversized_at >= OVERSIZED_CHECKPOINTS
 
     def stretches(self) -> list[Stretch]:
-        """What is written and in use. It stays true whatever is written later."""
+        """Return the written ranges in use, for the scrubber. Later writes do not invalidate them."""
         return [Stretch(one.begin, one.begin + one.used, one.first_group) for one in self._ring if one.freed_by is None]
 
     def _place(self, size: int, group: int, known: int) -> list[tuple[int, int]]:
-        """Take room for a group: where its pieces begin and end. Neighbours are one piece."""
+        """Allocate *size* bytes for a group. Returns (begin, end) ranges, with adjacent ones merged."""
         pieces: list[tuple[int, int]] = []
         while size:
             if not self._ring or self._ring[-1].used == self.segment_bytes:
@@ -154,7 +156,7 @@ class Segments:
 
 
 def decode_segments(file: int, data: bytes) -> Contents:
-    """The groups that count in *data*, which are the sectors of a file behind its header. With damage none does."""
+    """Decode the live groups from the sectors after the file's header. Returns no groups if there is damage."""
     sectors, damage = read_sectors(file, data)
     if damage is None and (not sectors or sectors[-1] is not None or len(data) % SECTOR):
         damage = CUT_OFF
@@ -173,7 +175,7 @@ def decode_segments(file: int, data: bytes) -> Contents:
 
 
 def _row(groups: Mapping[int, list[Sector]], known: int) -> Iterator[tuple[int, bytes | None]]:
-    """The groups that count, up to the first that is lost. Those behind a torn one build on it, and do not count."""
+    """Yield the live groups in order, ending with None for a lost one. Groups after a torn one are dropped."""
     last = known
     while _is_whole(groups.get(last + 1, ())):
         last += 1

@@ -21,13 +21,13 @@ from quorate.storage.log_file import ROOM_BYTES, STATE, LogFile, Owner, read_log
 from quorate.storage.patrol import Damage, Patrol
 
 SEGMENT_BYTES: Final = 16 << 20
-"""A segment that is larger than this gets no further checkpoint."""
+"""Segment size above which the next checkpoint starts a new segment."""
 GARBAGE_BYTES: Final = 16 << 20
-"""So much garbage is never worth collecting."""
+"""Extra garbage tolerated before compaction starts."""
 COPY_BYTES: Final = 1 << 20
-"""So much of the oldest segment is written once more with a checkpoint, or as much as the checkpoint itself has."""
+"""Bytes copied from the oldest segment per checkpoint, or the checkpoint's own size if that is larger."""
 REPAIR_BYTES: Final = 8 << 20
-"""If a segment is damaged, so much is written once more with a checkpoint."""
+"""Bytes copied per checkpoint while a damaged segment is being repaired."""
 PEAK_FACTOR: Final = 3
 """Compaction begins when the files have twice the state's size, and may have to copy all of the state once."""
 _GROUP_BYTES: Final = 256 << 10
@@ -46,14 +46,14 @@ class Leaf(Struct, frozen=True, array_like=True, tag=1, gc=False):
 
 
 class Version(Struct, frozen=True, array_like=True, tag=2):
-    """The leaves so far are the state at this sequence number. `oldest` is the oldest segment that they stand in."""
+    """Marks the leaves so far as the state at `sequence_number`. `oldest` is the oldest segment that it needs."""
 
     sequence_number: int
     oldest: int
 
 
 class Rewind(Struct, frozen=True, array_like=True, tag=3):
-    """What follows is based on this version. What stands before it and is newer does not count."""
+    """Discards earlier entries that are newer than this version. Later entries build on it."""
 
     sequence_number: int
 
@@ -72,7 +72,7 @@ class Loaded(NamedTuple):
 
 
 class StateLog:
-    """The segments of one replica."""
+    """A replica's incremental checkpoint log, stored in segment files."""
 
     def __init__(
         self,
@@ -91,19 +91,19 @@ class StateLog:
         self._newest = 0
         self._version = self._stable = 0
         self._used: dict[int, int] = {}
-        """By segment its bytes."""
+        """The size of each segment."""
         self._places: dict[Path, tuple[int, int]] = {}
-        """By leaf the segment with its present contents, and their size. Those of the oldest segment come first."""
+        """The segment and size of each leaf's current contents, oldest segment first."""
         self._live_bytes = 0
         self._patrol = Patrol(STATE)
         self._damaged: set[int] = set()
-        """The damaged segments. Whatever counts in them, and in older ones, has to be written once more."""
+        """The damaged segments. The live leaves in them and in older segments must be rewritten."""
         self._freed: dict[int, int] = {}
-        """By segment without leaves that count, the version from which on it is not needed."""
+        """For each segment without live leaves, the first version that does not need it."""
 
     @property
     def spare_bytes(self) -> int:
-        """Minus the space that the files may still take although the state does not grow. Any thread may ask."""
+        """The extra space that the files may need without any state growth, negated. Thread-safe."""
         return min(0, sum(self._used.copy().values()) - PEAK_FACTOR * self._live_bytes)
 
     @property
@@ -140,11 +140,11 @@ class StateLog:
         return Loaded(leaves, damages[0] if damages else None)
 
     def write(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> list[Path]:
-        """Add the version in which *leaves* differ from the one before. It is on disk when this returns. Returns
-        leaves that have to be among those of the next version, changed or not, as their segment is to be removed.
-        For that the same version may be written again.
+        """Durably append a version, given the *leaves* that changed since the previous one.
 
-        After an OSError call it again in the same way. Then it begins a new segment."""
+        Returns the paths that the next write must include, changed or not, so that their segment can be removed. That
+        write may repeat the same version. After an OSError, repeat the call: it starts a new segment.
+        """
         try:
             if self._file is None or self._file.used > self._segment_bytes:
                 self._begin_segment()
@@ -166,7 +166,7 @@ class StateLog:
         return self._to_be_copied(oldest, sum(map(len, leaves.values())))
 
     def stabilise(self, sequence_number: int) -> None:
-        """Nobody will go back behind this version. Remove the oldest segments that it does not need."""
+        """Mark a version as stable, and delete the oldest segments that it does not need."""
         self._stable = sequence_number
         for number in sorted(self._used):
             if number not in self._freed or self._freed[number] > sequence_number:
@@ -195,7 +195,7 @@ class StateLog:
         return damage
 
     def close(self) -> None:
-        """Write to the present segment no more."""
+        """Close the current segment. The next write starts a new one."""
         if self._file is not None:
             self._file.close()
             self._file = None
@@ -218,7 +218,7 @@ class StateLog:
         self._used[number] = self._file.used
 
     def _settle_in(self, leaves: Mapping[Path, bytes]) -> None:
-        """The present contents of these leaves stand in the newest segment."""
+        """Record that these leaves are now in the newest segment."""
         places, newest, grown = self._places, self._newest, 0
         for path, contents in leaves.items():
             size = len(contents)
@@ -246,7 +246,7 @@ class StateLog:
 
 
 class _History:
-    """What the segments say, version by version."""
+    """Reconstructs the state's versions from segment entries."""
 
     def __init__(self) -> None:
         self._changes: list[tuple[int, int, dict[Path, tuple[bytes, int]]]] = []

@@ -24,9 +24,10 @@ NEW_FILE: Final = "votes.new"
 class FileJournal:
     """Keeps the latest record of each key, in memory and on disk.
 
-    After an OSError nobody knows what of the file is on disk, and asking the system again may give a wrong answer.
-    So `rewrite` writes everything into a new file, with what failed, and that takes the place of the old one. So
-    does the first commit after a start: behind a torn group, numbers of groups would come twice."""
+    After an OSError the file's contents are unknown, and a repeated fsync may falsely succeed. So `rewrite` replaces
+    the file with a new one that includes the failed records. The first commit after a start does so too, because
+    appending after a torn group would reuse group numbers.
+    """
 
     def __init__(self, folder: Path, owner: Owner, is_synced: bool = True, room: int = ROOM_BYTES) -> None:
         self.path = folder / VOTES_FILE
@@ -40,8 +41,11 @@ class FileJournal:
         self._is_in_doubt = False
 
     def load(self) -> None:
-        """Read what is there. Raises FileNotFoundError; StorageDamaged if votes are lost; OSError; and
-        ConfigurationError if the file is not this replica's, or of another version."""
+        """Load the records from the file.
+
+        Raises FileNotFoundError, OSError, StorageDamaged if votes are lost, and ConfigurationError if the file has
+        another owner or version.
+        """
         groups, damage = read_log_file(self.path, VOTES, self._owner)
         if damage is not None:
             raise damaged(self.path, damage)
@@ -63,8 +67,10 @@ class FileJournal:
         return self._segments is not None and not self._is_in_doubt and not self._segments.is_oversized
 
     def append(self, records: Sequence[Record]) -> None:
-        """Apply *records* in order. They are on disk when this returns, or on their way if nobody waits for the
-        disk. After an OSError they are applied, but only `rewrite` brings them to the disk."""
+        """Apply and write *records* in order, and sync them unless durability is async.
+
+        After an OSError they are applied in memory, and only `rewrite` persists them.
+        """
         if self._segments is None or not self.is_ready:
             self._kept.append(records)
             self.rewrite()
@@ -126,7 +132,7 @@ class FileJournal:
         return damage
 
     def close(self) -> None:
-        """Use the file no more."""
+        """Close the file."""
         if self._file is not None:
             self._file.close()
             self._file = self._segments = None
