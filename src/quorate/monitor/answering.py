@@ -19,7 +19,7 @@ from quorate.runtime.health.hearing import is_silent
 from quorate.runtime.health.readiness import why_not_voting
 
 ASK_SECONDS: Final = 10.0
-"""A replica is asked so often, and has so long to answer."""
+"""Interval between status queries to a replica, and their timeout."""
 _HINDERED_ANSWERS: Final = 2
 _REMEDY: Final = "unless it is down, run `quorate doctor` on this machine: here one replica fewer may fail"
 
@@ -27,7 +27,7 @@ log: Final = logging.getLogger("quorate")
 
 
 class Answering:
-    """What one client knows of the replicas."""
+    """Tracks which replicas answer a client, and which of them can vote."""
 
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
@@ -37,20 +37,21 @@ class Answering:
 
     @property
     def heard(self) -> set[int]:
-        """Those that are connected, and not silent."""
+        """The replicas that are connected and answering."""
         return set(self._client.connected) - self.silent
 
     @property
     def voting(self) -> set[int]:
-        """Those of them that vote. A single answer during a view change does not count against one."""
+        """The answering replicas that can vote. One negative answer, as in a view change, is tolerated."""
         return {replica for replica in self.heard if self.hindered[replica] < _HINDERED_ANSWERS}
 
 
 @contextmanager
 def answering(client: AsyncClient) -> Iterator[Answering]:
-    """Asks all replicas again and again. Enter it on the client's loop.
+    """Poll all replicas while the block runs. Enter it on the client's event loop.
 
-    The log names those that are not heard. No other process can see that, and for this client they have failed."""
+    Silent replicas are logged, because no other process can see that they have failed for this client.
+    """
     known = Answering(client)
     asking = asyncio.create_task(_ask_all(client, known))
     try:
@@ -60,7 +61,7 @@ def answering(client: AsyncClient) -> Iterator[Answering]:
 
 
 async def _ask_all(client: AsyncClient, known: Answering) -> None:
-    """In each configuration anew, as an id may be another replica's by then."""
+    """Poll every replica. Start over in each configuration, since ids may be reassigned."""
     while True:
         asking = [asyncio.create_task(_ask(client, one, known)) for one in range(client.configuration.replica_count)]
         try:
@@ -93,7 +94,7 @@ async def _ask(client: AsyncClient, replica_id: int, known: Answering) -> None:
 
 
 async def _answers(client: AsyncClient, replica_id: int, known: Answering) -> bool:
-    """On a narrow link the question or its answer may wait behind large frames. That is no silence."""
+    """Query a replica, and return whether it is responsive. A link that is moving large frames counts as such."""
     before = client.link_progress[replica_id]
     try:
         answer = await client.inspections.ask(replica_id, ASK_SECONDS)

@@ -26,7 +26,7 @@ _REASON_LETTERS_MAX: Final = 350
 
 
 def fault_of(replica: Replica) -> str | None:
-    """What this client has against the certificate of a replica, and the remedy. None: nothing."""
+    """Return why this client rejects a replica's certificate, with the remedy, or None."""
     return _FAULTS.get(replica.reason_code)
 
 

@@ -20,7 +20,7 @@ from quorate.runtime.health.agreement import describe_cause, describe_disagreeme
 PATIENCE_SECONDS: Final = 1.0
 """How long something may wait while nothing is executed, in addition to two view-change time-outs."""
 CHANGES_MAX: Final = 5
-"""A few crashes cause so many view changes within a minute. More have another cause."""
+"""Maximum view changes per minute that a few crashes could explain."""
 CLOCKS_APART: Final = 1_000_000
 AHEAD: Final = 2_000_000
 """How many microseconds clocks may differ, and the agreed time may be ahead of them, before it is reported."""
@@ -31,14 +31,14 @@ RENEW: Final = "`quorate init DIR --renew-certificates` makes new ones"
 
 
 class Findings(NamedTuple):
-    """What was found."""
+    """The problems and notes of a diagnosis."""
 
     problems: list[str]
     notes: list[str]
 
 
 class Terms(NamedTuple):
-    """What the replicas are compared with."""
+    """The cluster parameters that the replicas' reports are judged against."""
 
     quorums: Quorums
     view_change_timeout_ms: int
@@ -63,8 +63,10 @@ def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
 
 
 def stalled_seconds(replicas: Sequence[Replica], terms: Terms) -> int | None:
-    """For how long nothing was executed although something waits. None: that is not too long. So many have to say so
-    that the others are no quorum. That is more than f, so one of them is correct."""
+    """Return how long the cluster has been stalled with pending work, or None if that is within limits.
+
+    Enough replicas must report it to block a quorum. That is more than f, so one of them is correct.
+    """
     told = sorted((replica.stalled_seconds or 0 for replica in replicas), reverse=True)
     seconds = told[terms.quorums.replica_count - terms.quorums.quorum]
     is_long = seconds > 2 * terms.view_change_timeout_ms / 1000 + PATIENCE_SECONDS
@@ -79,7 +81,7 @@ def stalled(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
 
 
 def restless(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
-    """A problem if no primary lasts."""
+    """Yield a problem if f + 1 replicas report too many recent view changes."""
     told = sorted((replica.recent_view_changes or 0 for replica in replicas), reverse=True)
     changes = told[quorums.weak - 1]
     if changes > CHANGES_MAX:

@@ -38,7 +38,7 @@ def damaged_files(replicas: Sequence[Replica]) -> Iterator[str]:
 
 
 def is_nearly_full(free: int, size: int) -> bool:
-    """Whether somebody should make room."""
+    """Whether free space is low enough for a warning."""
     return size > 0 and free < min(max(_FREE_BYTES_MIN, _FREE_SHARE_MIN * size), _FREE_BYTES_PLENTY, size / 2)
 
 
@@ -68,7 +68,7 @@ def nearly_full_disks(replicas: Sequence[Replica]) -> Iterator[str]:
 
 
 def _usable_bytes(disk: Disk) -> int:
-    """Older releases do not report their room."""
+    """Return the space beyond the reserve, or the free space for older releases, which do not report that."""
     return (disk.free_bytes or 0) if disk.room_bytes is None else disk.room_bytes
 
 

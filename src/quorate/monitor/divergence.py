@@ -49,12 +49,12 @@ class Divergence(NamedTuple):
         return len(self.groups) == 1
 
     def describe(self) -> str:
-        """What has happened."""
+        """Describe the call, its effect and the groups of replicas."""
         groups = " | ".join(map(name_replicas, self.groups))
         return f"{self.call} (sequence number {self.sequence_number}) {self.effect}: {groups}"
 
     def with_remedy(self, directory: Path) -> str:
-        """The same, and what to do."""
+        """Like `describe`, followed by a remedy."""
         repair = f"`quorate repair {shlex.quote(str(directory))}`"
         if self.is_in_replay:
             return (
@@ -158,7 +158,7 @@ def _some(names: Iterable[str], separator: str) -> str:
 
 
 def distinct(found: Iterable[Divergence | None]) -> list[Divergence]:
-    """The first of each call. All but the earliest are follow-ups."""
+    """Keep the first divergence of each call. Those after a split are marked as follow-ups."""
     firsts: dict[str, Divergence] = {}
     for one in filter(None, found):
         firsts.setdefault(one.call, one._replace(is_follow_up=any(first.is_split for first in firsts.values())))

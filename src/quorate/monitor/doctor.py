@@ -25,18 +25,18 @@ from quorate.runtime.health.readiness import hangs
 Urgency = Literal["now", "soon", "note"]
 _LETTERS_MAX: Final = 600
 _FINDINGS_MAX: Final = 40
-"""Replicas may lie, so only so many findings are kept for a question, and only so much of each."""
+"""Limits on the length and number of findings per question, since replicas may lie."""
 
 
 class Finding(NamedTuple):
-    """Something that was found, with its remedy, and how soon somebody has to act."""
+    """A diagnostic message with its remedy and urgency."""
 
     urgency: Urgency
     text: str
 
 
 class HangingDisk(Finding):
-    """What is found at a replica's folder, and answers the question about disks too."""
+    """A finding from a replica's folder that its disk hangs. It also counts for the disk check."""
 
     __slots__ = ()
 
@@ -51,19 +51,19 @@ class Check(NamedTuple):
 
 
 class Trial(NamedTuple):
-    """What came of something that was tried."""
+    """The outcome of a check: whether it was conclusive, and its findings."""
 
     is_known: bool
     findings: list[Finding]
 
 
 class Evidence(NamedTuple):
-    """What was gathered."""
+    """The inputs of `quorate doctor`: replica reports, probe results and local findings."""
 
     configuration: ClusterConfiguration
     answers: Sequence[Answer | NoAnswer]
     ordering: Trial
-    """Of an empty operation."""
+    """The outcome of ordering a no-op."""
     backup: Trial
     folders: Mapping[int, list[Finding]]
     """What the folders on this machine show of the replicas that do not answer."""
@@ -87,7 +87,7 @@ class _Case:
         self.terms = Terms(self.quorums, settings.view_change_timeout_ms, settings.clock_skew_ms, service)
         self.is_comparable = len(self.answering) >= min(2, len(self.replicas))
         self.is_complete = len(self.answering) == len(self.replicas)
-        """Otherwise no question about every replica can be answered with yes."""
+        """Whether all replicas answered, which any "yes" about every replica requires."""
         observers = sum((one.newest_state_format or 0) >= features.COMPLAINTS for one in self.answering)
         self.is_observed = observers >= self.quorums.weak
         """Whether a correct replica reports evidence and complaints. Releases up to 0.3 keep neither."""
@@ -214,7 +214,7 @@ def _disks(case: _Case) -> Trial:
 
 
 def _disks_of_the_silent(case: _Case) -> Iterator[Finding]:
-    """A replica that is stuck on its disk cannot say so. Only on its own machine can that be told from other causes."""
+    """Yield disk findings for silent replicas. A hung disk can be confirmed only on the replica's own machine."""
     interval = case.evidence.configuration.settings.status_interval_ms
     for replica in case.replicas:
         number = replica.id
@@ -305,7 +305,7 @@ def _restore(case: _Case) -> Trial:
 
 
 def _is_loopback(host: str) -> bool:
-    """A cluster there is a trial, and its owner knows that it has one machine."""
+    """Whether *host* is a loopback address, which implies a deliberate single-machine trial."""
     try:
         return ip_address(host).is_loopback
     except ValueError:

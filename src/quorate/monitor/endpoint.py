@@ -34,13 +34,13 @@ class Subject(Protocol):
 
     @property
     def pulse(self) -> Pulse[Any]:
-        """Its event loop."""
+        """The liveness monitor of its event loop."""
 
     def collect(self) -> Iterable[Metric]:
         """Its metrics."""
 
     def why_not_ready(self) -> str | None:
-        """None: it is ready."""
+        """Return why the process is not ready, or None if it is."""
 
 
 class Idle:
@@ -54,12 +54,12 @@ class Idle:
         return ()
 
     def why_not_ready(self) -> None:
-        """It is ready, or its pod would block rollouts and use up the members' disruption budget."""
+        """Always report ready, or the pod would block rollouts and use up the members' disruption budget."""
 
 
 @contextmanager
 def serving(subject: Subject, host: str, port: int) -> Iterator[int]:
-    """Serve on *host*:*port*, and give the port. Raises ConfigurationError if the address cannot be had."""
+    """Serve on *host*:*port*, and yield the bound port. Raises ConfigurationError if binding fails."""
     try:
         server = _Server(subject, host, port)
     except (OSError, UnicodeError) as error:
@@ -140,4 +140,4 @@ class _Handler(BaseHTTPRequestHandler):
             self.wfile.write(body)
 
     def log_message(self, format: str, *args: object) -> None:
-        """A line for each scrape would bury the log."""
+        """Suppress the access log: a line per scrape would bury other messages."""

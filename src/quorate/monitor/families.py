@@ -28,7 +28,7 @@ class Families:
         self._add(name, "counter", "_total", text, value, labels)
 
     def histogram(self, name: str, text: str, at_most: Mapping[float, int], count: int, total: float) -> None:
-        """Add a histogram: by upper bound how many observations there were up to it, their number, and their sum."""
+        """Add a histogram from its cumulative counts by upper bound, its total count, and its sum."""
         for bound, so_many in at_most.items():
             self._add(name, "histogram", "_bucket", text, so_many, {"le": repr(bound)})
         self._add(name, "histogram", "_bucket", text, count, {"le": "+Inf"})
@@ -41,7 +41,7 @@ class Families:
         self.gauge("certificate_refused", "1 while it refuses its changed certificate files.", is_refused, **labels)
 
     def all(self) -> list[Metric]:
-        """What was added."""
+        """Return all metrics added so far."""
         return list(self._metrics.values())
 
     def _add(self, name: str, kind: str, suffix: str, text: str, value: float | None, labels: dict[str, str]) -> None:

@@ -25,7 +25,7 @@ from quorate.storage.votes import FileJournal
 
 
 def look_into(path: Path, configuration: ClusterConfiguration, passphrase_of: PassphraseSource) -> list[Finding]:
-    """What is to be said of the replica's folder at *path*, which a client with this configuration cannot reach."""
+    """Diagnose an unreachable replica from its folder at *path*. *configuration* is the client's."""
     try:
         folder = load_replica(path, passphrase_of)
         if folder.configuration.domain() != configuration.domain():
@@ -47,7 +47,7 @@ def look_into(path: Path, configuration: ClusterConfiguration, passphrase_of: Pa
 
 
 def stuck_calls(directory: Path, configuration: ClusterConfiguration, replicas: Iterable[int]) -> list[str]:
-    """The calls that these replicas are in, as far as their folders are in *directory*, each with its remedy."""
+    """Describe the calls that *replicas* are stuck in, with remedies. Only folders in *directory* are read."""
     pids: dict[SlowCall, dict[int, int]] = {}
     for replica in replicas:
         path = directory / configuration.name_of(replica)

@@ -29,22 +29,22 @@ class CertificateFacts(NamedTuple):
 
 
 class GatewayFacts(NamedTuple):
-    """How a gateway is at one moment."""
+    """A snapshot of a gateway's status."""
 
     traffic: Traffic
     heard: Collection[int]
     """The replicas that are connected, and answer."""
     voting: Collection[int]
-    """Those of them that can vote."""
+    """The answering replicas that can vote."""
     waiting_operations: int
     certificates: Sequence[CertificateFacts] = ()
     replica_count: int | None = None
-    """None: as many as at its start."""
+    """The current number of replicas. None means the number at startup."""
     outvoted: Mapping[int, int] = {}
 
 
 class GatewayMetrics:
-    """One gateway, for `monitor.endpoint`."""
+    """A gateway's metrics and readiness, for `monitor.endpoint`."""
 
     def __init__(self, configuration: ClusterConfiguration, protocol: str) -> None:
         self.pulse: Final[Pulse[GatewayFacts]] = Pulse()
@@ -52,7 +52,7 @@ class GatewayMetrics:
         self._protocol = protocol
 
     def why_not_ready(self) -> str | None:
-        """None: it listens, and hears a quorum that votes."""
+        """Return why the gateway is not ready, or None if it is listening and reaches a voting quorum."""
         return self._why_not(self.pulse.ask())
 
     def _why_not(self, facts: GatewayFacts | None) -> str | None:
@@ -67,7 +67,7 @@ class GatewayMetrics:
         return facts.replica_count or self._configuration.replica_count
 
     def collect(self) -> list[Metric]:
-        """All metrics; only those that need no event loop, if that does not answer."""
+        """Return the metrics. If the event loop is unresponsive, omit those that need it."""
         facts = self.pulse.ask()
         families = Families(self._configuration, protocol=self._protocol)
         families.gauge("gateway_build_info", "Its version of Quorate.", 1, version=quorate.__version__)

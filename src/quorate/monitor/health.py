@@ -45,7 +45,7 @@ _NOT_ADMITTED: Final = (
 
 
 class Health(NamedTuple):
-    """How a cluster is."""
+    """A cluster's health, as shown by `quorate status`."""
 
     n: int
     f: int
@@ -80,7 +80,7 @@ class Health(NamedTuple):
 
 
 def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAnswer]) -> Health:
-    """Compare the replicas' answers."""
+    """Assess the cluster's health from the replicas' answers."""
     quorums = quorums_of(configuration.replica_count)
     replicas = [_replica(configuration, index, answer) for index, answer in enumerate(answers)]
     differing = list(differing_classes(list(filter(may_vote, replicas)), quorums))

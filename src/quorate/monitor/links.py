@@ -45,8 +45,10 @@ def dead_links(replicas: Sequence[Replica], intervals: Mapping[int, int]) -> dic
 
 
 def culprits(dead: Collection[Pair]) -> Iterator[tuple[int, list[Pair]]]:
-    """Replicas without which no link is down, each with the links that it explains. The one with the most comes first.
-    There may be a smaller such set, so the margin is never too large."""
+    """Yield a greedy vertex cover of the dead links: replicas with the links that they explain, most first.
+
+    A smaller cover may exist, so the fault margin is never overestimated.
+    """
     left = sorted(dead)
     while left:
         counts = Counter(end for pair in left for end in pair)
@@ -87,7 +89,7 @@ def describe_links(dead: Mapping[Pair, Reason]) -> Iterator[str]:
 
 
 def _explain(code: Code) -> tuple[str, str]:
-    """What a link is, and what to check."""
+    """Return a failed link's state in words, and what the operator should check."""
     if code in CERTIFICATE_CODES:
         return "down", "their tls.pem, authority.pem and clocks"
     if code is Code.OVERLOADED:

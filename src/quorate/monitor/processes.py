@@ -18,8 +18,10 @@ _STOPPED: Final = ("T", "t")
 
 
 def why_stuck(pid: int) -> Literal["disk", "suspended"] | None:
-    """None: neither is seen. A thread of a healthy replica often waits for the disk too, so only one counts that has
-    not run at all for a second."""
+    """Return whether a process is blocked on disk or suspended, or None if neither is seen.
+
+    Healthy threads often wait for the disk too, so a thread counts only if it has not run for a second.
+    """
     before = _threads(pid)
     if not any(state in (_UNINTERRUPTIBLE, *_STOPPED) for state, _ in before.values()):
         return None
@@ -31,7 +33,7 @@ def why_stuck(pid: int) -> Literal["disk", "suspended"] | None:
 
 
 def _threads(pid: int) -> dict[str, tuple[str, int]]:
-    """By thread its state, and how often it has gone to sleep."""
+    """Return each thread's state and number of voluntary context switches."""
     threads = {}
     for thread, fields in system.thread_statuses(pid).items():
         with suppress(KeyError):  # the thread has ended, or a sandbox tells less

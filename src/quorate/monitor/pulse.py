@@ -13,14 +13,14 @@ from typing import Final, Generic, TypeVar
 BEAT_SECONDS: Final = 1.0
 LIVE_SECONDS: Final = 10.0
 ANSWER_SECONDS: Final = 2.0
-"""A scrape has ten seconds by default, and should tell of a busy process instead of failing."""
+"""Timeout for the event loop's answer. Well below a scrape's default of ten seconds, so that scrapes succeed."""
 FRESH_SECONDS: Final = 0.1
 """The event loop is asked at most this often, however many ask."""
 _Facts = TypeVar("_Facts")
 
 
 class Pulse(Generic[_Facts]):
-    """The event loop of a replica or gateway, seen from outside."""
+    """An event loop heartbeat, through which other threads check liveness and request status snapshots."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
@@ -31,8 +31,7 @@ class Pulse(Generic[_Facts]):
         self._asked_at = 0.0
 
     def start(self, facts: Callable[[], _Facts]) -> None:
-        """The process has started. Call this on its event loop, where *facts* will be called too. Another call
-        replaces them."""
+        """Start the heartbeat. Call this on the event loop, where *facts* will run. A later call replaces *facts*."""
         is_first, self._source = self._source is None, (asyncio.get_running_loop(), facts)
         if is_first:
             self._beat()
@@ -53,11 +52,11 @@ class Pulse(Generic[_Facts]):
 
     @property
     def is_live(self) -> bool:
-        """Whether the process starts or works. Other replicas do not count: a restart would not bring them back."""
+        """Whether the process is starting or responsive. Peers are ignored, as a restart would not bring them back."""
         return self.standstill < LIVE_SECONDS
 
     def ask(self, seconds: float = ANSWER_SECONDS) -> _Facts | None:
-        """The facts. None: the event loop has not started, or does not answer in time. Any other thread may ask."""
+        """Get a status snapshot from another thread. Returns None if the loop has not started, or after *seconds*."""
         if self._source is None:
             return None
         loop, facts = self._source

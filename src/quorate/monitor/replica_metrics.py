@@ -38,18 +38,18 @@ _COUNTERS: Final = {
     "turns": ("turns", "Turns of the protocol, if it has the native extension."),
     "native_turns": ("native_turns", "Turns that needed none of Python's rules."),
 }
-"""By name of a metric the field of the report, and the help."""
+"""The report field and help text of each metric."""
 _CONDITIONS: Final = {
     "storage_trouble": ("storage-trouble", "1 while its disk refuses writes."),
     "state_differs": ("states-differ", "1 while it sees replicas sign different states."),
     "clock_behind": ("agreed-time-ahead", "1 while the agreed time is seconds ahead of its clock."),
     "invariant_broken": ("invariant-broken", "1 while an invariant of the protocol does not hold."),
 }
-"""By name of a metric the event under which the condition is logged, and the help."""
+"""The log event and help text of each condition metric."""
 
 
 class ReplicaMetrics:
-    """One replica, for `monitor.endpoint`."""
+    """A replica's metrics and readiness, for `monitor.endpoint`."""
 
     def __init__(
         self, configuration: ClusterConfiguration, replica_id: int, pulse: Pulse[Report], disk: Callable[[], Disk]
@@ -60,7 +60,7 @@ class ReplicaMetrics:
         self._disk = disk
 
     def why_not_ready(self) -> str | None:
-        """None: it votes with a quorum, and has caught up."""
+        """Return why the replica is not ready, or None if it votes with a quorum and has caught up."""
         report = self.pulse.ask()
         if report is None and hangs(self._disk()):
             return "its disk hangs"
@@ -69,7 +69,7 @@ class ReplicaMetrics:
         return report.not_ready
 
     def collect(self) -> list[Metric]:
-        """All metrics; only those that need no event loop, if that does not answer."""
+        """Return the metrics. If the event loop is unresponsive, omit those that need it."""
         report = self.pulse.ask()
         if report is not None:  # a change of members may have given it others
             self._replica_id, self._replica_count = report.replica_id, report.replica_count

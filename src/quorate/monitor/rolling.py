@@ -1,4 +1,4 @@
-"""When a rolling restart may go on, and with whom. Without side effects."""
+"""The safety checks and order of a rolling restart. No I/O."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from quorate.runtime.health.readiness import why_not_voting
 
 
 def doubt(report: Health) -> str | None:
-    """Why no replica should be stopped now. None: one may be."""
+    """Return why it is unsafe to stop a replica now, or None if it is safe."""
     for replica in report.replicas:
         if (why := why_not_voting(replica)) is not None:
             why = replica.reason or replica.storage_trouble or replica.service_trouble or why
@@ -22,8 +22,10 @@ def doubt(report: Health) -> str | None:
 
 
 def doubt_after(report: Health, replica_id: int, seconds: float) -> str | None:
-    """The same, so many seconds after the restart of a replica was begun. The command may have returned early, or
-    have restarted nothing, so the replica has to be younger than that."""
+    """Like `doubt`, but also require that the replica restarted within the last *seconds*.
+
+    The restart command may have returned early, or restarted nothing.
+    """
     uptime = report.replicas[replica_id].uptime_seconds
     if uptime is not None and uptime >= seconds:
         return f"replica {replica_id} has not restarted: it has been running for {uptime:.0f} seconds"
@@ -31,5 +33,5 @@ def doubt_after(report: Health, replica_id: int, seconds: float) -> str | None:
 
 
 def next_of(report: Health, left: Sequence[int]) -> int:
-    """Backups go first, so that the primary changes only once."""
+    """Choose the next replica to restart. Backups go first, so that the primary changes only once."""
     return min(left, key=lambda replica_id: report.replicas[replica_id].is_primary)

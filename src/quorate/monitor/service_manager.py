@@ -1,4 +1,4 @@
-"""Tells systemd how a process is, if it asks for that with `Type=notify` (sd_notify(3))."""
+"""Status and watchdog notifications for systemd units with `Type=notify` (sd_notify(3))."""
 
 from __future__ import annotations
 
@@ -25,8 +25,10 @@ def notify(message: str) -> None:
 
 
 def keep_informed(pulse: Pulse[Any], describe: Callable[[Any], str]) -> None:
-    """Until the process ends, feed the watchdog as long as the process is live, and say what *describe* makes of its
-    facts. A thread does that, as a replica that starts itself again is watched while it reads its state."""
+    """Start a thread that sends systemd the status from *describe*, and feeds the watchdog while the process is live.
+
+    A thread is needed because a replica that re-executes itself is watched while it loads its state.
+    """
     if "NOTIFY_SOCKET" not in os.environ:
         return
     watchdog = os.environ.get("WATCHDOG_USEC", "")
@@ -41,7 +43,7 @@ def keep_informed(pulse: Pulse[Any], describe: Callable[[Any], str]) -> None:
 
 
 def standing(pulse: Pulse[Any], describe: Callable[[Any], str], seconds: float) -> str:
-    """What the service manager is told now. It waits so long for the facts."""
+    """Build the current sd_notify message, waiting up to *seconds* for a status snapshot."""
     facts = pulse.ask(seconds)
     if not pulse.is_live:
         return f"STATUS=stands still for {pulse.standstill:.0f} seconds"

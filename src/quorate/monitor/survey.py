@@ -1,4 +1,4 @@
-"""Asks all replicas how they are, and finds out who lags."""
+"""Collects all replicas' status reports, and measures their lag."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Gathers what speaks against replicas: evidence, which is checked here, and observations, which are no proof."""
+"""Collects signs of replica misbehaviour: evidence, which is verified here, and unproven observations."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Gathered(NamedTuple):
 
 
 class Observation(NamedTuple):
-    """What is said of a replica."""
+    """An unproven report of a replica's misbehaviour."""
 
     replica: int
     is_corroborated: bool
@@ -89,7 +89,7 @@ async def _fetch_all(
 
 
 def describe_accused(evidence: Evidence, present: ClusterConfiguration | None = None) -> str:
-    """Whose key it is. No signature covers the names in a file, so only the *present* configuration gives one."""
+    """Name the accused replica. Names in evidence files are unsigned, so only those in *present* are used."""
     if present is not None and is_member(evidence, present):
         return present.name_of(present.id_of(bytes.fromhex(evidence.key)))
     place = f"replica {evidence.charge.replica} of configuration {evidence.configuration.number}"
