@@ -22,15 +22,17 @@ SECOND: Final = 1_000_000
 OPEN_BYTES_MAX: Final = 64 << 10
 """Maximum total size of the open proposals that one administrator has approved. None can take another's room."""
 LOG_MAX: Final = 500
-"""The audit log keeps so many entries on ordinary clients, and as many others. One administrator alone can make the
-first kind, and must not be able to push out the second."""
+"""Maximum audit log entries of each kind: changes to ordinary clients, and all others.
+
+A single administrator can create the first kind, and must not be able to evict the second.
+"""
 ORDINARY: Final = frozenset({"add-client", "revoke-client"})
 PROPOSALS_LISTED: Final = 4
 ENTRIES_LISTED: Final = 64
 
 
 class Policy(Struct, frozen=True, array_like=True):
-    """What only enough administrators together can change here."""
+    """The approval settings. Changing them itself requires approval."""
 
     needed: int = 1
     lifetime: int = PROPOSAL_SECONDS
@@ -47,7 +49,7 @@ class _Rows(Struct, frozen=True, array_like=True):
 
 
 class Approvals:
-    """The table. It begins with the number of approvals that the configuration names."""
+    """The approval policy, open proposals and audit log. *needed* is the initial number of required approvals."""
 
     def __init__(self, needed: int = 1) -> None:
         self.permitted_version: str | None = None
@@ -57,7 +59,7 @@ class Approvals:
 
     @property
     def policy(self) -> Policy:
-        """The present one."""
+        """The current policy."""
         return self._rows.policy
 
     @policy.setter
@@ -113,20 +115,20 @@ class Approvals:
         self._put(replace(self._rows, log=tuple(log)))
 
     def proposals(self, after: int) -> Proposals:
-        """Some of the open proposals, from a number on."""
+        """Return a page of the open proposals numbered above *after*."""
         rows = tuple(one for one in self._rows.proposals if one.number > after)
         return Proposals(self.policy.needed, self.policy.lifetime, rows[:PROPOSALS_LISTED])
 
     def entries(self, after: int) -> Audited:
-        """Some of the audit log, from a number on."""
+        """Return a page of the audit entries numbered above *after*."""
         return Audited(tuple(entry for entry in self._rows.log if entry.number > after)[:ENTRIES_LISTED])
 
     def encode(self) -> bytes:
-        """As a checkpoint holds it. It is empty until it is used, so the digests of older versions stay."""
+        """Encode the table for a checkpoint. An unused table is empty, which preserves older versions' digests."""
         return self._encoded
 
     def restore(self, encoded: bytes) -> None:
-        """Become what `encode` returned. Raises MalformedMessage."""
+        """Load the output of `encode`. Raises MalformedMessage."""
         try:
             self._put(msgspec.msgpack.decode(encoded, type=_Rows) if encoded else _Rows())
         except (msgspec.DecodeError, UnicodeDecodeError) as error:

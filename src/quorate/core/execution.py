@@ -107,8 +107,10 @@ def undo_tentative(core: Core) -> None:
 
 
 def go_back(core: Core) -> None:
-    """Bring the state back to what it was after the last batch that was executed for good. If the service fails at
-    that, its state counts as damaged, and is fetched from the others (GUARD-6)."""
+    """Roll the state back to the last executed batch that has committed.
+
+    If the service fails to do so, its state counts as damaged and is fetched from other replicas (GUARD-6).
+    """
     first, tables = checkpoints.newest(core)
     core.awaits.invalidate()
     try:
@@ -124,7 +126,7 @@ def go_back(core: Core) -> None:
 
 
 def repeat_since(core: Core, first: int) -> None:
-    """Execute again what came after the checkpoint *first*, up to the last batch that was executed for good."""
+    """Re-execute the committed batches after checkpoint *first*, up to `last_executed`."""
     for sequence_number in range(first + 1, core.last_executed + 1):
         digest = core.log.decided_digest(sequence_number)
         batch = None if digest is None else core.log.batch(digest)
@@ -158,14 +160,16 @@ def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
 
 
 def raise_if_skipped(core: Core, sequence_number: int, digest: bytes) -> None:
-    """GUARD-4: a batch has ended after an operator had it skipped. It is undone before anybody hears of its results, as
-    a replay would skip it, and so do the replicas that were killed during it."""
+    """GUARD-4: raise OwnTrouble if an operator skipped the batch while it was running.
+
+    It must be undone before any reply, because a replay would skip it, as do replicas killed during it.
+    """
     if core.guard.attempts.is_skipped(sequence_number, digest):
         raise guard.OwnTrouble("an operator had it skipped while it ran, so it is undone")
 
 
 def stop_at(core: Core, sequence_number: int, batch: OpenBatch, reason: str) -> None:
-    """DISK-7: never execute this batch again. Only another process, or the state of the others, gets beyond it."""
+    """DISK-7: roll back and halt at a batch whose replay differs, until a restart or a state transfer."""
     core.guard.batch = guard.Trouble(sequence_number, batch.digest, reason, NEVER, 0)
     core.refuse("STATE", "a replay has other results", core.replica_id)
     core.note("execution-stopped", sequence_number=sequence_number, digest=batch.digest, why=reason)
@@ -173,7 +177,7 @@ def stop_at(core: Core, sequence_number: int, batch: OpenBatch, reason: str) -> 
 
 
 def give_up(core: Core, sequence_number: int, batch: OpenBatch, error: Exception) -> None:
-    """GUARD-2: the service could not execute a batch. Bring the state back to what it was before."""
+    """GUARD-2: roll back a batch that the service could not execute, and schedule a retry."""
     core.guard.attempts.end(False)
     guard.postpone_batch(core, sequence_number, batch.digest, error)
     go_back(core)
@@ -218,12 +222,12 @@ def answer(core: Core, executions: list[Execution]) -> None:
 
 
 def finish(core: Core, sequence_number: int, batch: OpenBatch, executions: list[Execution]) -> None:
-    """The batch is executed for good: tell everybody who waits for it."""
+    """Finalise a committed batch: advance `last_executed`, apply its side effects, and checkpoint if due."""
     core.last_executed = sequence_number
     batch.decoded = None
     watch.executed(core, sequence_number, batch, any(execution.verdict.is_new for execution in executions))
     for request, _, revoked, recovery in executions:
-        for client in revoked:  # behind the reply: an administrator may have revoked itself
+        for client in revoked:  # after the reply: an administrator may have revoked itself
             shut_out(core, client)
         if recovery is not None:
             epochs.rise(core, recovery)
@@ -250,7 +254,7 @@ def answer_overtaken(core: Core, client: bytes) -> None:
 
 
 def shut_out(core: Core, client: bytes) -> None:
-    """ACCESS-2: a client was revoked. Forget what it has waiting, and close its links."""
+    """ACCESS-2: drop a revoked client's pending requests, and close its links."""
     core.waiting.forget(client)
     core.outbox.append(CloseLinks(client))
     core.note("client-revoked", client=client.hex(), sequence_number=core.tables.access.revoked_at(client))
@@ -288,7 +292,10 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
 
 
 def record_disk_report(core: Core, request: Request, report: DiskReport, sequence_number: int) -> Execution:
-    """SPACE-1, SPACE-5. A report gets no reply. Nor is it progress, since a faulty primary can make any number."""
+    """Apply a replica's disk report (SPACE-1, SPACE-5).
+
+    It gets no reply, and does not count as progress, since a faulty primary can make any number of them.
+    """
     disks = core.tables.disks
     before = disks.capacity
     disks.execute(request, report, sequence_number)
@@ -357,7 +364,7 @@ def limit_result(result: bytes | None, room: int) -> bytes | None:
 
 
 def fill_budget(core: Core) -> Budget | None:
-    """The budget of a request that begins now; None: it has no limit."""
+    """Reset and return the work budget for a new request, or None if there is no limit."""
     budget = core.hooks.request_budget if core.tables.state_format >= features.REQUEST_BUDGET else None
     if budget is not None:
         budget[0] = core.settings.operation_work_ms * UNITS_PER_WORK_MS
@@ -396,13 +403,13 @@ def execute_operation(core: Core, operation: bytes, context: Context) -> bytes |
 
 
 def note_failure(core: Core, error: Exception, context: Context) -> None:
-    """The service raised. That is the operation's result, unless this replica alone may have the trouble."""
+    """Record a service exception as an incident, or raise OwnTrouble if it may be local to this replica."""
     raise_own_trouble(error)
     core.refuse("SERVICE", f"raised {type(error).__name__}", context.client.hex()[:8])
 
 
 def result_of(core: Core, result: object, context: Context) -> bytes | None:
-    """What the service returned, if it is bytes."""
+    """Convert the service's result to bytes. For any other type, record an incident and return None."""
     if isinstance(result, bytes | bytearray | memoryview):
         return bytes(result)
     core.refuse("SERVICE", f"returned a {type(result).__name__}, not bytes", context.client.hex()[:8])

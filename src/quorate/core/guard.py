@@ -39,11 +39,10 @@ if TYPE_CHECKING:
 _Argument = TypeVar("_Argument")
 
 FIRST_PAUSE: Final = 1_000_000
-"""Microseconds until the service is asked again after it failed. The pause doubles each time."""
+"""Initial retry delay after a service failure, in microseconds. It doubles each time."""
 LAST_PAUSE: Final = 60_000_000
 DEADLINE_MAX: Final = 1 << 62
-"""A service's deadline counts as this one if it is later: 146,000 years from now. The native core has 64 bits for a
-time, and adds to it."""
+"""Cap on service deadlines (146,000 years), so that the native core's 64-bit time arithmetic cannot overflow."""
 FULL: Final = frozenset(
     {errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.EAGAIN}
 )
@@ -56,13 +55,13 @@ class OwnTrouble(Exception):
 
 
 class Attempts(Protocol):
-    """Remembers beyond the end of the process which batch was being executed (GUARD-4)."""
+    """A crash-surviving record of which batch is being executed (GUARD-4)."""
 
     def begin(self, sequence_number: int, digest: bytes) -> None:
-        """A batch is executed from now on."""
+        """Record that a batch is starting."""
 
     def end(self, is_executed: bool) -> None:
-        """The process survived the batch, whether the service could execute it or not."""
+        """Record that the batch ended without a crash, and whether it was executed."""
 
     def objection(self, sequence_number: int, digest: bytes) -> str | None:
         """Why a batch may not be executed: the process died of it too often, and no operator had it skipped. Else
@@ -75,12 +74,14 @@ class Attempts(Protocol):
         """Whether an operator had this batch skipped."""
 
     def is_wary(self, sequence_number: int) -> bool:
-        """Whether the process died shortly before this number. Then a batch is executed only once it is decided:
-        each view may have another batch for the number, and deaths are counted by batch."""
+        """Whether tentative execution is disabled at this number because of a recent crash.
+
+        Crashes are counted per batch, and each view may propose a different batch for the number.
+        """
 
 
 class NoAttempts:
-    """Remembers nothing. In the simulator no process dies of its service."""
+    """An `Attempts` that records nothing, for the simulator, where services cannot crash the process."""
 
     def begin(self, sequence_number: int, digest: bytes) -> None:
         """Nothing is noted."""
@@ -89,19 +90,19 @@ class NoAttempts:
         """Nothing is noted."""
 
     def objection(self, sequence_number: int, digest: bytes) -> str | None:
-        """Nothing speaks against it."""
+        """Return None: no batch is refused."""
         return None
 
     def deadly(self, sequence_number: int) -> bytes | None:
-        """None is."""
+        """Return None: no crashes are recorded."""
         return None
 
     def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
-        """No batch is."""
+        """Return False: no batch is skipped."""
         return False
 
     def is_wary(self, sequence_number: int) -> bool:
-        """Never."""
+        """Return False: tentative execution is never disabled."""
         return False
 
 
@@ -117,7 +118,7 @@ class Skipping(NoAttempts):
 
 
 class Trouble(NamedTuple):
-    """What the replica cannot do at the moment."""
+    """A failed batch or checkpoint, and when to retry it."""
 
     sequence_number: int
     digest: bytes
@@ -141,12 +142,11 @@ class Guard:
         self.unfrozen: int | None = None
         """The checkpoint that the service still has to freeze. Nothing is executed until it does."""
         self.tick_rests_until = 0
-        """A tick that raised leaves its deadline in the past. Until this time the primary orders no other tick for
-        it."""
+        """Earliest time at which the primary orders another tick after one raised and left its deadline overdue."""
 
 
 def complaint(core: Core) -> str | None:
-    """What an operator has to know: why nothing is executed, or soon will not be."""
+    """Return the service failure that blocks execution, or soon will, or None if there is none."""
     batch, checkpoint = core.guard.batch, core.guard.checkpoint
     if batch is not None and batch.sequence_number > core.last_executed:
         return batch.reason
@@ -184,8 +184,7 @@ def raise_own_trouble(error: Exception) -> None:
 
 
 def _is_of_system(error: OSError) -> bool:
-    """Whether the system has reported it, or an OSError that led to it. A `raise` outside of Quorate only makes one
-    up."""
+    """Whether *error*, or an OSError that caused it, came from the OS or Quorate rather than a `raise` in user code."""
     module, cause = raising_module(error), error.__context__
     if module is None or module.partition(".")[0] == "quorate":
         return True
@@ -285,6 +284,6 @@ def fetch(core: Core, sequence_number: int, path: Path) -> bytes | None:
 
 
 def checkpoint_has_to_rest(core: Core) -> bool:
-    """Whether the service failed at its checkpoint a moment ago."""
+    """Whether a failed checkpoint is still in its retry delay."""
     trouble = core.guard.checkpoint
     return trouble is not None and core.now < trouble.retry_at

@@ -1,4 +1,4 @@
-"""What the rules ask of the outside world. Adapters satisfy these protocols; they never import the core."""
+"""The interfaces that the core needs from its environment. Adapters implement them without importing the core."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Opened(NamedTuple):
     envelope: Envelope
     frame: bytes
     digest: bytes = b""
-    """Of a request: its digest."""
+    """The request's digest, if the message is a request."""
     is_by_digest: bool = False
     """Whether it is a request whose authentication covers that digest, and not its bytes (REQ-6)."""
 
@@ -30,10 +30,10 @@ class Authenticator(Protocol):
 
     @property
     def public_key(self) -> bytes:
-        """This replica's."""
+        """This replica's public key."""
 
     def seal(self, message: Message, attachments: tuple[bytes, ...] = (), receiver: int | None = None) -> bytes:
-        """The frame of a message. `receiver` is needed if the message has one MAC for one replica."""
+        """Encode and authenticate a message as a frame. *receiver* is required for a message with a single MAC."""
 
     def open(self, frame: bytes, digest: bytes = b"") -> Opened:
         """Check a frame. *digest* is that of the request in it, if the caller has computed it. Raises MalformedMessage
@@ -53,7 +53,7 @@ class Authenticator(Protocol):
 
 
 class Entropy(Protocol):
-    """Where random bytes come from."""
+    """A source of random bytes."""
 
     def __call__(self, size: int, /) -> bytes:
-        """So many fresh random bytes, which nobody else knows."""
+        """Return *size* fresh, secret random bytes."""

@@ -23,8 +23,11 @@ from quorate.messages.protocol import NewConfiguration
 
 
 def notice(core: Core) -> None:
-    """MEMBER-4: the tables have changed for good. If they name a border, the window ends there: nothing above it is
-    proposed, accepted or voted for. Newcomers whose change is gone are shut out."""
+    """MEMBER-4: apply the committed membership table.
+
+    If it has a border, the window ends there: nothing above it is proposed, accepted or voted for. Newcomers whose
+    change is gone are disconnected.
+    """
     change = core.tables.members.change
     core.log.border = None if change is None else change.border or None
     newcomers = () if change is None else tuple(row.key for row in change.newcomers)
@@ -43,7 +46,7 @@ def on_new_configuration(core: Core, opened: Opened) -> None:
 
 
 def due_transition(core: Core) -> Transition | None:
-    """The transition, without signatures. None: no border is stable here."""
+    """Return the unsigned transition if the border's checkpoint is stable here, or else None."""
     change, border = core.tables.members.change, core.log.low_watermark
     if change is None or border != core.log.border:
         return None
@@ -72,11 +75,11 @@ def settle(core: Core) -> None:
 
 
 def end(core: Core, successor: ClusterConfiguration) -> None:
-    """A later configuration is proved. This core does nothing more. The runtime starts the next one, or lets the
-    replica leave (MEMBER-12).
+    """Stop this core for a proven successor. The runtime starts the next core, or lets the replica leave (MEMBER-12).
 
     MEMBER-11: a newcomer that has no checkpoint has not said that it is ready. If it is a member all the same,
-    another folder with its key has said so, and may have voted since."""
+    another folder with its key has said so, and may have voted since.
+    """
     if core.mode is Mode.ENDED:
         return
     is_member = successor.id_of(core.auth.public_key) < successor.replica_count

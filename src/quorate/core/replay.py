@@ -38,7 +38,7 @@ _NOTE: Final = Struct("<Q16sI")
 _SEALED: Final = Struct(f"<{_NOTE.size}sI")
 
 NOTHING_STORED: Final = 1
-"""Where the sum of a batch's writes starts. It is not 0, which is that of notes that cover results alone."""
+"""Initial value of a batch's write checksum. Nonzero, to differ from checksums that cover only results."""
 
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -62,9 +62,12 @@ def _checksum(results: Iterable[bytes], checksum: int) -> int:
 
 
 class Replay:
-    """The notes of one replica. Without a *ring* nothing is noted. *explain* says for people what may have changed
-    since a batch was executed first, and what to do. *raise_if_failed* raises if the process has a defect: its results
-    may be wrong then, and are never answered. *stored* is the service's sum of its writes."""
+    """Records each batch's result checksum in *ring*, if given, and checks replays against it.
+
+    *explain* describes what may have changed since a batch first ran, and the remedy. *raise_if_failed* raises if the
+    process has a defect, so that possibly wrong results are never sent. *stored* is the service's checksum of its
+    writes.
+    """
 
     def __init__(
         self,
@@ -87,14 +90,14 @@ class Replay:
         """The batch whose replay had other results; 0: none had."""
 
     def begin(self, sequence_number: int, state_format: int) -> None:
-        """A batch is executed from now on."""
+        """Start recording the writes of a batch."""
         if self.stored is not None:
             self.stored[0] = NOTHING_STORED
         if self.calls is not None:
             self.calls.begin(sequence_number, state_format)
 
     def end(self) -> None:
-        """The service has finished the batch, or has failed."""
+        """Stop recording, whether the batch succeeded or failed."""
         if self.calls is not None:
             self.calls.end()
 
@@ -107,7 +110,7 @@ class Replay:
         return (seed, checksum) if number == sequence_number and crc32(note) == seal else None
 
     def note(self, sequence_number: int, seed: bytes, executions: Iterable[Execution]) -> str | None:
-        """DISK-7: a batch was executed. Note its results and return None; or say why they must not be answered."""
+        """DISK-7: record a batch's checksum. Returns an explanation instead if it contradicts an earlier run."""
         if self.ring is None:
             return None
         self._raise_if_failed()
