@@ -67,8 +67,10 @@ def assemble(
 
 
 def with_its_ids(configuration: ClusterConfiguration) -> ClusterConfiguration:
-    """The configuration with the ids that follow from it. A restored cluster keeps its own, and the digest of its first
-    checkpoint covers the administrators."""
+    """Derive the cluster id and incarnation from the configuration's contents.
+
+    A restored cluster keeps its id; the digest of its first checkpoint covers the administrators.
+    """
     if configuration.beginning is None:
         blank = replace(configuration, cluster_id=_NO_ID, incarnation=_NO_ID)
         configuration = replace(blank, cluster_id=sha256(b"quorate founding" + blank.as_json()).hexdigest()[:32])
@@ -77,7 +79,7 @@ def with_its_ids(configuration: ClusterConfiguration) -> ClusterConfiguration:
 
 
 def as_founded(configuration: ClusterConfiguration) -> ClusterConfiguration | None:
-    """The configuration before its first change. None: the signed changes do not lead from that one to just this."""
+    """Return the founding configuration, or None if the signed chain does not lead from it to *configuration*."""
     first = configuration.first()
     if first is None or fingerprint(follow(first, configuration.chain)) != fingerprint(configuration):
         return None
@@ -95,8 +97,11 @@ def first_of(configuration: ClusterConfiguration, path: Path) -> ClusterConfigur
 
 
 def with_present_addresses(first: ClusterConfiguration, present: ClusterConfiguration) -> ClusterConfiguration:
-    """The configuration with which a late replica starts. In a later one it would count as having lost its votes, and
-    at an old address it might not hear of the changes."""
+    """Return the founding configuration with the current addresses, for a replica that starts late.
+
+    In a later configuration it would count as having lost its votes, and with old addresses it might not learn of the
+    changes.
+    """
     addresses = {one.public_key: {"host": one.host, "port": one.port} for one in present.replicas}
     replicas = tuple(replace(one, **addresses.get(one.public_key, {})) for one in first.replicas)
     return replace(first, replicas=replicas, founded_with=present.founded_with)
@@ -111,7 +116,7 @@ def refuse_unless_assembled(configuration: ClusterConfiguration, path: Path) -> 
 
 
 def _assembled_again(file: ClusterConfiguration) -> ClusterConfiguration | None:
-    """What `quorate found` makes of the choices that `quorate join` shows. None: it refuses them."""
+    """Rebuild a configuration from the choices that `quorate join` shows. Returns None if they are invalid."""
     administrators = [ClientEntry(one.name, one.public_key) for one in file.clients]
     try:
         again = assemble(file.replicas, administrators, file.service, file.settings, file.approvals)
@@ -164,14 +169,15 @@ def endorsers(old: ClusterConfiguration, new: ClusterConfiguration) -> list[str]
 
 
 def endorsements_needed(old: ClusterConfiguration) -> int:
-    """More than f, so that a correct replica is among them, and so many that the others are no quorum: they would
-    serve the old cluster again when their machines come back."""
+    """Return the number of old replicas that must endorse a successor.
+
+    It exceeds f, so one is correct. It also leaves the rest short of a quorum, so they cannot revive the old cluster.
+    """
     return witnesses_needed(old.replica_count)
 
 
 def refuse_unless_successor(old: ClusterConfiguration, new: ClusterConfiguration, path: Path) -> None:
-    """Raise ConfigurationError unless whoever knows the old configuration may go on with the new one: by the chain, or
-    by enough endorsements."""
+    """Raise ConfigurationError unless *new* follows from *old* by a signed chain, or has enough endorsements."""
     if old.domain() == new.domain():
         if follow(old, new.chain).identity() != new.identity():
             raise ConfigurationError(
@@ -199,5 +205,5 @@ def certify_self(folder: Path, key_pair: KeyPair, configuration: ClusterConfigur
 
 
 def install(folder: Path, configuration: ClusterConfiguration) -> None:
-    """Make a configuration that of a folder. Raises OSError."""
+    """Write *configuration* to the folder's `cluster.toml`. Raises OSError."""
     replace_file(folder / CLUSTER_FILE, render_configuration(configuration), 0o644)

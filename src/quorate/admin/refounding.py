@@ -34,11 +34,11 @@ from quorate.runtime.lifetime import hold_folder
 
 _DAY: Final = 24 * 3600 * 1_000_000
 _DAYS_MAX: Final = 30
-"""A file is endorsed for so long. Fencing tokens go on from its time, so that has to be about the present."""
+"""Maximum age of a cluster file when it is endorsed. Fencing tokens continue from its time, which must be recent."""
 
 
 class Origin(NamedTuple):
-    """What the command line says about the backup that a cluster begins with."""
+    """Command-line options for the backup from which a cluster is founded."""
 
     backup: Path | None
     keys: Path | None
@@ -48,7 +48,7 @@ class Origin(NamedTuple):
 
 
 class OwnBackup(NamedTuple):
-    """What the command line says about the backup with which an endorser checks a successor."""
+    """Command-line options for the backup against which an endorser checks a successor."""
 
     backup: Path
     keys: Path | None
@@ -56,7 +56,7 @@ class OwnBackup(NamedTuple):
 
 
 def read_cluster_file(path: Path, wanted: str | None) -> ClusterConfiguration:
-    """The configuration in a file that somebody has sent, if it has the wanted fingerprint, or began with it."""
+    """Load a received cluster file. Its current or founding fingerprint must match *wanted*, if that is given."""
     if not path.exists():
         raise ConfigurationError(f"{path} does not exist: name the {CLUSTER_FILE} that was sent to you")
     configuration = load_configuration_file(path / CLUSTER_FILE if path.is_dir() else path)
@@ -71,7 +71,7 @@ def read_cluster_file(path: Path, wanted: str | None) -> ClusterConfiguration:
 
 
 def begin_with_backup(new: ClusterConfiguration, origin: Origin, near: Path, ui: UI) -> ClusterConfiguration:
-    """The configuration that follows the backup's cluster, and begins with its state."""
+    """Return *new* as a successor of the backup's cluster, with the backup's state as its first checkpoint."""
     assert origin.backup is not None
     if new.settings.durability == "memory":
         raise ConfigurationError("a restored cluster keeps its state on disk: add --set durability=sync")
@@ -90,7 +90,7 @@ def begin_with_backup(new: ClusterConfiguration, origin: Origin, near: Path, ui:
 
 
 def warn_of_other_address(old: ClusterConfiguration, member: Member, source: str, ui: UI) -> None:
-    """Warn if *source* has a replica that stays at another address. It may be from before a move."""
+    """Warn if *source* gives an existing replica a different address. It may predate a move."""
     for one in named_replicas(old):
         if one.public_key == member.public_key and (one.host, one.port) != (member.host, member.port):
             ui.warn(f"{one.name} was last at {one.address}, unlike in {source}")
@@ -106,7 +106,10 @@ def _beginning_of(configuration: ClusterConfiguration, file: Path) -> Beginning:
 def endorse(
     folder: Path, successor: ClusterConfiguration, file: Path, own: OwnBackup, ui: UI
 ) -> tuple[ClusterConfiguration, list[str], int]:
-    """Check the backup, and sign. Returns what the file says now, who has signed, and how many have to."""
+    """Verify *successor* against the backup, and add this replica's signature to *file*.
+
+    Returns the updated configuration, the names of its endorsers, and the number required.
+    """
     beginning, stopped = _beginning_of(successor, file), load_replica(folder, ui.passphrase)
     if abs(time.time_ns() // 1000 - beginning.time) > _DAYS_MAX * _DAY:
         raise ConfigurationError(f"{file} was not written within {_DAYS_MAX} days of now: run `quorate found` again")
@@ -132,7 +135,7 @@ def endorse(
 
 
 def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) -> tuple[ReplicaFolder, First]:
-    """Restore one replica. Its `cluster.toml` is replaced last, so until then it is as it was."""
+    """Restore one replica. Its `cluster.toml` is replaced last, so an interruption leaves the old one in effect."""
     present = read_cluster_file(file, wanted)
     new = founding.first_of(present, file)
     beginning, key_pair = _beginning_of(new, file), load_key(folder / KEY_FILE, ui.passphrase)

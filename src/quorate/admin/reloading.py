@@ -39,7 +39,7 @@ class SourceWatcher:
         return self._current
 
     async def saved_versions(self) -> AsyncIterator[str]:
-        """Each new version."""
+        """Poll for ever, and yield each new version."""
         while True:
             await asyncio.sleep(POLL_SECONDS)
             if (version := await asyncio.to_thread(self.poll)) is not None:

@@ -28,13 +28,13 @@ from quorate.services.loading import source_of, try_version
 
 
 class Switched(NamedTuple):
-    """Which version is used now, and whether it was used before."""
+    """The outcome of `switch`: the active version, and whether it changed."""
 
     module: str
     version: str
     is_new: bool
     taken_back: str | None = None
-    """The version that was approved, and is not any more."""
+    """The pending version whose approval was withdrawn, if any."""
     plan: Plan = Plan()
 
 
@@ -67,7 +67,7 @@ async def preview(client: AsyncClient, module: str, timeout: float) -> Plan:
 
 
 async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeout: float) -> Plan | None:
-    """None: the state format is too old to show its catalogue."""
+    """Plan an upgrade against the cluster's class catalogue. Returns None if the state format is too old for that."""
     operation = encode_plain([("", "", READ_CATALOGUE.name, ())])
     answer = decode_answer(await client.ask_later(operation, only_reads=True, timeout=timeout))
     if not isinstance(answer, Returned):
@@ -76,7 +76,7 @@ async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeo
 
 
 async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
-    """Let the cluster use the present version of a module, if all replicas have it."""
+    """Upgrade the cluster to the module's version on disk, provided that all replicas have it."""
     kinds = _classes_on_disk(client, module)  # a version that cannot be used would stop all replicas
     source = whole_source(path_of(module))
     version, plan = version_of(source), Plan(warnings=unsorted_sets(kinds))
@@ -136,7 +136,7 @@ async def pending_version(client: AsyncClient, standing: Standing) -> str | None
 
 
 async def carry_out(client: AsyncClient, version: str) -> None:
-    """Put a version into force after its last approval. The approvals stay if that fails, and the error says so."""
+    """Activate an approved version. If that fails, the approvals remain, and the error says so."""
     if await _ask(client, VERSION) == version:
         return
     try:
@@ -168,8 +168,10 @@ async def put_into_force(client: AsyncClient, version: str) -> None:
 
 
 async def pin_version(client: AsyncClient) -> None:
-    """Have the state name the version in force, as the first ordered call does. Until then each replica uses the file
-    that it was first started with, and a newcomer's may be a later one."""
+    """Record the active version in the replicated state, as the first ordered call does.
+
+    Until then each replica uses the file from its first start, and a newcomer's may be newer.
+    """
     if has_versions(client.configuration.service):
         operation, _ = written((call_of_service(client, VERSION, ()),))
         with suppress(PermissionDenied):  # the change itself says why
