@@ -23,9 +23,9 @@ IMPORTS: Final = ".imports"
 """The suffix of the file that completes a version of an older Quorate, which kept only the module's own source. It adds
 the imported modules, as this Quorate first found them."""
 IMPORTS_END: Final = b"# These imports were found on disk.\n"
-"""The last line of such a file. It tells it from a version in a backup."""
+"""The last line of an `IMPORTS` file, which distinguishes it from a version in a backup."""
 NO_IMPORTS: Final = b"# This version was kept whole: it imports no module of the user's.\n" + IMPORTS_END
-"""The end of that file for a version of one file, which looks like one of an older Quorate but lacks nothing."""
+"""The `IMPORTS` trailer of a single-file version, which would otherwise look like an incomplete older one."""
 
 
 def version_of(source: bytes) -> str:
@@ -47,7 +47,7 @@ def folder_of(module: Path) -> Path:
 
 
 def read_sources(folder: Path) -> dict[str, bytes]:
-    """By name the files of a folder, without those that are damaged or unreadable."""
+    """Return a folder's archived sources by file name, omitting damaged and unreadable ones."""
     files = {}
     for path in folder.glob("*"):
         with suppress(OSError):
@@ -66,7 +66,7 @@ def write_sources(folder: Path, sources: Iterable[bytes]) -> None:
 
 
 def with_completions(module: Path, files: Mapping[str, bytes]) -> dict[str, bytes]:
-    """The files, and the `IMPORTS` that they lack, made of the modules that are on disk now."""
+    """Return *files* plus any missing `IMPORTS` files, built from the modules now on disk."""
     older = {f"{version_of(own)}{IMPORTS}": own for name, own in files.items() if name.endswith(".py")}
     lacking = {name: own for name, own in older.items() if name not in files and not is_whole(own)}
     return {**files, **{name: whole_source(module, own) + IMPORTS_END for name, own in lacking.items()}}
@@ -79,7 +79,7 @@ class Archive:
         self.module: Final = module
         self.replica = replica
         self.held: Mapping[str, bytes] = {}
-        """By name the files that are in memory. It is replaced and never changed, as other threads read it."""
+        """The in-memory copies by file name. Replaced rather than mutated, because other threads read it."""
 
     @property
     def folders(self) -> list[Path]:

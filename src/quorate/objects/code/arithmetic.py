@@ -14,18 +14,18 @@ from typing import Any, Final
 
 _NAMES: Final = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp")
 _Settings = dict[tuple[bool, str], Any]
-"""By whether they are those of `DefaultContext`, and by name."""
+"""Decimal settings, keyed by (whether they belong to `DefaultContext`, name)."""
 
 
 class Arithmetic:
-    """The settings of one version. Most have none."""
+    """The `decimal` settings that one version changes on import. Most change none."""
 
     def __init__(self) -> None:
         self._other: _Settings = {}
         """What the next `swap` puts in force: the version's own settings, or those that they have replaced."""
 
     def swap(self) -> None:
-        """Put the settings into force, or take them back."""
+        """Toggle between this version's settings and the ones that they replaced."""
         if self._other:
             present = _settings()
             _change(self._other)
@@ -67,6 +67,6 @@ def _settings() -> _Settings:
 
 
 def _change(settings: _Settings) -> None:
-    """The context is changed in place: another one would be forgotten when this callback of the event loop ends."""
+    """Apply settings in place. A new context would be lost when the current event loop callback ends."""
     for (is_default, name), value in settings.items():
         setattr(DefaultContext if is_default else getcontext(), name, value)

@@ -17,7 +17,7 @@ _UTF_8: Final = ("UTF-8", "C.UTF-8")
 """The names of that character type on macOS and on Linux."""
 
 _machine_locale: str | None = None
-"""What the portable environment has replaced. None: it is not in use."""
+"""The machine's locale while the portable environment is active, or else None."""
 
 
 def set_portable(is_portable: bool) -> None:

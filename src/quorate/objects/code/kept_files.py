@@ -16,11 +16,11 @@ _SEARCHED_AT_START: Final = tuple(Path(os.path.abspath(entry)) for entry in sys.
 
 
 class KeptFiles:
-    """What a version's source says about its files. It never changes.
+    """An immutable index of one version's source files.
 
-    A version that *is_sealed* finds no module of the user's that it has not kept, since that one could change unseen.
-    One that may be of an older Quorate is not, because its results must stay as they were. From it only those modules
-    are hidden that its `import` statements name, and that were not there when it was kept.
+    A sealed version cannot import user modules that it did not archive, since they could change unnoticed. Versions
+    that may come from an older Quorate are unsealed, to preserve their results. For them, only modules that an `import`
+    statement names, and that were missing at archiving, are hidden.
     """
 
     def __init__(self, name: str, path: Path, source: bytes, taken: Set[str], *, is_sealed: bool) -> None:
@@ -33,7 +33,7 @@ class KeptFiles:
         self.name: Final = name
         self.root: Final = root
         self.paths: Final = {one: file for one, (file, _) in files.items()}
-        """By the name of a module its file."""
+        """The file of each module, by module name."""
         self.sources: Final = dict(files.values())
         self.digested: Final = {one: text for one, (_, text) in files.items() if is_sealed or one == name}
         """By module the sources that the version's digest covers, which are therefore equal at all replicas."""

@@ -61,7 +61,7 @@ class _Folder(FileFinder):
         return cls(folder, *_LOADERS)
 
     def find_spec(self, fullname: str, target: ModuleType | None = None) -> ModuleSpec | None:
-        """How a module of this folder is imported."""
+        """Find a module in this folder: in the version's files if its code is importing, or else on disk."""
         on_disk, version = super().find_spec(fullname, target), Modules.running()
         return on_disk if version is None else version.find_in(Path(self.path), fullname, on_disk)
 
@@ -80,8 +80,7 @@ _list_modules.register(_Folder, _Folder.iter_modules)
 
 
 def taken_names(root: Path) -> frozenset[str]:
-    """The names of the standard library that are imported by now. Python would not look for a user's file of such a
-    name either."""
+    """Return the built-in and already imported standard module names, which user files cannot shadow."""
     files = {name: getattr(sys.modules.get(name), "__file__", None) for name in sys.stdlib_module_names}
     imported = (name for name, file in files.items() if file is not None and not Path(file).is_relative_to(root))
     return frozenset((*sys.builtin_module_names, *imported))
@@ -98,11 +97,11 @@ class Modules:
         self._names = set(files.paths)
         """The names under which its files are imported."""
         self._packages: set[str] = set()
-        """Those without a file of their own."""
+        """The namespace packages, which have no file of their own."""
         self._unkept: set[str] = set()
         """The user's modules that it found on disk, as it is not sealed. The next version must not inherit them."""
         self._hidden: dict[str | None, str] = {}
-        """By name the files on disk that it was not allowed to find."""
+        """The files on disk that were hidden from this version, by module name."""
         self._imported: dict[str, ModuleType] = {}
         self._shadowed: dict[str, ModuleType] = {}
         """The libraries whose names mean files of this version while it is in use."""
@@ -111,7 +110,7 @@ class Modules:
         self._arithmetic = Arithmetic()
 
     def adopt(self) -> None:
-        """Take what the program has imported itself for this version, unless another version of it is in use."""
+        """Reuse the modules that the program has already imported, unless another version of them is in use."""
         in_use = Modules.in_use or self
         own, other = self.files, in_use.files
         is_the_same = (other.paths, other.sources) == (own.paths, own.sources)
@@ -127,8 +126,10 @@ class Modules:
         self._unkept |= {name for name in list(sys.modules) if file_of(name) and not self.files.is_library(name)}
 
     def use(self) -> None:
-        """From now on the names of these modules mean this version. It has to be quick: a call may change to an earlier
-        version and back for each entry that it migrates."""
+        """Swap this version's modules into `sys.modules`.
+
+        This must be fast: a call may switch to an earlier version and back for each entry that it migrates.
+        """
         other, files = Modules.in_use, self.files
         if other is self:
             return
@@ -197,14 +198,18 @@ class Modules:
         return version if any(file in version.files.sources for file in files) else None
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        """How a kept module is imported under its usual name, also by the program around the version. Whoever looks
-        for the service's own module after it was loaded means the file on disk."""
+        """Find an archived module by its usual name, for any importer.
+
+        Once the service's own module is loaded, lookups of it go to the file on disk.
+        """
         is_kept = name in self.files.paths and (name != self.files.name or self._phase != "loaded")
         return self._spec(name, self.files.paths[name]) if is_kept else None
 
     def find_in(self, folder: Path, name: str, on_disk: ModuleSpec | None) -> ModuleSpec | None:
-        """What this version finds in a folder, in Python's order. It may have put the folder on `sys.path`, and then a
-        file has another name than its path says."""
+        """Find a module in *folder* as this version sees it, in Python's search order.
+
+        The version may have added the folder to `sys.path`, so *name* need not match the file's path.
+        """
         files, package = self.files, folder / name.rpartition(".")[2]
         for file in (package / "__init__.py", folder / f"{package.name}.py"):
             if file in files.sources:
@@ -241,7 +246,7 @@ class Modules:
 
 
 def _bind(modules: dict[str, ModuleType | None]) -> None:
-    """Let these names mean these modules, or none. A package that stays knows its modules too."""
+    """Set entries of `sys.modules`, or remove them for None, and update the attributes of unchanged parent packages."""
     for name, module in modules.items():
         package, _, last = name.rpartition(".")
         sys.modules.pop(name, None)

@@ -33,12 +33,14 @@ _DYNAMIC: Final = re.compile(
     rb"|find_spec|iter_modules|walk_packages"
 )
 FILES_MAX: Final = 1000
-"""So many imported modules are kept with a version, those that are imported most directly first."""
+"""Maximum number of imported modules archived with a version. More direct imports come first."""
 
 
 def whole_source(module: Path, own: bytes | None = None) -> bytes:
-    """The source of the version that is on disk now; with *own* in the place of the module's own source, if it is
-    given. Raises OSError."""
+    """Bundle a module on disk with the user modules that it imports. Raises OSError.
+
+    If *own* is given, it replaces the module's own source.
+    """
     root, own = root_of(module), split(own or module.read_bytes())[0]
     first = module.relative_to(root).as_posix()
     found = {first: own}
@@ -61,7 +63,7 @@ def path_below_root(module: Path) -> str:
 
 
 def syntax_errors(files: dict[str, bytes]) -> dict[str, SyntaxError]:
-    """By path why the import system cannot compile a file. Nothing is run."""
+    """Compile *files* without running them, and return the syntax errors by path."""
     errors = {}
     for path, source in files.items():
         try:
@@ -81,7 +83,7 @@ def imported_by_name(files: dict[str, bytes]) -> set[str]:
 
 
 def join(own: bytes, others: dict[str, bytes]) -> bytes:
-    """The module's own source, and those of the others by their paths below the root, as one text."""
+    """Bundle a module's source with *others*, which are keyed by path below the root."""
     texts = {path: source.decode("latin-1") for path, source in others.items()}
     return own + _MARK + json.dumps(texts, sort_keys=True).encode() + b"\n"
 
@@ -129,7 +131,7 @@ def is_whole(source: bytes) -> bool:
 
 
 def split(source: bytes) -> tuple[bytes, dict[str, bytes]]:
-    """The module's own source, and those of the others by their paths below the root."""
+    """Split a bundle into the module's own source and the other sources by path. The inverse of `join`."""
     own, mark, rest = source.rpartition(_MARK)
     if not mark:
         return source, {}

@@ -40,9 +40,11 @@ def stage(module: Path, source: bytes | None = None, replica: Path | None = None
 
 
 def last_used(module: Path, started_ns: int, is_later: Callable[[str], bool]) -> str:
-    """The version with which an older Quorate was started last, at *started_ns*. Its storage does not record that, and
-    its versions have only the module's own source. It kept each version when it started with it. One that its log puts
-    into force (*is_later*) is not meant, nor one that was only staged afterwards."""
+    """Infer from file times the version with which an older Quorate last started, at *started_ns*.
+
+    Older releases did not record it, but archived the module's own source at each start. Versions that the log
+    activates later (*is_later*), or that were only staged afterwards, are excluded.
+    """
     present = version_of(module.read_bytes())
     if module.stat().st_mtime_ns <= started_ns and not is_later(present):
         return present
@@ -57,7 +59,7 @@ def last_used(module: Path, started_ns: int, is_later: Callable[[str], bool]) ->
 
 
 def fallback_versions(archive: Archive) -> list[str]:
-    """The kept versions, newest first, if the module was edited or removed. Otherwise its file is not what fails."""
+    """Return the archived versions, newest first. Empty if the file on disk is one of them, and so not at fault."""
     kept = sorted(archive.paths(), key=lambda path: path.stat().st_mtime_ns, reverse=True)
     versions = list(dict.fromkeys(path.stem for path in kept))
     return [] if archive.module.is_file() and version_of(whole_source(archive.module)) in versions else versions
@@ -97,8 +99,7 @@ class Versions:
                 stage(self._path, self._source)
 
     def kinds(self, version: str) -> dict[str, Kind]:
-        """The classes of a version, whose modules are used from now on. Raises NotReady if this machine does not have
-        it, or cannot use it."""
+        """Activate a version's modules and return its classes. Raises NotReady if it is missing or cannot be loaded."""
         if version not in self._known:
             self._known[version] = self._load(version)
             with suppress(OSError):  # a replica tries again, and reports it
