@@ -10,20 +10,20 @@ from quorate.store.layout import NO_CHILDREN
 from quorate.store.nodes import NODE_COST, Nodes
 
 _LEAF_BYTES: Final = 256
-"""What a changed leaf takes of memory besides its contents."""
+"""Memory overhead per changed leaf."""
 _DISK_OVERHEAD: Final = 1024
-"""What it takes on disk besides, mostly for the inner nodes above it."""
+"""Disk overhead per changed leaf, mostly for the inner nodes above it."""
 
 
 class ChangedLeaves:
-    """A leaf is in one of the two tables."""
+    """The leaves changed since a checkpoint. Each is either buffered in `contents` or hashed in `digests`."""
 
     def __init__(self) -> None:
         self.contents: dict[Path, bytes] = {}
         self.size = 0
-        """The memory that these take."""
+        """Memory used by `contents`."""
         self.digests: dict[Path, bytes] = {}
-        """The leaves that are among the nodes already."""
+        """The digests of the changed leaves already added to `Nodes`."""
         self.charged: dict[Path, int] = {}
         """By leaf, the growth that was counted for it."""
         self.originals: dict[Path, bytes] = {}
@@ -33,7 +33,7 @@ class ChangedLeaves:
         return len(self.contents) + len(self.digests)
 
     def put(self, path: Path, data: bytes) -> bytes | None:
-        """Change a leaf. Returns the digest of the node that it was before, if that was added."""
+        """Buffer a leaf's new contents. Returns the digest that this replaces in `digests`, if any."""
         before = self.contents.get(path)
         self.size += len(data) + (_LEAF_BYTES if before is None else -len(before))
         self.contents[path] = data
@@ -46,7 +46,7 @@ class ChangedLeaves:
         return size - before
 
     def add_one_to(self, nodes: Nodes) -> int:
-        """Hash a leaf, and keep only its digest. Returns what that has cost."""
+        """Move one buffered leaf to *nodes*, keeping its digest. Returns the work done, in bytes hashed."""
         path, data = next(reversed(self.contents.items()))
         digest = leaf_digest(path, data)
         nodes.add(path, digest, data)

@@ -1,4 +1,4 @@
-"""What a store needs of a database, and the simplest one: a dictionary."""
+"""The key-value interface under a store, and an in-memory implementation."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ class Engine(Protocol):
     One thread reads while another one writes. Each method may raise Unreadable, or OSError if the disk refuses."""
 
     def get(self, key: bytes) -> bytes | None:
-        """The value; None: there is none."""
+        """Return the value of *key*, or None."""
 
     def keys_after(self, key: bytes, count: int) -> list[bytes]:
-        """Up to so many of the next keys, in order."""
+        """Return up to *count* keys after *key*, in order."""
 
     def write(self, changes: Changes) -> None:
         """Make all changes or none. They are on disk when this returns."""
 
     def renew(self) -> None:
-        """Begin again with an empty database. Nothing is being written meanwhile."""
+        """Replace the database by an empty one. No write may be in progress."""
 
     def close(self) -> None:
-        """Use the database no more."""
+        """Close the database."""
 
 
 class MemoryEngine:
@@ -42,11 +42,11 @@ class MemoryEngine:
         self.values = dict(values or {})
 
     def get(self, key: bytes) -> bytes | None:
-        """The value; None: there is none."""
+        """Return the value of *key*, or None."""
         return self.values.get(key)
 
     def keys_after(self, key: bytes, count: int) -> list[bytes]:
-        """Up to so many of the next keys, in order."""
+        """Return up to *count* keys after *key*, in order."""
         return nsmallest(count, (other for other in self.values if other > key))
 
     def write(self, changes: Changes) -> None:

@@ -1,7 +1,7 @@
-"""Removes the nodes that no tree needs, a few at a time.
+"""Incremental garbage collection of store nodes.
 
-A digest covers its path. So a node is garbage if no kept tree has it at this path, and nothing has to be counted.
-That is checked right before a node is removed. So any node may be suspected, at any time.
+A digest covers its path, so a node is garbage if no retained tree has it at that path; no reference counts are needed.
+This is checked just before removal, so it is always safe to mark a node as a *suspect*.
 """
 
 from __future__ import annotations
@@ -14,13 +14,16 @@ from quorate.store.layout import is_in_tree, is_leaf, node_of
 from quorate.store.nodes import Nodes
 
 SUSPECTS_MAX: Final = 1 << 16
-"""Further suspects are left to a sweep."""
+"""Maximum number of queued suspects. An overflow schedules a full sweep."""
 _KEYS_A_LOOK: Final = 256
 
 
 class Garbage:
-    """Suspects are the roots of trees that were dropped, and what lies below them. A sweep suspects every node on the
-    disk once: it finds the orphans of crashes and of interrupted transfers."""
+    """The garbage collector of a store.
+
+    Its candidates are the nodes of dropped trees. A sweep checks every node on disk, which finds the orphans of crashes
+    and interrupted transfers.
+    """
 
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
@@ -35,14 +38,14 @@ class Garbage:
         return not self._suspects and self._swept is None and not self._is_sweep_wanted
 
     def suspect(self, path: Path, digest: bytes) -> None:
-        """This node and those below it may be garbage now."""
+        """Queue a subtree as possible garbage."""
         if len(self._suspects) >= SUSPECTS_MAX:
             self.sweep()
         elif digest != EMPTY:
             self._suspects.append((path, digest))
 
     def sweep(self) -> None:
-        """There may be garbage anywhere."""
+        """Schedule a scan of the whole store."""
         self._is_sweep_wanted = True
 
     def collect_one(self, roots: Collection[bytes], leaves: Mapping[Path, bytes]) -> None:

@@ -1,7 +1,7 @@
-"""Brings a tree onto the disk that another replica has. What the disk has already is checked, and not fetched.
+"""Fetches another replica's tree onto disk. Nodes already there are verified instead of fetched.
 
-So a replica that was killed goes on where it was. It goes depth first, and holds only the inner nodes whose children
-are next. That a node is on the disk says nothing of its children, as a transfer writes parents first.
+So a transfer resumes after a crash. The walk is depth first, and keeps only the inner nodes yet to be expanded. Parents
+are written first, so a node's presence does not imply its children's.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from quorate.store.layout import END, child_of, is_before, is_leaf
 from quorate.store.nodes import NODE_COST, Nodes
 
 MISSING_MAX: Final = 2048
-"""If so many nodes are missing, no more are looked for until some have come."""
+"""Number of outstanding nodes at which the search for more pauses."""
 COST_A_CALL: Final = 2 << 20
 
 
@@ -26,7 +26,7 @@ class Whole(NamedTuple):
 
 
 class Gathering:
-    """One tree on its way. What it shares with the trees that are *known* is not looked at."""
+    """One tree transfer in progress. Subtrees shared with the *known* trees are skipped."""
 
     def __init__(self, nodes: Nodes, root: bytes, known: list[Whole]) -> None:
         self.root: Final = root
@@ -48,7 +48,9 @@ class Gathering:
         return not self._is_begun or (bool(self._unseen) and len(self._missing) < MISSING_MAX)
 
     def known(self) -> list[Whole]:
-        """What the gathering of a newer tree can build on: this one, and the two that reach furthest."""
+        """Return the partial trees that a later transfer can reuse: this one, and the two most complete earlier
+        ones.
+        """
         paths = [*self._missing, *(path for path, _ in self._unseen[:1])]
         own = Whole(min(paths, default=END) if self._is_begun else (), self.root)
         return [*sorted(self._known)[-2:], own]
@@ -66,7 +68,7 @@ class Gathering:
         return lacking
 
     def add(self, path: Path, digest: bytes, data: bytes) -> None:
-        """A node has come, and has this digest."""
+        """Store a received node that the caller has verified against *digest*."""
         if self._missing.get(path) == digest:
             del self._missing[path]
             self._nodes.add(path, digest, data)
@@ -92,8 +94,7 @@ class Gathering:
         return NODE_COST + len(data or b"")
 
     def _node_in(self, root: bytes, path: Path) -> bytes:
-        """An inner node of a known tree; empty if it is not here. What took a node away may have taken those below
-        it too, so nothing is known of them."""
+        """Return an inner node of a known tree. Empty if it or an ancestor is lost, as its subtree may be lost too."""
         if any(path[:length] in self._nodes.lost for length in range(len(path) + 1)):
             return b""
         data = self._nodes.peek((), root)

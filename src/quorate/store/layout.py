@@ -58,7 +58,7 @@ def child_of(node: bytes, child: int) -> bytes:
 
 
 def encode_bucket(rows: dict[bytes, bytes]) -> bytes:
-    """Equal rows give equal bytes, and no rows give none."""
+    """Encode rows canonically. An empty bucket encodes as no bytes."""
     if len(rows) > 1:
         rows = dict(sorted(rows.items()))
     return _encode(rows) if rows else b""
@@ -70,7 +70,7 @@ def decode_bucket(leaf: bytes) -> dict[bytes, bytes]:
 
 
 def key_of(path: Path, digest: bytes) -> bytes:
-    """What an engine keeps a node under. The path comes first, so that neighbours lie together on the disk."""
+    """Return a node's engine key. The path comes first, so that neighbours are adjacent on disk."""
     return bytes(path) + digest
 
 

@@ -19,7 +19,7 @@ from quorate.store.engine import Changes, Unreadable
 
 STORE_FILE: Final = "store.mdb"
 DAMAGED_FILE: Final = "store.damaged"
-"""What is left of a database that could not be read. It may be somebody's last copy, so it is kept."""
+"""File name under which an unreadable database is set aside. It may be the last copy, so it is kept."""
 _MAP_STEP_MIN: Final = 64 << 20
 _MAP_BYTES_MAX: Final = 1 << 44
 _HELD_TRANSACTIONS: Final = 3
@@ -52,7 +52,7 @@ class LmdbEngine:
             self._why_closed = str(error)
 
     def get(self, key: bytes) -> bytes | None:
-        """The value; None: there is none."""
+        """Return the value of *key*, or None."""
         try:
             with self._map_lock, self._begin_reading() as transaction:
                 return transaction.get(key)
@@ -60,7 +60,7 @@ class LmdbEngine:
             raise self._translated(error) from error
 
     def keys_after(self, key: bytes, count: int) -> list[bytes]:
-        """Up to so many of the next keys, in order."""
+        """Return up to *count* keys after *key*, in order."""
         try:
             with self._map_lock, self._begin_reading() as transaction:
                 cursor = transaction.cursor()
@@ -114,7 +114,7 @@ class LmdbEngine:
             self._open()
 
     def close(self) -> None:
-        """Use the file no more."""
+        """Close the database."""
         database, self._database = self._database, None
         if database is not None:
             database.close()
@@ -151,8 +151,11 @@ class LmdbEngine:
             raise
 
     def _count_pages(self) -> None:
-        """A large value needs adjacent pages, so not all free pages are of use. Those that were free when the file last
-        had to grow count as overhead of the data."""
+        """Update `reusable_bytes`.
+
+        Large values need adjacent pages, so not all free pages are usable. Those that were free when the file last grew
+        count as overhead.
+        """
         database = self._opened()
         stat = database.stat()
         used = (stat["branch_pages"] + stat["leaf_pages"] + stat["overflow_pages"]) * stat["psize"]
@@ -194,7 +197,7 @@ class LmdbEngine:
         return self._database
 
     def _translated(self, error: Exception) -> Exception:
-        """LMDB passes on the system's errors with their numbers. Its own have negative ones."""
+        """Convert an LMDB error to OSError if its code is an errno, or to Unreadable if it is LMDB's own (negative)."""
         if isinstance(error, MemoryError):
             code = errno.ENOMEM
         elif isinstance(error, lmdb.PanicError):  # the disk has refused the header; the file is as it was
@@ -209,7 +212,7 @@ class LmdbEngine:
 
 
 def put_aside(folder: Path) -> None:
-    """Let no later start use the database in *folder*, if there is one. Raises OSError."""
+    """Rename the database in *folder*, if any, so that no later start uses it. Raises OSError."""
     path = folder / STORE_FILE
     if path.exists():
         path.replace(folder / DAMAGED_FILE)
@@ -218,5 +221,5 @@ def put_aside(folder: Path) -> None:
 
 
 def _larger_map(size: int) -> int:
-    """The map reserves address space, which may be limited, so it stays close to the size of the file."""
+    """Return the next map size. It stays close to the file size, because address space may be limited."""
     return min(size + max(size // 4, _MAP_STEP_MIN), _MAP_BYTES_MAX)

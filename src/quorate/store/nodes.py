@@ -13,15 +13,15 @@ from quorate.store.engine import Changes, Engine, Unreadable
 from quorate.store.layout import child_of, is_before, is_leaf, key_of
 
 CACHED_MAX: Final = 8192
-"""So many inner nodes are kept in memory: 16 MiB."""
+"""Maximum number of cached inner nodes (16 MiB)."""
 BATCH_BYTES: Final = 8 << 20
-"""So much is written in one transaction."""
+"""Target size of a write transaction."""
 UNWRITTEN_BYTES_MAX: Final = 32 << 20
-"""If more waits for the disk, whoever adds nodes has to wait too."""
+"""Unwritten bytes above which adding nodes must wait for the disk."""
 DAMAGED_MAX: Final = 4096
-"""So many damaged paths are remembered. Others are found again after the repair."""
+"""Maximum number of damaged paths remembered. Others are rediscovered after the repair."""
 NODE_COST: Final = 8 << 10
-"""Work is counted in bytes that are hashed. Handling a node counts as so many more."""
+"""Fixed cost of handling a node, in the unit of work: bytes hashed."""
 _ENTRY_BYTES: Final = 200
 _WAIT_SECONDS: Final = 0.05
 
@@ -34,11 +34,11 @@ class Writing(Protocol):
     """Changes that are on their way to the disk: a `concurrent.futures.Future`."""
 
     def result(self, timeout: float) -> object:
-        """Return when they are there. Raises TimeoutError after so many seconds."""
+        """Wait until the changes are on disk. Raises TimeoutError after *timeout* seconds."""
 
 
 Writer = Callable[[Changes], Writing]
-"""Has `Nodes.write` called with the changes, in the order of the calls, and again as long as the disk refuses."""
+"""Schedules `Nodes.write` calls in order, and retries them on disk errors."""
 
 
 class _Batch(NamedTuple):
@@ -53,13 +53,13 @@ class Nodes:
     def __init__(self, engine: Engine) -> None:
         self.engine = engine
         self.writer: Writer | None = None
-        """None: whoever flushes writes at once, and gets the disk's errors."""
+        """The background writer. If None, `flush` writes synchronously and raises disk errors."""
         self.damage: str | None = None
         """What was found damaged first. Nothing is executed until it is repaired."""
         self.damaged: set[Path] = set()
         """The paths of damaged nodes, and of their ancestors."""
         self.lost: set[Path] = set()
-        """The same without the ancestors."""
+        """The paths of the damaged nodes themselves."""
         self.is_unreadable = False
         self.spares: dict[bytes, bytes] = {}
         """Copies of nodes that cannot be fetched, by their digests."""
@@ -72,14 +72,14 @@ class Nodes:
     # --------------------------------------------------------------------------------------------- reading
 
     def find(self, path: Path, digest: bytes) -> bytes | None:
-        """A node as the disk has it, or is about to; None: it is missing or damaged."""
+        """Return a verified node from pending writes or disk, or None if it is missing or damaged."""
         if digest == EMPTY:
             return b""
         data = self._get(key_of(path, digest))
         return data if data and kind_of_node(path, data, digest) is not None else None
 
     def read(self, path: Path, digest: bytes) -> bytes:
-        """A node that has to be there. Raises StoreDamaged."""
+        """Like `find`, but record the damage and raise StoreDamaged if the node is unavailable."""
         data = self.find(path, digest)
         if data is None and digest in self.spares:
             data = self.spares[digest]
@@ -93,7 +93,7 @@ class Nodes:
         return data
 
     def inner(self, path: Path, digest: bytes) -> bytes:
-        """The same for an inner node, which is probably in memory."""
+        """Like `read`, through the cache of inner nodes."""
         data = self._cache.get(digest)
         if data is None:
             data = self.read(path, digest)
@@ -101,7 +101,7 @@ class Nodes:
         return data
 
     def peek(self, path: Path, digest: bytes) -> bytes:
-        """An inner node that need not be there; empty if it is not."""
+        """Return an inner node, or empty bytes if it is unavailable. Absence does not count as damage."""
         return self._cache.get(digest) or self.find(path, digest) or b""
 
     def digest_at(self, root: bytes, path: Path) -> bytes:
@@ -183,7 +183,7 @@ class Nodes:
         self._change(key_of(path, digest), b"")
 
     def flush(self) -> None:
-        """Send what was added and removed on its way to the disk."""
+        """Submit the pending additions and removals for writing."""
         if not self._changes:
             return
         if self.writer is None:
@@ -199,13 +199,13 @@ class Nodes:
         return self.is_written(0) or sum(batch.size for batch in self._unwritten) <= UNWRITTEN_BYTES_MAX
 
     def wait_for_room(self) -> None:
-        """Wait for a slow disk, but not for one that refuses: then the replica stops after this turn, and says why."""
+        """Block until the write backlog has room. Return early on a disk error: the replica pauses after this turn."""
         with suppress(OSError):  # without a writer the next checkpoint raises it
             while not self.has_room() and not self._is_refused:
                 self.is_written(_WAIT_SECONDS)
 
     def is_written(self, seconds: float) -> bool:
-        """Whether everything that was flushed is on disk. It waits so long for each batch."""
+        """Whether all flushed changes are on disk, waiting up to *seconds* for each batch."""
         try:
             while self._unwritten:
                 self._unwritten[0].writing.result(seconds)

@@ -14,8 +14,10 @@ _KEYS_A_STEP: Final = 512
 
 
 class Pruning(Gathering):
-    """Goes through the disk's keys from *after* on. It fetches only inner nodes, which tell what has to stay, and only
-    when the next key needs them. So the disk is freed faster than it is filled."""
+    """Scans the keys after *after*, and deletes the nodes that are not in the target tree.
+
+    It fetches only the inner nodes needed to judge the next key, so it frees space faster than it uses it.
+    """
 
     def __init__(self, nodes: Nodes, root: bytes, after: bytes = b"") -> None:
         super().__init__(nodes, root, [])
@@ -39,7 +41,7 @@ class Pruning(Gathering):
         return self.look() if self.may_look else None
 
     def _prune(self, path: Path, digest: bytes) -> bool:
-        """Remove a node unless the tree has it. False: an inner node has to come first."""
+        """Remove a node unless the target tree has it. Returns False if an inner node must be fetched first."""
         if not is_in_tree(path):
             return True
         wanted = self.root

@@ -16,12 +16,12 @@ class Roots:
         self._kept: set[tuple[int, bytes]] = set()
 
     def hold(self, sequence_number: int, root: bytes) -> None:
-        """A checkpoint is on disk."""
+        """Retain a checkpoint that has been written."""
         self.held[sequence_number] = root
         self._kept.add((sequence_number, root))
 
     def release(self, keep: Collection[int]) -> None:
-        """The rules need only these checkpoints."""
+        """Release all checkpoints except those in *keep*."""
         self.held = {number: root for number, root in self.held.items() if number in keep}
 
     def kept(self) -> set[bytes]:
@@ -29,7 +29,7 @@ class Roots:
         return {root for _, root in self._kept}
 
     def forget(self, lost: Collection[bytes]) -> None:
-        """These trees are no longer on the disk."""
+        """Forget roots whose trees are no longer on disk."""
         self._kept = {(number, root) for number, root in self._kept if root not in lost}
 
     def drop(self) -> list[bytes]:

@@ -22,7 +22,7 @@ _ACCESS_WORK: Final = 25_000
 _BYTE_WORK: Final = 5
 """What an access costs (`quorate.contract.budget`), whether its leaf is in memory or on disk."""
 _NESTED_CALLS: Final = 32
-"""No method of a store nests its calls deeper."""
+"""Upper bound on the call depth of any store method."""
 
 
 class _Original(NamedTuple):
@@ -42,9 +42,9 @@ class Store:
     `ValueError`, before anything is changed."""
 
     KEY_BYTES: Final = 1024
-    """The longest key of a row."""
+    """Maximum key length."""
     BLOCK_BYTES: Final = 65536
-    """The largest block, and the largest value of a row."""
+    """Maximum size of a block, or of a row's value."""
     BLOCKS: Final = layout.BLOCKS
     """The number of blocks: 2**30."""
 
@@ -60,7 +60,7 @@ class Store:
         self._logs_net_changes = False
 
     def get(self, key: bytes) -> bytes | None:
-        """The value of a row; None: there is none."""
+        """Return the value of the row *key*, or None if there is none."""
         _check_key(key)
         value = layout.decode_bucket(self.tree.read(layout.path_of_row(key))).get(key)
         self._note_read(key, value or b"")
@@ -81,7 +81,7 @@ class Store:
         return self._change_row(key, None)
 
     def read_block(self, number: int) -> bytes:
-        """A block as it was written. One that was never written is empty."""
+        """Return the contents of block *number*. A block that was never written is empty."""
         _check_number(number)
         block = self.tree.read(layout.path_of_block(number))
         self._note_read(_BLOCK % number, block)
@@ -95,11 +95,11 @@ class Store:
 
     @staticmethod
     def digest_of(number: int, data: bytes) -> bytes:
-        """The digest of a block. With it a client can check the bytes that a single replica gives."""
+        """Return the digest of block *number* with contents *data*, to verify bytes from a single replica."""
         return leaf_digest(layout.path_of_block(number), data)
 
     def write_block(self, number: int, data: bytes) -> None:
-        """Replace a block. An empty one takes no room."""
+        """Replace the contents of block *number* by *data*, of at most `BLOCK_BYTES`. An empty block takes no space."""
         _check_number(number)
         _check_bytes("a block", data, self.BLOCK_BYTES)
         self._note_change(b"", _BLOCK % number, data)
@@ -172,7 +172,7 @@ class Store:
             self.tracker.change_key(key)
 
     def _log(self, verb: bytes, key: bytes, data: bytes) -> None:
-        """DISK-7: a replay has to log the same."""
+        """Add a write to the batch's checksum and call log, which a replay must reproduce (DISK-7)."""
         self.checksums[0] = crc32(data, crc32(verb + key, self.checksums[0]))
         if self.call_log is not None:
             self.call_log.add(WRITE, key, data)
@@ -213,7 +213,9 @@ def _check_bytes(what: str, data: bytes, size_max: int) -> None:
 
 
 def _nest(calls: int) -> None:
-    """GUARD-5: how deep a method nests its calls depends on what this replica has in memory. So a service that is near
-    Python's limit gets its RecursionError here, at all replicas alike."""
+    """GUARD-5: recurse *calls* deep, so that a service near the recursion limit fails here on every replica.
+
+    The real call depth of a store method depends on what this replica has cached.
+    """
     if calls:
         _nest(calls - 1)

@@ -1,4 +1,4 @@
-"""The leaves of a store as they are now, its checkpoints, and what a replica does with them."""
+"""A store's Merkle tree: current leaves, checkpoints, scrubbing and state transfer."""
 
 from __future__ import annotations
 
@@ -18,26 +18,28 @@ from quorate.store.pruning import Pruning
 from quorate.store.roots import Roots
 
 CHANGED_BYTES_MAX: Final = 16 << 20
-"""If changed leaves take more memory, they are written before their checkpoint."""
+"""Memory limit for changed leaves. Above it, they are written before their checkpoint."""
 COST_A_CALL: Final = 512 << 10
-"""One call of `digest` does so much work. That takes about a millisecond."""
+"""Work per call of `digest`, in bytes hashed: about a millisecond."""
 SCRUBBED_A_ROUND: Final = 4 << 20
 RESTING_ROUNDS: Final = 240
 """The pause between two passes of the scrubber over the same tree: a minute by default."""
 COLLECTED_A_ROUND: Final = 256
 PRUNE_AFTER_BYTES: Final = 4 << 20
-"""A smaller transfer fits into the reserve, and is not worth giving up the old state."""
+"""Minimum transfer size for pruning the old state. Smaller transfers fit into the reserve."""
 _WAIT_SECONDS: Final = 0.0002
-"""So long `digest` waits for the disk. Its caller asks again at once, and would keep a processor busy."""
+"""Time that `digest` waits for the disk, so that its polling caller does not spin."""
 _MARK: Final = (END, leaf_digest(END, b"repair"), b"repair")
-"""A node of no tree, which is on disk during a repair: the stable checkpoint may have a root then, and little else."""
+"""A marker node stored during a repair, when the stable checkpoint may have a root but little else."""
 
 
 class Tree:
-    """A leaf is looked for among the changes, then among those of the checkpoint that is being hashed, then in the
-    tree of the newest checkpoint that is hashed. Until `open` everything is in memory.
+    """A copy-on-write Merkle tree with checkpoints. It is in memory until `open` is called.
 
-    It satisfies `core.ports.StoredTree`, and has the methods of a service for checkpoints."""
+    Reads consult the current changes, then the checkpoint being hashed, then the newest hashed checkpoint.
+
+    It satisfies `core.ports.StoredTree`, and has the methods of a service for checkpoints.
+    """
 
     def __init__(self) -> None:
         self._changed = ChangedLeaves()
@@ -60,13 +62,15 @@ class Tree:
         self._opened_at = stable
 
     def open(self, engine: Engine, sequence_number: int = 0, root: bytes = EMPTY) -> None:
-        """Go on from a stable checkpoint in *engine*. Number 0 is the state that was written so far: the one with
-        which a service begins. Raises OSError."""
+        """Resume from a stable checkpoint in *engine*. Raises OSError.
+
+        With sequence number 0, the leaves written so far become the initial checkpoint.
+        """
         self._begin(engine, sequence_number)
         self._has_disk = True
         if sequence_number:
             self._start_from(sequence_number, root)
-            with suppress(StoreDamaged):  # it is noted
+            with suppress(StoreDamaged):  # recorded in `nodes.damage`
                 self.nodes.read((), root)
             if self.nodes.find(*_MARK[:2]):
                 self.nodes.damage = "a repair of the store has not ended"
@@ -91,7 +95,7 @@ class Tree:
         return self._root
 
     def stabilise(self, sequence_number: int) -> None:
-        """No restart will begin before this checkpoint. Another thread may call it."""
+        """Mark a checkpoint as durably stable, so that earlier ones can be collected. Thread-safe."""
         self._roots.stable = sequence_number
 
     def _start_from(self, sequence_number: int, root: bytes) -> None:
@@ -137,7 +141,7 @@ class Tree:
         self.headroom[0] -= self._changed.charge(path, length)
 
     def count_net_growth(self, path: Path, length: int, before: bytes, after: bytes) -> None:
-        """The same for a change between two digests. A leaf that equals the checkpoint's again takes no room."""
+        """Like `count_growth`, but a leaf that returns to its digest at the checkpoint counts as zero."""
         self.count_growth(path, 0 if self._changed.originals.setdefault(path, before) == after else length)
 
     def revert(self) -> None:
@@ -242,7 +246,7 @@ class Tree:
         if self._rounds_to_rest and root == self._scrubbed_root:
             self._rounds_to_rest -= 1
         else:
-            with suppress(StoreDamaged):  # it is noted
+            with suppress(StoreDamaged):  # recorded in `nodes.damage`
                 self._scrubbed = self._check_from(self._scrubbed, root)
                 self._scrubbed_root, self._rounds_to_rest = root, 0 if self._scrubbed else RESTING_ROUNDS
         self.collect_garbage()
@@ -251,7 +255,7 @@ class Tree:
         """Remove some nodes that no checkpoint needs."""
         if self._is_busy() or self.damage is not None:
             return
-        with suppress(StoreDamaged):  # it is noted
+        with suppress(StoreDamaged):  # recorded in `nodes.damage`
             for _ in self._collect(COLLECTED_A_ROUND, self._root):
                 pass
             self.nodes.flush()
@@ -288,7 +292,7 @@ class Tree:
     # -------------------------------------------------------------------------------------- state transfer
 
     def distrust(self) -> None:
-        """The next transfer checks every node on the disk."""
+        """Make the next transfer verify every node on disk."""
         self._is_trusted = False
 
     def gather(self, root: bytes) -> None:
@@ -339,7 +343,7 @@ class Tree:
         return True
 
     def stage(self, path: Path, digest: bytes, data: bytes) -> None:
-        """A node has come, and has this digest. It goes straight to its final place."""
+        """Store a fetched node that the caller has verified against *digest*."""
         assert self._gathering is not None
         self._gathering.add(path, digest, data)
         self._staged_bytes += len(data)
@@ -354,7 +358,7 @@ class Tree:
         return self.nodes.is_written(_WAIT_SECONDS) and not self.nodes.is_unreadable
 
     def adopt(self, sequence_number: int) -> None:
-        """The gathered tree is the state from now on, and the only checkpoint."""
+        """Make the fetched tree the current state and the only checkpoint."""
         assert self._gathering is not None
         root, self._gathering = self._gathering.root, None
         self._start_from(sequence_number, root)
