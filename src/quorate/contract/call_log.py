@@ -21,7 +21,7 @@ WRITE: Final = 2
 RESULT: Final = 3
 VALUE_BYTES_MAX: Final = 16 << 10
 PREFIX_BYTES: Final = 256
-"""What is kept of a value above the maximum."""
+"""Number of bytes kept of a value larger than `VALUE_BYTES_MAX`."""
 _HEADER: Final = Struct("<BIII")
 
 
@@ -46,7 +46,10 @@ class _Batch:
 
 
 class CallLog:
-    """Up to *batch_bytes* of each of the last *window* batches. It *sums_writes* for a service that does not."""
+    """A ring buffer of the calls and writes of the last *window* batches, up to *batch_bytes* each.
+
+    With *sums_writes*, it also checksums the writes, for a service that does not do so itself.
+    """
 
     def __init__(self, window: int, batch_bytes: int, sums_writes: bool) -> None:
         self._slots = [_Batch(0, bytearray())] * window
@@ -85,7 +88,7 @@ class CallLog:
             batch.records += record
 
     def checksum(self, sequence_number: int) -> int | None:
-        """The sum of all writes of a batch, in which their order does not count. None: it is not in the log."""
+        """Return an order-independent checksum of a batch's writes, or None if the batch is not in the log."""
         batch = self._slots[sequence_number % len(self._slots)]
         return batch.checksum & 0xFFFF_FFFF if batch.number == sequence_number else None
 

@@ -10,7 +10,7 @@ from dis import opname
 from typing import Final
 
 _THROWN_AT: Final = frozenset({"YIELD_VALUE", "RESUME", "RETURN_GENERATOR", "POP_TOP"})
-"""Where a generator stands when an exception is thrown into it."""
+"""The opcodes at which a generator can be suspended when an exception is thrown into it."""
 
 
 def raising_module(error: BaseException) -> str | None:

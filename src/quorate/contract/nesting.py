@@ -21,7 +21,7 @@ _Parameters = ParamSpec("_Parameters")
 _Result = TypeVar("_Result")
 
 NESTED_CALLS: Final = 1000
-"""The calls of a service may be nested so deep. Python's own default is as large, but counts the other calls too."""
+"""Maximum call depth of a service. It equals Python's default limit, but excludes the caller's frames."""
 
 
 @contextmanager

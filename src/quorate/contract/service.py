@@ -31,10 +31,11 @@ class Context(NamedTuple):
     """The format of the replicated state. Only Quorate's own services look at it: while a cluster is upgraded,
     replica after replica, they behave as its older replicas do."""
     is_administrator: bool = False
-    """Whether the client may change who may use the cluster."""
+    """Whether the client is an administrator."""
     permitted_version: str | None = None
-    """Where several administrators have to agree: the version of the replicated classes that they have permitted, or an
-    empty text. None: one administrator decides."""
+    """The version of the replicated classes that the administrators have approved, or an empty string if there is none.
+    None if a single administrator may decide.
+    """
     is_disk_full: bool = False
     """Whether the replicas have agreed that their disks are nearly full. The state should not grow then. It is always
     False in a query."""
@@ -53,17 +54,20 @@ class Service(Protocol):
         exception means that the service has a defect, and the client is told no more than that."""
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
-        """The result of *operation* on the present state, which must not change.
+        """Answer *operation* from the current state, without changing it.
 
-        Return None if the operation writes, or if its answer depends on the time or the seed. Then it is ordered."""
+        Return None if the operation writes, or if its answer depends on the time or the seed. Then it is ordered.
+        """
 
     def only_reads(self, operation: bytes) -> bool:
         """Whether *operation* changes nothing, whatever the state is. Decide by its bytes alone. A client that may
         only read can execute such operations (ACCESS-4). Their answers may depend on the time or the seed."""
 
     def tick(self, context: Context) -> None:
-        """The agreed time has reached `next_deadline`: do what is due. It is called before the requests of a batch,
-        and is part of the execution, so it has to be as deterministic as `execute`."""
+        """Run the work that is due, once the agreed time has reached `next_deadline`.
+
+        It is called before the requests of a batch, and must be as deterministic as `execute`.
+        """
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the present state under *sequence_number* until it is released. Return its 32-byte digest.
@@ -72,13 +76,16 @@ class Service(Protocol):
         history. A service with much to hash may return None, and spread the work over the calls of `digest`."""
 
     def digest(self, sequence_number: int) -> bytes | None:
-        """The digest of a held checkpoint; None while it is not known. Each call does a little of the work, about a
-        millisecond, and operations are executed in between."""
+        """Return the digest of a held checkpoint, or None if it is not ready.
+
+        Each call should do about a millisecond of hashing. Operations are executed between calls.
+        """
 
     def revert(self) -> None:
-        """Go back to the newest checkpoint, whether its digest is known or not. What was executed since is undone,
-        as if it had never happened. This is needed when something was executed tentatively and is not ordered after
-        all."""
+        """Roll the state back to the newest checkpoint, even if its digest is not ready.
+
+        This undoes a tentative execution whose batch did not commit. It must leave no trace of later operations.
+        """
 
     def release(self, keep: Collection[int]) -> None:
         """Forget all checkpoints except the newest, and those under the sequence numbers *keep*."""
@@ -94,8 +101,7 @@ class Service(Protocol):
         every leaf against the root."""
 
     def next_deadline(self) -> int | None:
-        """The agreed time at which the service wants a `tick`, for example because a key expires then; None: it
-        wants none."""
+        """Return the agreed time at which `tick` is next due, such as a key's expiry, or None if there is none."""
 
 
 class StoredTree(Protocol):
@@ -104,19 +110,19 @@ class StoredTree(Protocol):
 
     @property
     def damage(self) -> str | None:
-        """What the service has found damaged; None: nothing. Then it executes nothing until `adopt`."""
+        """A description of any damage found, or None. A damaged service executes nothing until `adopt`."""
 
     def scrub(self, sequence_number: int) -> None:
         """Check a little more of a held checkpoint."""
 
     def distrust(self) -> None:
-        """The next transfer has to check every node on the disk."""
+        """Make the next transfer verify every node on disk."""
 
     def gather(self, root: bytes) -> None:
-        """The tree with this digest is fetched from now on, instead of any earlier one."""
+        """Start fetching the tree with digest *root*, replacing any earlier target."""
 
     def make_room(self) -> None:
-        """The disk is short of space, and nothing is needed but the tree that is being fetched."""
+        """Free disk space by discarding everything except the tree being fetched."""
 
     def find_lacking(self) -> Mapping[Path, bytes] | None:
         """Do a little work, and return further nodes that have to be fetched, with their digests. None: there is

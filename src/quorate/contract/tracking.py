@@ -36,28 +36,28 @@ class Tracker:
         self.reads.add(EVERYTHING)
 
     def stop(self) -> tuple[int, ...]:
-        """The dependencies since `start`."""
+        """Stop recording, and return the dependencies read since `start`."""
         reads = tuple(self.reads)
         self.reads.clear()
         return reads
 
     def read(self, dependency: int) -> None:
-        """The running watch, if any, has this dependency."""
+        """Record a dependency of the running watch, if any."""
         if self.reads:
             self.reads.add(dependency)
 
     def read_key(self, key: object) -> None:
-        """A key was looked up."""
+        """Record that the running watch, if any, read *key*."""
         if self.reads and isinstance(key, bytes):
             self.reads.add(crc32(key))
 
     def change(self, dependency: int) -> None:
-        """The watches with this dependency have to run again."""
+        """Invalidate the watches with this dependency."""
         if dependency in self.watched:
             self.changed.add(dependency)
 
     def change_key(self, key: object) -> None:
-        """A key was written or deleted."""
+        """Invalidate the watches that read *key*, after a write or deletion."""
         if self.watched and isinstance(key, bytes) and (dependency := crc32(key)) in self.watched:
             self.changed.add(dependency)
 
