@@ -59,23 +59,25 @@ _BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _START: Final = datetime(2030, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)
 _STOPS_MAX: Final = 1_000_000
-"""How often the clock stops for timers in one move. Timers that set timers would keep an endless wait going."""
+"""Maximum number of timer stops per clock advance, since timers that set timers could run for ever."""
 _REPLAYED_MAX: Final = 2000
 """Maximum number of operations and ticks that `find_nondeterminism` replays."""
 _SECOND: Final = 1_000_000
 _POLLED_MAX: Final = 100 * 366 * 86_400 * _SECOND
-"""A result that depends on the time, and has stayed for a hundred years, is taken to stay for ever."""
+"""Simulated time (100 years) after which an unchanged, time-dependent result is no longer polled."""
 _TURNS: Final = 100
-"""So many turns of the event loop are left to other tasks, before a task that waits moves the clock."""
+"""Event loop iterations given to other tasks before a waiting task advances the clock."""
 
 
 class TimerFailed(BaseException):
-    """The method of a timer raised, in a `LocalCluster`. Its exception is the `__cause__`. This is no `Exception`, so
-    that it fails the test even if the code under test catches those."""
+    """A timer's method raised in a `LocalCluster`. The original exception is `__cause__`.
+
+    It derives from `BaseException`, so that `except Exception` in the code under test cannot hide it.
+    """
 
 
 class _Service(ObjectsService):
-    """Its classes become known one after the other."""
+    """An objects service to which classes are added as the test opens them."""
 
     def __init__(self) -> None:
         self._classes: dict[type, None] = {}
@@ -106,7 +108,7 @@ class _Service(ObjectsService):
         return [] if all(kind.is_built_in for kind in self._kinds.values()) else find_differences(self._kinds, steps)
 
     def allow_patches(self) -> None:
-        """What has changed in a class between two calls is the test's doing, and no reason to refuse the next one."""
+        """Accept changes made to classes since the last call, such as a test's monkeypatches."""
         if self._served is not None:
             self._served[1].class_values.accept_changes()
 
@@ -129,10 +131,10 @@ class _Replica:
         self.steps: Final[list[Step]] = []
         self._failures: Final[list[tuple[str, Exception]]] = []
         self._repeated: Final[dict[Callable[[], object], tuple[int, int]]] = {}
-        """What clients do in the background: when next, and how often."""
+        """The clients' periodic background actions, each with its next time and its period."""
 
     def ask(self, client: bytes, operation: bytes, only_reads: bool) -> bytes:
-        """The answer to an operation."""
+        """Execute an operation as *client*, and return the encoded answer."""
         check_operation(self._configuration, operation)
         self.service.allow_patches()
         context = Context(client, 0, b"", 0, state_format=self.state_format, is_administrator=True)
@@ -167,12 +169,14 @@ class _Replica:
         return lambda: self._repeated.pop(action, None)
 
     def after(self, seconds: float | None) -> float:
-        """The time in so many seconds; None: never."""
+        """Return the clock's value *seconds* from now, or infinity for None."""
         return math.inf if seconds is None else self.time + round(seconds * 1e6)
 
     def step(self, end: float) -> bool:
-        """Move the clock to what is due next, and do that. Returns False if nothing is due up to *end*: then the clock
-        is there, unless that is never."""
+        """Advance to the next timer or periodic action, and run it.
+
+        Returns False if none is due by *end*. The clock is then at *end*, if that is finite.
+        """
         timer = self.service.next_deadline()
         due = min([math.inf if timer is None else timer, *(due for due, _ in self._repeated.values())])
         if min(due, end) < math.inf:
@@ -204,17 +208,18 @@ def _endless() -> RuntimeError:
 
 
 class LocalCluster:
-    """A cluster for tests, inside the process. It has `open`, `together`, `names`, `delete` and `watch` as `Client` has
-    them, and `quorate.aio` works with its objects. The pytest fixture `quorate_cluster` is a new one for each test.
+    """An in-process cluster for tests. It offers `open`, `together`, `names`, `delete` and `watch` like `Client`, and
+    its objects work with `quorate.aio`. The pytest fixture `quorate_cluster` provides a new one for each test.
 
-    A class is served once it is opened, with the other replicated classes of its module. *served* are further classes
-    or modules. The clock begins at *now*, and stands still until `advance` moves it. A watch or a blocking call moves
-    it instead of sleeping. *seed* decides what `quorate.random()` gives. Use it from one thread.
+    Opening a class serves it and the other replicated classes of its module. *served* adds more classes or modules. The
+    clock starts at *now*, which needs a time zone, and moves with `advance`. A watch or a blocking call advances it
+    instead of sleeping. *seed* seeds `quorate.random()`. Use the cluster from one thread.
 
     Calls and results have the size limits of a cluster of four replicas. *settings* changes them, with the names of
     `cluster.toml`: `settings={"reply_bytes_max": 32 << 20}`.
 
-    Example: `alice = LocalCluster().open(Account, "alice")`"""
+    Example: `alice = LocalCluster().open(Account, "alice")`
+    """
 
     def __init__(
         self,
@@ -238,10 +243,12 @@ class LocalCluster:
         return _BEGINNING + self.clock.time * _MICROSECOND
 
     def advance(self, span: float | timedelta) -> None:
-        """Move the clock by so many seconds. Timers that become due run in their order, each at its own time. Raises
-        `TimerFailed` if one of them raises.
+        """Advance the clock by *span*, in seconds or as a `timedelta`. Due timers run in order, each at its own time.
 
-        Example: `cluster.advance(timedelta(days=1))`"""
+        Raises `TimerFailed` if a timer raises, and ValueError if *span* is negative or leads beyond the year 9999.
+
+        Example: `cluster.advance(timedelta(days=1))`
+        """
         seconds = span.total_seconds() if isinstance(span, timedelta) else span
         if not 0 <= seconds < (datetime.max.replace(tzinfo=UTC) - self.now).total_seconds():
             raise ValueError(f"the clock moves forward, and not beyond the year 9999: it cannot advance by {span!r}")
@@ -251,13 +258,14 @@ class LocalCluster:
 
     @property
     def caller(self) -> str:
-        """What `quorate.caller()` gives in the calls of this client."""
+        """The value of `quorate.caller()` in this client's calls."""
         return self._key.hex()
 
     def client(self, name: str) -> Self:
-        """Another client of the same cluster. Its `caller` follows from *name*.
+        """Return another client of the same cluster, with a `caller` derived from *name*.
 
-        Example: `cluster.client("bob").open(Auction, "vase").bid(5)`"""
+        Example: `cluster.client("bob").open(Auction, "vase").bid(5)`
+        """
         other = copy(self)
         other._key, other._is_closed = sha256(name.encode()).digest(), False
         return other
@@ -281,10 +289,13 @@ class LocalCluster:
     def show(
         self, opened: object, *, field: str | None = None, cursor: str | None = None, limit: int = PAGE_DEFAULT
     ) -> dict[str, Any]:
-        """What an object stores, as in `quorate objects show --json`, but with the classes of its values: `fields`,
-        `containers`, `timers` and `has_all_timers`. Raises LookupError if it is not stored.
+        """Return an object's stored state, with the keys `fields`, `containers`, `timers` and `has_all_timers`.
 
-        Example: `assert cluster.show(alice)["fields"] == {"balance": 5}`"""
+        The arguments and result are those of `quorate objects show --json`, but values keep their Python types. Raises
+        LookupError if the object is not stored.
+
+        Example: `assert cluster.show(alice)["fields"] == {"balance": 5}`
+        """
         return dict(self.together(call_on(opened, SHOW, field, cursor, limit))[0])
 
     def find_nondeterminism(self) -> list[str]:
@@ -303,23 +314,26 @@ class LocalCluster:
     @overload
     def watch(self, watched: _Class, *, timeout: float | None = None) -> LocalWatch[_Class]: ...
     def watch(self, watched: Any, *, timeout: float | None = None) -> LocalWatch[Any]:
-        """As `Client.watch`, for `for` and `async for`. A step moves the clock until a timer changes the result, or
-        *timeout* is up. One that nothing can end raises RuntimeError; under asyncio it waits for other tasks."""
+        """Like `Client.watch`, for both `for` and `async for`.
+
+        Waiting advances the clock until the result changes or *timeout* expires. A wait that could never end raises
+        RuntimeError; under asyncio it waits for other tasks instead.
+        """
         return LocalWatch(self, watched_call(watched), timeout)
 
     def ask(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """The answer to an operation on replicated objects."""
+        """Execute an encoded operation on replicated objects, and return the encoded answer."""
         if self._is_closed:
             raise RequestFailed("the client is closed")
         return self.clock.ask(self._key, operation, only_reads)
 
     async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """The same for asyncio. Other tasks run meanwhile, as they would with a real cluster."""
+        """Like `ask`, but yield to other tasks first, as a real cluster's client would."""
         await asyncio.sleep(0)
         return self.ask(operation, only_reads)
 
     def close(self) -> None:
-        """Let further calls of this client fail. Other clients go on."""
+        """Close this client, so that its later calls raise RequestFailed. Other clients are unaffected."""
         self._is_closed = True
 
     def __enter__(self) -> Self:
@@ -342,7 +356,7 @@ class LocalWatch(Generic[_Result]):
         self._known: bytes | None = None
         self._changed_at = 0
         self._reads_the_clock = False
-        """Then the result may change without a timer. It is polled, less often the longer it has stayed."""
+        """Whether the result depends on the time. If so it is polled, less often the longer it stays unchanged."""
         self._is_closed = False
 
     def __iter__(self) -> Self:
