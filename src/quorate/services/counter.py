@@ -22,7 +22,7 @@ class CounterService(TableService):
     shape = Shape(bits=1, levels=1)
 
     def execute(self, operation: bytes, context: Context) -> bytes:
-        """Apply *operation*. The answer to something else is `error: ` and the reason."""
+        """Apply *operation* and return the total, or `error: ` and a reason if it is invalid."""
         total: int = self.table.get(_TOTAL) or 0
         match operation.split():
             case [b"add", number]:

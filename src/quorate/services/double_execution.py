@@ -35,11 +35,11 @@ from quorate.services.objects import ObjectsService
 _Result = TypeVar("_Result")
 _STEP_SECONDS_MAX: Final = 60
 _SKEW_SECONDS: Final = 400 * 86_400 + 3661
-"""One execution sees a later clock, or a library that stores only the second or the date would go unnoticed."""
+"""Clock offset for one of the two executions, to catch code that stores only the second or the date."""
 
 
 class Step(NamedTuple):
-    """An operation, or without one a tick."""
+    """A recorded operation, or a tick if `operation` is None."""
 
     operation: bytes | None
     context: Context
@@ -80,7 +80,7 @@ def _replay(kinds: dict[str, Kind], steps: Iterable[Step]) -> list[str]:
 
 
 class _Twice(ObjectsService):
-    """Before each operation and timer it makes a dry run, whose writes are only recorded."""
+    """A service that runs each operation and timer twice, first as a dry run, and records any differences."""
 
     def __init__(self, kinds: dict[str, Kind]) -> None:
         super().__init__(kinds)
@@ -105,7 +105,7 @@ class _Twice(ObjectsService):
             super()._write(rows)
 
     def next_seed(self, context: Context) -> bytes:
-        """The same for both executions."""
+        """Return the same seed for both executions."""
         self._seed = self._seed or super().next_seed(context)
         return self._seed
 
@@ -144,7 +144,7 @@ def _refuse(*_: object, **__: object) -> NoReturn:
 
 
 def _isolate() -> None:
-    """No output and no debugger in this process. Nor does a mail go out that the test had mocked."""
+    """Disable output, debuggers, connections and subprocesses, since the test's mocks may no longer be in place."""
     gc.freeze()  # the finalizers of the parent's objects must not run here
     logging.disable()
     sys.stdout = sys.stderr = StringIO()

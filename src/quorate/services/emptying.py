@@ -8,8 +8,11 @@ from quorate.core.ports import Service
 
 
 def emptied(service: Service) -> Service:
-    """The service without what its constructor has put in. A stored state has no empty leaves, and `install` keeps
-    the leaves that it is not given: so a row of the constructor would come back after it was deleted."""
+    """Clear the state that the service's constructor wrote, and return the service.
+
+    A stored state omits empty leaves, and `install` keeps leaves that it is not given. So a deleted initial row would
+    otherwise reappear.
+    """
     with suppress(LookupError, TypeError, ValueError):  # a hand-written `install` may know only its own leaves
         service.install(0, {(): b""})
     return service

@@ -86,15 +86,17 @@ def _place_of(error: BaseException) -> str:
 
 
 def with_settings(settings: Settings, service: Service) -> Service:
-    """Tell a service the settings that it can take at any time."""
+    """Apply the settings that can change without recreating the service, and return it."""
     if isinstance(service, ObjectsService):
         service.reply_bytes_max = settings.reply_bytes_max
     return service
 
 
 def resume_service(name: str, settings: Settings, replica: Path | None = None) -> Service:
-    """The same for a *replica* that has run before. That needs only the versions of its classes that it has kept, so a
-    bad edit or the loss of their file does not stop it."""
+    """Like `load_service`, but fall back to the class versions that *replica* has archived.
+
+    So a broken or missing source file does not stop a replica that has run before.
+    """
     try:
         return load_service(name, settings)
     except ConfigurationError as error:
@@ -113,7 +115,7 @@ def resume_service(name: str, settings: Settings, replica: Path | None = None) -
 
 
 def try_version(name: str, path: Path) -> dict[str, Kind]:
-    """The classes on disk. Raises ConfigurationError unless a replica can both start with them, and change to them."""
+    """Load and return the classes on disk. Raises ConfigurationError unless they work at startup and in an upgrade."""
     load_service(name)
     if path.suffix != ".py":
         raise ConfigurationError(f"service {name!r} has no versions: {path.name} is no Python source")
@@ -135,7 +137,7 @@ def try_version(name: str, path: Path) -> dict[str, Kind]:
 
 
 def service_named(word: str) -> str:
-    """The service that `--service` means. A module of the user's comes before a short name."""
+    """Resolve a `--service` argument. A user's module takes precedence over a built-in short name."""
     if SHORT_NAMES.get(word, word) == word:
         return word
     search_current_folder()

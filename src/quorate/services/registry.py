@@ -27,7 +27,7 @@ BUILT_IN: Final = {
 }
 """The module that has the `DESCRIPTION` of each service, by the service's name in `cluster.toml`."""
 SHORT_NAMES: Final = {name.removeprefix("quorate."): name for name in BUILT_IN}
-"""What the command line calls them."""
+"""Maps the short names used on the command line to service names."""
 DEFAULT_SERVICE: Final = "redis"
 
 
@@ -66,9 +66,9 @@ class Description(NamedTuple):
     encode: Callable[[Sequence[bytes]], bytes] = b" ".join
     """For `invoke` and `bench`: the operation that the words of a command line stand for."""
     for_people: Callable[[bytes], str] = _as_text
-    """A result as it is shown in a terminal."""
+    """Formats a result for a terminal."""
     for_programs: Callable[[bytes], bytes] = bytes
-    """A result as it goes into a pipe."""
+    """Formats a result for a pipe."""
     is_error: Callable[[bytes], bool] = lambda result: False
     """Whether a result says that the operation has failed."""
     load: Callable[[bool], Iterator[bytes]] | None = None

@@ -43,15 +43,14 @@ class StoreService:
             vars(service)["next_deadline"] = _due_if_damaged(service.next_deadline, store.tree)
         return service
 
-    # What a service writes
+    # Methods to override
 
     def execute(self, operation: bytes, context: Context) -> bytes:
-        """Apply *operation* and return its result as bytes. Every service writes its own."""
+        """Apply *operation* and return its result as bytes. Subclasses must implement this deterministically."""
         raise NotImplementedError(f"{type(self).__name__} has no method `execute(self, operation, context)`")
 
     def only_reads(self, operation: bytes) -> bool:
-        """Whether *operation* changes nothing, whatever the state is. By default every operation may change
-        something."""
+        """Return whether *operation* is read-only in every state. The default is False."""
         return False
 
     def runs_on_full_disk(self, operation: bytes) -> bool:
@@ -60,8 +59,11 @@ class StoreService:
         return False
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
-        """Answer an operation that only reads at once, by executing it on the present state. If it looks at the time
-        or the seed, it is ordered instead."""
+        """Execute a read-only *operation* on the current state without ordering it, and return its result.
+
+        Returns None, so that it is ordered instead, if it is not read-only or uses the context's time, seed or sequence
+        number.
+        """
         if not self.only_reads(operation):
             return None
         self.store.is_asked = True
@@ -73,18 +75,17 @@ class StoreService:
             self.store.is_asked = False
 
     def next_deadline(self) -> int | None:
-        """The agreed time, in microseconds since 1970, at which `tick` is called next; None: never. Compute it from
-        the store."""
+        """Return when `tick` is next due, in microseconds since 1970, or None. Compute it from the store."""
         return None
 
     def tick(self, context: Context) -> None:
-        """The agreed time has reached `next_deadline`: do what is due, and make sure that `next_deadline` moves on."""
+        """Run the work that is due once the agreed time reaches `next_deadline`. It must advance that deadline."""
 
-    # The same in every service
+    # Checkpoints and hooks, shared by all subclasses
 
     @property
     def stored_tree(self) -> Tree:
-        """What a replica opens, fetches into and scrubs."""
+        """The store's Merkle tree, which the replica opens, scrubs and uses for state transfer."""
         return self.store.tree
 
     @property
@@ -139,8 +140,10 @@ def tree_of(service: Service) -> Tree | None:
 
 
 def _guarded(method: Callable[P, R], store: Store) -> Callable[P, R]:
-    """A damaged store gives no result, even if the service catches the error or raises another one (GUARD-2). The
-    call is also charged to the request's budget (EXEC-3)."""
+    """Wrap a method so that it raises if the store is damaged, even if the service caught the error (GUARD-2).
+
+    The call is also charged to the request's budget (EXEC-3).
+    """
 
     @wraps(method)
     def guarded(*arguments: P.args, **named: P.kwargs) -> R:
@@ -155,8 +158,10 @@ def _guarded(method: Callable[P, R], store: Store) -> Callable[P, R]:
 
 
 def _due_if_damaged(next_deadline: Callable[[], int | None], tree: Tree) -> Callable[[], int | None]:
-    """The rules take an error of `next_deadline` for "never", and would leave out a tick that the others run. So a
-    damaged store asks for a tick, which stops the batch."""
+    """Wrap `next_deadline` so that a damaged store requests a tick, which stops the batch.
+
+    The core treats an exception as "no deadline", and would omit a tick that the other replicas run.
+    """
 
     @wraps(next_deadline)
     def guarded() -> int | None:

@@ -27,7 +27,7 @@ from quorate.messages.tree import Path
 from quorate.state import HASHED_A_CALL, ImmutableCodec, Shape, Table
 
 _HASHED_AT_ONCE: Final = 1000
-"""If no more keys or leaves have changed, `checkpoint` hashes them all."""
+"""Maximum number of changed keys or leaves that `checkpoint` hashes synchronously."""
 
 
 class _NeedsOrder(BaseException):
@@ -79,15 +79,14 @@ class TableService:
         service.table.count_growth(service.disk_headroom)
         return service
 
-    # What a service writes
+    # Methods to override
 
     def execute(self, operation: bytes, context: Context) -> bytes:
-        """Apply *operation* and return its result as bytes. Every service writes its own."""
+        """Apply *operation* and return its result as bytes. Subclasses must implement this deterministically."""
         raise NotImplementedError(f"{type(self).__name__} has no method `execute(self, operation, context)`")
 
     def only_reads(self, operation: bytes) -> bool:
-        """Whether *operation* changes nothing, whatever the state is. By default every operation may change
-        something."""
+        """Return whether *operation* is read-only in every state. The default is False."""
         return False
 
     def runs_on_full_disk(self, operation: bytes) -> bool:
@@ -96,8 +95,11 @@ class TableService:
         return False
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
-        """Answer an operation that only reads at once, by executing it on the present state. If it looks at the time
-        or the seed, it is ordered instead."""
+        """Execute a read-only *operation* on the current state without ordering it, and return its result.
+
+        Returns None, so that it is ordered instead, if it is not read-only or uses the context's time, seed or sequence
+        number.
+        """
         return self._asked(operation, context) if self.only_reads(operation) else None
 
     def _asked(self, operation: bytes, context: Context) -> bytes | None:
@@ -110,14 +112,13 @@ class TableService:
             self.table.is_asked = False
 
     def next_deadline(self) -> int | None:
-        """The agreed time, in microseconds since 1970, at which `tick` is called next; None: never. Compute it from
-        the table."""
+        """Return when `tick` is next due, in microseconds since 1970, or None. Compute it from the table."""
         return None
 
     def tick(self, context: Context) -> None:
-        """The agreed time has reached `next_deadline`: do what is due, and make sure that `next_deadline` moves on."""
+        """Run the work that is due once the agreed time reaches `next_deadline`. It must advance that deadline."""
 
-    # The same in every service
+    # Checkpoints and hooks, shared by all subclasses
 
     @property
     def read_tracker(self) -> Tracker | None:

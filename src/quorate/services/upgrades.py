@@ -17,7 +17,7 @@ _VERSION: Final = re.compile("[0-9a-f]{16}")
 
 
 def versions_named_in(operation: bytes) -> Iterator[str]:
-    """Those that it asks for. Whether its client may do so is not checked."""
+    """Yield the versions that *operation* asks to activate, without checking the client's permission."""
     if SWITCH.encode() not in operation:
         return
     with suppress(msgspec.DecodeError, TypeError, ValueError, RecursionError):  # the service refuses it too
