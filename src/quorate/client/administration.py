@@ -46,9 +46,10 @@ _Result = TypeVar("_Result")
 
 
 class Administration:
-    """Sends operations on the access table, one at a time. Used inside one event loop.
+    """Sends administrative operations, one at a time. Use it from one event loop.
 
-    Where several administrators have to agree, a change raises AwaitsApproval until enough have asked for it."""
+    Where several administrators have to agree, a change raises AwaitsApproval until enough have asked for it.
+    """
 
     def __init__(self, make_session: Callable[[], SoloSession]) -> None:
         self._make_session = make_session
@@ -56,44 +57,42 @@ class Administration:
         self._turn = asyncio.Lock()
 
     async def add(self, grant: Grant) -> int:
-        """Let a client use the cluster. Returns the sequence number from which on it may. Adding it again does no
-        harm.
+        """Add a client, and return the sequence number at which this takes effect. Idempotent.
 
-        Raises PermissionDenied with the reason why not."""
+        Raises PermissionDenied if the cluster refuses.
+        """
         return _accepted(await self._execute(AddClient(grant)))
 
     async def revoke(self, public_key: bytes) -> int:
-        """Revoke a client, for good. Returns the sequence number from which on it is revoked. Raises
-        PermissionDenied."""
+        """Revoke a client permanently, and return the sequence number of the revocation. Raises PermissionDenied."""
         return _accepted(await self._execute(RevokeClient(public_key)))
 
     async def mark(self) -> int:
-        """Have an empty operation ordered, and return its sequence number. Everything that was answered before lies
-        below it."""
+        """Order a no-op and return its sequence number, which is above that of every acknowledged operation."""
         return _accepted(await self._execute(Mark()))
 
     async def raise_state_format(self, state_format: int) -> int:
-        """Have all replicas go on with a newer format of the replicated state. Returns the sequence number at which
-        they do.
+        """Switch the cluster to a newer state format, and return the sequence number of the switch.
 
-        First ask each replica whether it knows the format: one that does not is left behind. Raises PermissionDenied
-        with the reason why not."""
+        Check first that every replica supports the format: one that does not is left behind. Raises PermissionDenied if
+        the cluster refuses.
+        """
         return _accepted(await self._execute(RaiseStateFormat(state_format)))
 
     async def change_members(self, membership: Membership) -> int:
-        """Have the cluster go on with other replicas or settings, as soon as the newcomers are ready. Returns the
-        sequence number at which that was accepted. It is submitted even if it would stop the cluster:
-        `quorate.admin.members` checks a change first.
+        """Request a change of replicas or settings, which takes effect once the newcomers are ready.
 
-        Raises PermissionDenied with the reason why not."""
+        Returns the sequence number at which it was accepted, or raises PermissionDenied. The change is submitted even
+        if it would stop the cluster; `quorate.admin.members` checks that first.
+        """
         return _accepted(await self._execute(ChangeMembers(encode_members(membership))))
 
     async def cancel_change(self, since: int) -> int:
-        """Give up the change that was accepted at this sequence number. Raises PermissionDenied."""
+        """Cancel the membership change accepted at sequence number *since*. Raises PermissionDenied."""
         return _accepted(await self._execute(CancelChange(since)))
 
     async def require_approvals(self, count: int, seconds: int = PROPOSAL_SECONDS) -> int:
-        """Have a change need so many administrators, within so many seconds. Raises PermissionDenied."""
+        """Require *count* administrators to approve each change within *seconds*. Raises PermissionDenied."""
         return _accepted(await self._execute(RequireApprovals(count, seconds)))
 
     async def permit_version(self, version: str) -> int:
@@ -143,7 +142,7 @@ class Administration:
 
     @property
     def sessions(self) -> list[SoloSession]:
-        """The session of the present operation, if there is one. The client tells it what the links bring."""
+        """The current operation's session, if any. The client forwards replies and link events to it."""
         return [] if self._solo is None else [self._solo]
 
     async def _execute(self, operation: AccessOperation) -> AccessResult:

@@ -14,7 +14,7 @@ class Advice:
         self._limits: dict[int, tuple[int, int]] = {}
 
     def receive(self, reply: ReadReply, now: int) -> None:
-        """Take in verified advice."""
+        """Record a replica's verified limit on operations per message."""
         self._limits[reply.replica] = max(1, reply.sequence_number), now + ADVICE_LASTS
 
     def limit(self, now: int) -> int | None:

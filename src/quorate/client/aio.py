@@ -90,9 +90,9 @@ class AsyncClient:
         if limits.sessions < 1:
             raise ValueError(f"a client has at least one session, not {limits.sessions}")
         self.configuration = configuration
-        """The cluster's configuration. After a change of members or settings the client learns the next by itself."""
+        """The cluster's current configuration. It is updated automatically when members or settings change."""
         self.when_moved: Callable[[ClusterConfiguration], None] = lambda configuration: None
-        """Is told of each later configuration."""
+        """Called with the new configuration after each reconfiguration."""
         self._has_moved = asyncio.Event()
         self._is_closed = False
         self._bulk: AsyncClient | None = None
@@ -107,7 +107,7 @@ class AsyncClient:
         self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self.inspections.ask)
         self._backups = BackupQuestions(self._authenticator, self._replicas)
         self.access: Final = Administration(self._make_solo_session)
-        """The access table, for administrators. `quorate client` changes it through this."""
+        """Administrative operations, such as adding and revoking clients. `quorate client` uses them."""
         self._mailbox = self._make_mailbox()
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
@@ -121,16 +121,17 @@ class AsyncClient:
     def submit(
         self, operation: Operation, timeout: float | None = None, *, only_reads: bool = False
     ) -> asyncio.Future[bytes]:
-        """Start *operation*. The future gets its result, or fails with a `RequestFailed`, whose class says whether a
-        retry is safe. *timeout* is in seconds; None waits for ever. Cancelling the future does not undo the operation:
-        it may still be executed, once.
+        """Submit *operation*, and return a future for its result.
 
-        With *only_reads* the replicas answer without ordering the operation, which is quicker. The read is
-        linearizable: it sees everything that was answered before it was submitted. The replicas check that it really
-        only reads. If it does not, or if their answers differ, it is ordered all the same. It is ordered too while that
-        is quicker.
+        On failure the future raises a `RequestFailed`, whose class says whether a retry is safe. *timeout* is in
+        seconds; None waits for ever. Cancelling the future does not undo the operation: it may still be executed, once.
 
-        Raises TypeError if the operation is not bytes. A bytearray or a memoryview is copied."""
+        With *only_reads*, the replicas answer without ordering the operation. The read is linearizable: it sees every
+        operation acknowledged before it was submitted. The client falls back to ordering if the replicas find that the
+        operation writes, if their answers differ, or while ordering is faster.
+
+        Raises TypeError if the operation is not bytes. A bytearray or a memoryview is copied.
+        """
         future: asyncio.Future[bytes] = self._loop.create_future()
         path = self._queries if only_reads and self._asks_directly else self._coalescer
         if not path.put(operation, future, timeout):
@@ -138,33 +139,33 @@ class AsyncClient:
         return future
 
     def submit_all(self, operations: Iterable[tuple[bytes, bool, Receiver]], timeout: float | None = None) -> None:
-        """Start many operations, each with whether it only reads and what gets its result. That costs less than a call
-        and a future for each."""
+        """Like `submit` for many `(operation, only_reads, receiver)` items, with less overhead. A receiver is a future,
+        or any object with its methods `done`, `set_result` and `set_exception`.
+        """
         for operation, only_reads, receiver in operations:
             path = self._queries if only_reads and self._asks_directly else self._coalescer
             if not path.put(operation, receiver, timeout):
                 path.submit([Waiting(operation, receiver, deadline_after(timeout))])
 
     async def invoke(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """Have *operation* ordered and executed by a service of bytes, and return its result. `submit` says how it
-        fails."""
+        """Execute *operation* on a service of bytes and return its result. See `submit` for *timeout* and errors."""
         return await self.submit(operation, seconds_to_send(timeout))
 
     async def query(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """The result of *operation*, which only reads. The read is linearizable, and is ordered only if that is needed
-        (see `submit`)."""
+        """Execute the read-only *operation* and return its result, as `submit` does with *only_reads*."""
         return await self.submit(operation, seconds_to_send(timeout), only_reads=True)
 
     def ask_one(self, replica_id: int, operation: bytes) -> asyncio.Future[bytes | None]:
-        """Ask one replica for the result of *operation*, which only reads. **It may lie**, so check its answer, as
-        against a digest from `query`. None: it declines. It may never answer: cancel the future in time."""
+        """Return a future for one replica's answer to the read-only *operation*, or for None if it declines. **It may
+        lie**: verify it, for example against a digest from `query`. There is no timeout, so cancel the future in time.
+        """
         return self._single_reads.ask(replica_id, operation)
 
     def open(self, cls: type[_Class], name: str, *, timeout: float | None = INVOKE_SECONDS) -> _Class:
-        """The replicated object of this class and name (`quorate.replicated`). It begins with its defaults.
-        *timeout* is the default for its calls, in seconds; None waits for ever.
+        """Return a proxy for the object *name* of the replicated class *cls*. See `Client.open` for the details.
 
-        Its `async def` methods are awaited, as `await alice.deposit(5)`. For the others there is `quorate.aio`."""
+        Await its `async def` methods directly, as in `await alice.deposit(5)`. Wrap the others in `quorate.aio`.
+        """
         from quorate.objects.opened import open_object
 
         return open_object(cls, name, self if timeout is INVOKE_SECONDS else WithDefault(self, timeout))
@@ -172,8 +173,7 @@ class AsyncClient:
     async def names(
         self, cls: type[Any], after: str | None = None, count: int = 1000, *, timeout: float | None = INVOKE_SECONDS
     ) -> list[str]:
-        """Up to *count* names of the objects of a class, oldest first. For the next page, pass the last name as
-        *after*."""
+        """Return up to *count* names of objects of *cls*, oldest first, starting after the name *after*."""
         from quorate.objects.classes import NAMES
         from quorate.objects.opened import call_of_all
 
@@ -181,16 +181,16 @@ class AsyncClient:
         return (await self.together(call, timeout=timeout))[0]  # type: ignore[no-any-return]
 
     async def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:
-        """Delete an object that `open` returned. Returns whether it was there. It begins with its defaults again."""
+        """Delete an object returned by `open`, and return whether it existed. See `Client.delete`."""
         from quorate.objects.opened import deletion
 
         return (await self.together(deletion(opened), timeout=timeout))[0]  # type: ignore[no-any-return]
 
     async def together(self, *calls: Pending[Any], timeout: float | None = INVOKE_SECONDS) -> list[Any]:
-        """Execute several calls as one atomic transaction, and return their results. If one raises, none has changed
-        anything. Without *timeout*, the shortest holds with which one of the objects was opened.
+        """Execute *calls* as one atomic transaction, and return their results. See `Client.together` for errors.
 
-        Example: `await client.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`"""
+        Example: `await client.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`
+        """
         from quorate.objects.opened import perform_later
 
         return await perform_later(calls, partial(self.ask_later, timeout=timeout_of(calls, timeout)))
@@ -204,14 +204,16 @@ class AsyncClient:
         self, call: Sequence[Pending[Any]], *, timeout: float | None = ...
     ) -> tuple[list[Any], Receipt]: ...
     async def with_receipt(self, call: Any, *, timeout: float | None = INVOKE_SECONDS) -> tuple[Any, Receipt]:
-        """Execute a call, and return its result and a `Receipt`, with which outsiders can check both. *call* comes from
-        `quorate.call`, or is a list of such calls for one transaction, or an operation of a service of bytes. It is
-        ordered even if it only reads.
+        """Execute *call*, and return its result and a `Receipt` that proves both to a third party.
 
-        Raises NoReceipt, which has the result, if it was executed and no quorum has signed. If a method raises, its
-        exception has the receipt of that as `quorate_receipt`.
+        *call* is a `quorate.call`, a list of them for one transaction, or an operation of a service of bytes. It is
+        ordered even if it is read-only.
 
-        Example: `balance, receipt = await client.with_receipt(quorate.call(alice.deposit, 5))`"""
+        Raises NoReceipt, which carries the result, if the call was executed but no quorum signed it. If a method
+        raises, the receipt is in its exception's `quorate_receipt` attribute.
+
+        Example: `balance, receipt = await client.with_receipt(quorate.call(alice.deposit, 5))`
+        """
         self._coalescer.raise_if_refused()
         return await receipted.perform(self._receipts, call, timeout)
 
@@ -220,22 +222,24 @@ class AsyncClient:
     @overload
     def watch(self, watched: _Class, *, timeout: float | None = None) -> AsyncWatch[_Class]: ...
     def watch(self, watched: Any, *, timeout: float | None = None) -> AsyncWatch[Any]:
-        """Yield the fields of an object that `open` returned, or the result of a call that only reads: at once, and
-        after each change. At least one correct replica vouches for each. If it changes quickly, some states are left
-        out, but never the last one.
+        """Return an async iterator that yields the current value of *watched*, and a new value after each change.
 
-        A step that has waited *timeout* seconds raises `WatchTimeout`. The watch stays usable after that, and after a
-        step that was cancelled.
+        *watched* is an object from `open`, whose fields are yielded, or a read-only `quorate.call`. At least one
+        correct replica confirms each value. Intermediate values may be skipped, but never the latest.
+
+        Waiting more than *timeout* seconds for a value raises `WatchTimeout`. The iterator stays usable after a timeout
+        or a cancellation.
 
         Example: `async for account in client.watch(alice): print(account.balance)`
 
-        Example: `async for size in client.watch(quorate.call(jobs.size)): print(size)`"""
+        Example: `async for size in client.watch(quorate.call(jobs.size)): print(size)`
+        """
         from quorate.client.watches import AsyncWatch
 
         return AsyncWatch(watched, timeout, self.next_answer)
 
     async def next_answer(self, operation: bytes, known: bytes | None) -> bytes:
-        """The answer to *operation*, which only reads, as soon as it is another one than *known*. It has no timeout."""
+        """Wait until the result of the read-only *operation* differs from *known*, and return it. No timeout."""
         while True:
             if known is not None:
                 await self.until_changed(operation, known)
@@ -244,21 +248,22 @@ class AsyncClient:
                 return answer
 
     async def until_changed(self, operation: bytes, answer: bytes) -> None:
-        """Return when *operation*, which only reads, probably has another answer than *answer*: ask again then.
+        """Wait until the result of the read-only *operation* may differ from *answer*. Query again afterwards.
 
-        Meanwhile nothing travels. Example: wait until a queue, which a service of bytes keeps, is not empty."""
+        Nothing is sent meanwhile. Example: wait until a queue kept by a service of bytes is not empty.
+        """
         await self._awaits.another(operation, answer)
 
     def ask(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """Refuse to wait for an answer, which would stop the event loop."""
+        """Raise TypeError, because a blocking call would stall the event loop."""
         raise TypeError("a `def` method cannot be called from asyncio: write `await quorate.aio(alice.deposit)(5)`")
 
     async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """The answer to an operation on replicated objects."""
+        """Execute an encoded operation on replicated objects, and return the encoded answer."""
         return await self.submit(operation, seconds_to_send(timeout), only_reads=only_reads)
 
     async def inspect(self, replica_id: int, timeout: float = INSPECT_SECONDS) -> dict[str, object]:
-        """What one replica says about itself. Raises RequestTimeout if it does not answer."""
+        """Return one replica's own status report. Raises RequestTimeout, or RequestRefused for an unknown id."""
         if not 0 <= replica_id < self.configuration.replica_count:
             raise RequestRefused(f"there is no replica {replica_id}: ids are below {self.configuration.replica_count}")
         _, fields = await self.inspections.ask_with_json(replica_id, timeout)
@@ -277,12 +282,12 @@ class AsyncClient:
             raise RequestTimeout(f"no answer within {timeout:g} seconds from {where}") from None
 
     async def wait_connected(self, timeout: float = CONNECT_SECONDS) -> None:
-        """Wait until enough replicas are connected for a result to be trusted. Raises ClusterUnreachable."""
+        """Wait until enough replicas are connected. Raises ClusterUnreachable after *timeout* seconds."""
         try:
             async with asyncio.timeout(timeout):
                 await self._replicas.until(lambda _: not self.is_cut_off)
         except TimeoutError:
-            if not self.is_cut_off:  # the last one came in the moment in which the time was up
+            if not self.is_cut_off:  # the last replica connected just as the timeout expired
                 return
             reach = self._reach()
             raise ClusterUnreachable(
@@ -291,12 +296,11 @@ class AsyncClient:
             ) from None
 
     async def next_configuration(self) -> None:
-        """Wait until `configuration` is a later one."""
+        """Wait for the next change of `configuration`."""
         await self._has_moved.wait()
 
     def follow(self, configuration: ClusterConfiguration) -> None:
-        """Go on in a configuration that is proved or trusted, if it is a later one. Operations that are in progress go
-        along, and each is still executed once."""
+        """Switch to a verified or trusted *configuration*, if newer. Pending operations carry over, and run once."""
         present = self.configuration
         if self._is_closed or not is_behind(present, configuration):
             return
@@ -336,36 +340,36 @@ class AsyncClient:
 
     @property
     def link_progress(self) -> list[int]:
-        """By replica, a number that changes while its link carries a large frame, and is 0 otherwise."""
+        """A counter per replica that changes while its link transfers a large frame, and is 0 otherwise."""
         return self._replicas.progress()
 
     @property
     def waiting_operations(self) -> int:
-        """How many operations wait to be sent."""
+        """Number of operations waiting to be sent."""
         in_bulk = 0 if self._bulk is None else self._bulk.waiting_operations
         return self._coalescer.waiting_operations + self._queries.waiting_operations + in_bulk
 
     @property
     def is_throttled(self) -> bool:
-        """Whether the replicas find this connection heavy beside others."""
+        """Whether the replicas are throttling this connection in favour of lighter ones."""
         return self._coalescer.advice.limit(microseconds_now()) is not None
 
     @property
     def outvoted(self) -> dict[int, int]:
-        """By replica how often a quorum has outvoted its answer, in this configuration. Four requests a second are
-        looked at."""
+        """Each replica's count of outvoted replies in this configuration, from four sampled requests a second."""
         return dict(self._coalescer.audit.counts)
 
     def bulk(self) -> AsyncClient:
-        """A second connection for heavy work, so that the replicas throttle that without delaying this one. The first
-        call opens it, and it closes with this client. While it reaches fewer replicas, this client is returned."""
+        """Return a second client for heavy work, which replicas can throttle without delaying this one. It opens on
+        first use and closes with this client. While it reaches fewer replicas, this client is returned instead.
+        """
         if self._bulk is None and not self._is_closed:
             self._bulk = self._twin()
         return self if self._bulk is None or len(self._bulk.connected) < len(self.connected) else self._bulk
 
     @property
     def counters(self) -> dict[str, int]:
-        """How often what happened to the links: opened, closed, refused, replies that were not authentic."""
+        """Connection event counts: opened, closed, refused, and replies that failed authentication."""
         return self._replicas.counters
 
     def close(self) -> None:
@@ -397,7 +401,7 @@ class AsyncClient:
             await client.wait_closed()
 
     def let_go(self) -> None:
-        """Close the copies of the links in a process that was forked. The parent process goes on with them."""
+        """Close the sockets inherited by a forked child, without affecting the parent's connections."""
         self._replicas.let_go()
         if self._bulk is not None:
             self._bulk.let_go()
@@ -418,7 +422,7 @@ class AsyncClient:
         return len(self.connected) < self._reach().needed
 
     def _make_mailbox(self) -> Mailbox | None:
-        """What sends requests and counts the replies, if it is compiled."""
+        """Create the native request sender and reply counter. Returns None without the extension."""
         settings, quorums = self.configuration.settings, quorums_of(self.configuration.replica_count)
         needed = quorums.quorum if settings.read_only_path else quorums.weak
         separate_bytes = SEPARATE_BYTES if settings.separate_requests else sys.maxsize
@@ -449,7 +453,7 @@ class AsyncClient:
         return self.access.sessions + self._receipts.sessions
 
     def _complain(self, outvoted: set[int]) -> None:
-        """Tell the replicas, so that `quorate doctor` hears of it. Those of older state formats may not understand."""
+        """Report outvoted replicas to the cluster, for `quorate doctor`, if the state format supports complaints."""
         forms = self._authenticator.forms
         if outvoted and not forms.may_complain and forms.when_costly is not None:
             forms.when_costly()  # it finds out whether the cluster was upgraded
@@ -484,7 +488,7 @@ class AsyncClient:
     def _take_in_from_links(
         self, for_requests: ForRequests | None, for_reads: ForReads | None, rest: list[tuple[int, list[bytes]]]
     ) -> None:
-        """The mailbox has read the links. Do what follows from it."""
+        """Process the results and leftover frames that the native mailbox has read."""
         assert self._replicas.switchboard is not None
         self._take_in(for_requests, for_reads)
         self._replicas.switchboard.work(rest)
@@ -507,8 +511,7 @@ class AsyncClient:
                 self.counters[reason] = self.counters.get(reason, 0) + 1
 
     def _receive_frame(self, frame: bytes) -> None:
-        """Handle a frame of a replica. It is decoded first: a few replies settle a request, and the MACs of the
-        others need not be checked. What is used is verified before."""
+        """Dispatch a replica's frame. Only awaited messages are authenticated, which saves checking surplus replies."""
         envelope = decode_envelope(frame)
         message = decode(envelope.payload)
         if isinstance(message, Reply):
@@ -549,18 +552,20 @@ async def connect(
     wait_seconds: float = CONNECT_SECONDS,
     passphrase: str | None = None,
 ) -> AsyncIterator[AsyncClient]:
-    """Connect to the cluster of the client folder *path*, for asyncio.
+    """Connect to the cluster of the client folder *path*, and yield an `AsyncClient`, which is closed on exit.
 
-    Waits up to *wait_seconds* until enough replicas are connected for a result to be trusted. Then it raises
-    ClusterUnreachable, which says who cannot be reached and why. With 0 it returns at once, and operations wait for the
-    cluster: for programs that look at a cluster that may be down. Raises ConfigurationError if the folder is wrong.
+    *wait_seconds* limits the wait for enough replicas to connect. With 0 there is no wait, and operations queue until
+    the cluster is reachable: use this for a cluster that may be down.
 
     *sessions* is the number of requests in flight. Each carries any number of concurrent calls.
 
-    *passphrase* opens an encrypted key. Without it the environment is asked: `QUORATE_PASSPHRASE_FILE`, or
-    `QUORATE_PASSPHRASE`.
+    *passphrase* decrypts an encrypted key. The default comes from `QUORATE_PASSPHRASE_FILE` or `QUORATE_PASSPHRASE`.
 
-    Example: `async with quorate.connect("quorate-data/client") as cluster: ...`"""
+    Raises ConfigurationError if the folder is invalid, or ClusterUnreachable, which names the missing replicas and the
+    reasons, if the wait expires.
+
+    Example: `async with quorate.connect("quorate-data/client") as cluster: ...`
+    """
     connecting()
     key_pair, configuration = load_client(path, None if passphrase is None else lambda _: passphrase)
     credentials = credentials_of(client_folder_of(path), key_pair, configuration)

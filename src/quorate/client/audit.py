@@ -21,7 +21,7 @@ class Audit:
 
     def __init__(self, replica_count: int, now: int) -> None:
         self.counts: Final[Counter[int]] = Counter()
-        """By replica how often it was outvoted."""
+        """Number of outvoted replies per replica."""
         self._quorums = quorums_of(replica_count)
         self.begin(0, 0, now)
 

@@ -1,4 +1,4 @@
-"""Waiting until the answer to an operation is another one (RO-9)."""
+"""Long polling with AWAIT: waits for the result of a read to change (RO-9)."""
 
 from __future__ import annotations
 
@@ -18,29 +18,30 @@ from quorate.messages.reads import AWAIT_BYTES_MAX, Await, ReadReply
 from quorate.messages.report import Report
 
 AWAIT_SECONDS: Final = 15.0
-"""After so long the caller asks again, whatever the replicas say. They keep an AWAIT a little longer."""
+"""Maximum wait before the caller reads again. Replicas keep an AWAIT slightly longer."""
 POLL_SECONDS: Final = 1.0
-"""How often the caller asks if replicas cannot tell: the answer depends on the time, they have no room for the AWAIT,
-or too few got it."""
+"""Fallback polling interval: for time-dependent results, full AWAIT tables, or too few reachable replicas."""
 OLDER_AWAITS_MAX: Final = 128
-"""A replica that reads no state format above 2 keeps 256 AWAITs of a key, and drops others without saying so. While
-the client depends on such a one it sends only so many, as other processes may have its key. Further callers poll."""
+"""Maximum concurrent AWAITs while the client depends on a replica limited to state format 2. Further callers poll.
+
+Such a replica keeps 256 AWAITs per key and silently drops the rest, and other processes may share the key.
+"""
 _POLLS_PER_SECOND: Final = 5000
-"""If more of those callers poll, each does so less often."""
+"""Limit on the combined polling rate of those callers."""
 
 
 class _Awaited:
-    """An answer that is awaited, and what replicas have said about it."""
+    """A pending AWAIT and the replies to it."""
 
     def __init__(self, frame: bytes) -> None:
         self.frame: Final = frame
         self.answered: set[int] = set()
         self.changed: set[int] = set()
-        """Those of them that have another answer. The rest cannot tell."""
+        """The replicas that reported a change. The others in `answered` cannot tell."""
         self.is_over = asyncio.Event()
         """Enough replicas have answered."""
         self.has_changed = asyncio.Event()
-        """Enough replicas have another answer."""
+        """Set once f + 1 replicas have reported a change."""
 
 
 class _Room:
@@ -57,7 +58,9 @@ class _Room:
         """How many callers wait for the next poll."""
 
     async def is_found(self) -> bool:
-        """True as soon as there is room. False when it is time to poll: for all at once, so they share READs."""
+        """Return True once a quorum supports many AWAITs, or False at the next poll. Callers poll together to share
+        READs.
+        """
         if self._is_enough.is_set():
             return True
         for replica in range(self.quorums.replica_count):
@@ -70,7 +73,7 @@ class _Room:
         return await _is_set_within(self._is_enough, self._next_poll - now)
 
     def forget(self, replica: int) -> None:
-        """A replica may have started anew, with another version."""
+        """Discard what is known of a replica, since it may have restarted with another version."""
         if replica in self._asked:
             self._asked.pop(replica).cancel()
         self._with_room.discard(replica)
@@ -87,7 +90,7 @@ class _Room:
 
 
 class Awaits:
-    """By nonce the answers that are awaited."""
+    """The pending AWAITs, by nonce."""
 
     def __init__(
         self,
@@ -102,8 +105,9 @@ class Awaits:
         self._room = _Room(replica_count, inspect)
         self._awaited: dict[int, _Awaited] = {}
         self._abandoned: list[int] = []
-        """The nonces of AWAITs that replicas may still keep, though nobody waits. The next AWAITs take them, and so
-        replace those. Otherwise callers who give up often would crowd out those who still wait."""
+        """Nonces of abandoned AWAITs that replicas may still hold. New AWAITs reuse them, so that abandoned ones cannot
+        crowd out live ones.
+        """
 
     def awaits(self, reply: ReadReply) -> bool:
         """Whether an answer, not verified yet, may be of use."""
@@ -122,7 +126,7 @@ class Awaits:
             awaited.has_changed.set()
 
     def send_again(self, replica: int) -> None:
-        """The link to a replica has opened. It may have started anew, or an AWAIT or its answer was lost."""
+        """Resend the unanswered AWAITs to a reconnected replica, which may have restarted or lost messages."""
         self._room.forget(replica)
         for awaited in self._awaited.values():
             if replica not in awaited.answered:
@@ -135,7 +139,7 @@ class Awaits:
         self._room.quorums = self._quorums
 
     def close(self) -> None:
-        """Let those who wait ask again, and so learn that the client is closed, is refused, or has moved."""
+        """Wake all waiters, so that they read again and see that the client is closed, refused or reconfigured."""
         for replica in range(self._quorums.replica_count):
             self._room.forget(replica)
         for awaited in self._awaited.values():
@@ -143,7 +147,7 @@ class Awaits:
             awaited.has_changed.set()
 
     async def another(self, operation: bytes, known: bytes) -> None:
-        """Return when it is time to ask again: the answer is probably not the known one any more."""
+        """Wait until the result of *operation* may differ from *known*. The caller then reads again."""
         if len(operation) > AWAIT_BYTES_MAX:
             await asyncio.sleep(POLL_SECONDS)
             return

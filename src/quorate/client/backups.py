@@ -33,7 +33,7 @@ def is_asked_for(path: Path, asked: tuple[Path, ...]) -> bool:
 
 
 class BackupQuestions:
-    """The questions that are not answered yet: one for each replica and backup."""
+    """The pending FETCH-BACKUP requests: one per replica and backup."""
 
     def __init__(self, authenticator: ClientAuthenticator, replicas: Replicas) -> None:
         self._authenticator = authenticator
@@ -50,7 +50,7 @@ class BackupQuestions:
         return is_same and all(is_asked_for(path, asked.paths) for path in message.paths)
 
     def receive(self, message: BackupPieces, attachments: tuple[bytes, ...]) -> None:
-        """Take in a verified answer, and what travelled beside it, which is not verified."""
+        """Complete a request with its verified reply. The *attachments* are not verified."""
         future = self._pending[message.replica, message.nonce].future
         if not future.done():
             future.set_result(Pieces(message.sequence_number, message.answer, message.paths, attachments))

@@ -53,18 +53,19 @@ class Wish(Struct, frozen=True):
 
     leaving: tuple[str, ...] = ()
     joining: tuple[Member, ...] = ()
-    """They take the ids of those that leave, and then the next free ones."""
+    """New replicas. They take the ids of the leaving ones, and then the next free ids."""
     moving: tuple[Member, ...] = ()
     """Members with their new addresses."""
     settings: dict[str, bool | int | str] = {}
     number_min: int = 0
-    """It is not fulfilled before this configuration, even if that has to be like the present one."""
+    """Minimum configuration number to reach, even if nothing else changes."""
 
 
 def exchange(configuration: ClusterConfiguration, leaving: tuple[str, ...], joining: tuple[Member, ...]) -> Wish:
-    """The wish that some replicas leave and others join. A key in both stays: the command is a repetition.
+    """Build a change in which some replicas leave and others join. A key in both stays, as in a repeated command.
 
-    Raises ConfigurationError if a member is to take another's place: the group would only shrink."""
+    Raises ConfigurationError if a member is to take another's place: the group would only shrink.
+    """
     leaving = tuple(key for key in leaving if all(key != member.public_key for member in joining))
     for member in joining if leaving else ():
         if any(member.public_key == one.public_key for one in configuration.replicas):
@@ -99,10 +100,11 @@ def has_left(configuration: ClusterConfiguration, name: str) -> bool:
 def next_step(
     configuration: ClusterConfiguration, settings: Settings, wish: Wish, working: Sequence[str]
 ) -> Membership | None:
-    """The next configuration on the way; None: the wish is fulfilled. *settings* are those in force, and *working* are
-    the keys of the replicas that vote, the primary first.
+    """Return the next configuration towards the requested change, or None if it is complete.
 
-    Raises ConfigurationError if the cluster would stop."""
+    *settings* are the current ones, and *working* are the keys of the voting replicas, primary first. Raises
+    ConfigurationError if the cluster would stop.
+    """
     before = named_replicas(configuration)
     replicas, moved = _replicas_after(before, wish, working)
     wanted = structs.asdict(settings) | wish.settings
@@ -147,8 +149,10 @@ def check_size(count: int) -> None:
 def _first_primary(
     configuration: ClusterConfiguration, replicas: Sequence[Member], moved: Sequence[int], working: Sequence[str]
 ) -> int:
-    """The id of a replica that works and stays. Raises ConfigurationError if the cluster would stop. One that moves
-    does not count, as it may not get its new address."""
+    """Choose a working replica that stays as the first primary. Raises ConfigurationError if the cluster would stop.
+
+    A replica that moves does not count, as it may not get its new address.
+    """
     keys, count = [member.public_key for member in replicas], len(replicas)
     check_size(count)
     staying = [keys.index(key) for key in working if key in keys and keys.index(key) not in moved]

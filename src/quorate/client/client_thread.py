@@ -39,7 +39,7 @@ class Job(Outcome[_Result]):
         """Whether it failed because this process was forked while it ran."""
 
     def cancel(self) -> None:
-        """Nobody waits any more. This takes no lock and does not wait, so a finalizer may call it."""
+        """Cancel the job. This takes no lock and does not block, so a finalizer may call it."""
         if not self.is_done:
             with suppress(RuntimeError):  # the event loop is closed
                 self._loop.call_soon_threadsafe(self._cancel)
@@ -93,7 +93,7 @@ class _CallQueue:
         self._sleepers: deque[Job[bytes]] = deque()
 
     def put(self, operation: bytes, only_reads: bool, timeout: float | None) -> Job[bytes]:
-        """Called by any thread."""
+        """Queue an operation for the event loop. Thread-safe."""
         job = _Submitted(self)
         self._calls.append(((operation, only_reads, job), timeout))
         if not self._sleepers:
@@ -101,7 +101,7 @@ class _CallQueue:
         return job
 
     def wake_next(self) -> None:
-        """Called by any thread."""
+        """Wake the next answered caller, and after the last one send the queued calls. Thread-safe."""
         try:
             while self._sleepers and not self._sleepers.popleft().notify():
                 pass
@@ -111,7 +111,7 @@ class _CallQueue:
             pass  # another thread has taken the last sleeper, or the event loop is closed
 
     def note_answer(self, job: Job[bytes]) -> None:
-        """Called in the event loop. The job stays in `jobs` until its caller is certain to be woken."""
+        """Schedule a finished job's caller to be woken, from the event loop. The job stays in `jobs` until then."""
         if len(self.jobs) == 1:
             self.jobs.discard(job)
             job.notify()
@@ -169,7 +169,7 @@ class ClientThread:
             return False
 
     def stop(self) -> None:
-        """Close the client, and end the thread. What was begun before gets an end too."""
+        """Close the client and end the thread. Unfinished jobs fail."""
         with suppress(RuntimeError):  # the event loop is closed
             self._loop.call_soon_threadsafe(self._stop.set)
 
@@ -188,7 +188,7 @@ class ClientThread:
                 paused.wait(_PAUSE_SECONDS, is_cooperative=False)
 
     def leave_to_parent(self) -> None:
-        """This process was forked, and has no such thread. But greenlets and watches that wait for it were copied."""
+        """In a forked child, which lacks the thread, close the inherited sockets and fail the inherited jobs."""
         _of_the_parent.append(self)
         if not self.ended.is_done:
             self.connected.result().let_go()

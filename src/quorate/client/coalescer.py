@@ -1,8 +1,8 @@
-"""Many operations over few sessions: what waits while all sessions are busy goes into the next request together.
+"""Batches many operations into requests over a few sessions.
 
-When a session is free, what was submitted leaves with the next turn of the event loop. After a request of many
-operations it leaves with the first turn in which no more of them come back. A few operations wait a moment for a
-larger request that is under way. Every queue is bounded. One timer keeps the time limits of all operations.
+Operations queue while all sessions are busy. With a free session, they are sent in the next event loop iteration; after
+a large request, once its callers stop submitting more. A small batch waits briefly for a larger request in flight.
+Every queue is bounded, and one timer serves all timeouts.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ _OPERATION_FAILED: Final = (
 _ONLY_READS: Final = "this client may only read, and the operation may change something: it was not executed"
 _DISK_FULL: Final = "not executed, as the replicas' disks are nearly full: delete data, or enlarge the disks"
 _STALLED_MICROSECONDS: Final = 100_000
-"""If no request was begun or answered for so long, something is wrong."""
+"""Time without a request starting or finishing after which writes count as stalled."""
 _LARGE_BYTES: Final = 256 << 10
 _HOLD_MICROSECONDS: Final = 10_000
 """The longest wait of a request behind a larger one. A request costs the replicas as much as dozens of operations,
@@ -76,7 +76,7 @@ class _Lane:
         """Whether the present request may change something."""
 
     def take_back(self) -> None:
-        """Go on with the present request here, if it was lent."""
+        """Take the current request back from the native sender, if it has it."""
         self.session.take_back(tuple([waiting.operation for waiting in self.carried]))
 
     def is_deserted(self) -> bool:
@@ -99,9 +99,9 @@ class Coalescer:
         self._make_session = make_session
         self._send = send
         self._mailbox = mailbox
-        """Opens and counts the replies to requests; None: they all come here."""
+        """The native reply verifier and counter. If None, all replies are handled in Python."""
         self.launch: Launch | None = None
-        """Sends ordinary requests, and tells the callers their results; None: that is done here."""
+        """The native sender, which also delivers results to callers. If None, Python does both."""
         self._limits = limits
         self._reach = reach
         """Says which replicas are connected, for the text of a timeout."""
@@ -110,8 +110,7 @@ class Coalescer:
         self._sessions_max = configuration.settings.sessions_per_client
         self._queue = queue_of(configuration, limits)
         self.put = self._queue.put
-        """Takes an operation that may change something, if others were submitted in the same turn of the event loop.
-        Returns False if it is for `submit`."""
+        """Fast path that queues a write if a dispatch is already scheduled. If it returns False, use `submit`."""
         self._dispatch_handle: asyncio.Handle | None = None
         self.advice = Advice(configuration.replica_count)
         self.audit = Audit(configuration.replica_count, microseconds_now())
@@ -121,7 +120,7 @@ class Coalescer:
         """When a request was begun or answered last."""
         self._alarm = Alarm(self._ring)
         self._expiry: int | None = None
-        """The time of no operation is up before this."""
+        """A lower bound on the deadlines of all operations."""
         self._refusal: RequestRefused | None = None
         """Why the replicas do not serve this client; None: they do."""
         self._is_closed = False
@@ -134,7 +133,7 @@ class Coalescer:
         self.enqueue(submitted)
 
     def enqueue(self, submitted: Sequence[Waiting]) -> None:
-        """Have operations ordered that only read, as far as there is room for them."""
+        """Queue operations for ordering, without marking them as writes. Those that do not fit fail."""
         if self._is_closed or self._refusal is not None:
             fail_all(submitted, RequestRefused(CLOSED) if self._is_closed or self._refusal is None else self._refusal)
             return
@@ -142,8 +141,7 @@ class Coalescer:
         self._expect(submitted)
 
     def take_over(self, submitted: Sequence[Waiting]) -> None:
-        """Have operations ordered that were submitted earlier and waited elsewhere. The number of these is bounded
-        there."""
+        """Queue operations moved from another queue, which has already bounded their number."""
         if self._refusal is not None:
             fail_all(submitted, self._refusal)
             return
@@ -176,12 +174,12 @@ class Coalescer:
             raise copy(self._refusal)
 
     def is_writing(self) -> bool:
-        """Whether an operation that may change something is being ordered, without trouble."""
+        """Whether a write is queued or in flight, and is not stalled."""
         is_under_way = self._do_writes_wait or any(lane.writes for lane in self._lanes)
         return is_under_way and microseconds_now() - self._moved_at < _STALLED_MICROSECONDS
 
     def close(self) -> None:
-        """Send nothing any more, and tell all who wait."""
+        """Stop sending, and fail all pending operations."""
         self._is_closed = True
         self._queue.shut()
         self._alarm.stop()
@@ -216,7 +214,7 @@ class Coalescer:
         decisions: Sequence[Decision],
         replies: Sequence[Reply],
     ) -> None:
-        """Take in what `Mailbox.take` says."""
+        """Process the output of `Mailbox.take`."""
         now = microseconds_now()
         for lane in self._lanes:
             if lane.number in answered:
@@ -236,14 +234,14 @@ class Coalescer:
             self.receive(*replies)
 
     def recall(self) -> None:
-        """Go on with all requests here, and with the replies that have come."""
+        """Take all requests, and the replies received so far, back from the native mailbox."""
         for lane in self._lanes:
             lane.take_back()
         if self._mailbox is not None and (held := self._mailbox.release()):
             self.receive(*held)
 
     def link_changed(self, replica_id: int) -> None:
-        """The link to a replica was opened or lost. A request that waits for that replica goes to all (decisions)."""
+        """Handle a link opening or closing. A request that depends on that replica is broadcast."""
         if self._is_closed:
             return
         self.recall()
@@ -253,7 +251,7 @@ class Coalescer:
             self._settle(lane, now)
 
     def follow(self, configuration: ClusterConfiguration, mailbox: Mailbox | None) -> None:
-        """Go on in a later configuration. `recall` comes before, with the keys of the earlier one."""
+        """Switch to a later configuration. Call `recall` first, while the old keys are still in use."""
         self._mailbox, self._refusal = mailbox, None
         self.advice = Advice(configuration.replica_count)
         self.audit = Audit(configuration.replica_count, microseconds_now())
@@ -266,8 +264,11 @@ class Coalescer:
             self._settle(lane, now)
 
     def refuse(self, error: RequestRefused | None) -> None:
-        """The replicas refuse this client, or accept it again (None). Operations that were not sent fail at once. The
-        others may have been executed, which PermissionDenied would deny, so with that they wait for their timeout."""
+        """Record that the replicas refuse this client, or with None that they accept it again.
+
+        Unsent operations fail at once. Sent ones may have been executed, which PermissionDenied would deny, so with
+        that error they are left to time out.
+        """
         self._refusal = error
         if error is None or self._is_closed:
             return
@@ -282,7 +283,7 @@ class Coalescer:
     # -------------------------------------------------------------------------------------------- requests
 
     def _dispatch(self) -> None:
-        """Give what waits to the free sessions."""
+        """Assign queued operations to free sessions."""
         self._dispatch_handle = None
         if self._is_closed:
             return
@@ -306,7 +307,7 @@ class Coalescer:
                 self._begin(lane, now)
 
     def _held_until(self) -> int:
-        """Until when what waits is held back, as a request has just left with more operations."""
+        """Return the time until which the queue is held behind a larger request in flight, or 0."""
         larger = [lane.begun_at for lane in self._lanes if len(lane.carried) > len(self._queue)]
         return max(larger) + _HOLD_MICROSECONDS if larger else 0
 
@@ -330,7 +331,7 @@ class Coalescer:
             self._settle(lane, now)
 
     def _begin_audit(self, session: int, timestamp: int, now: int) -> None:
-        """The mailbox leaves the replies to one request to Python. So the last one has to be over."""
+        """Audit this request, unless the last audited one is still pending: the mailbox supports only one."""
         if session and not any(lane.session.awaits(*self.audit.request) for lane in self._lanes):
             self.audit.begin(session, timestamp, now)
             if self._mailbox is not None:
@@ -359,7 +360,7 @@ class Coalescer:
         return not lane.carried
 
     def _settle(self, lane: _Lane, now: int) -> None:
-        """Do what the session's rules want done."""
+        """Advance a lane's session and perform its effects."""
         for effect in lane.session.settle(now):
             match effect:
                 case SendRequest():
@@ -410,7 +411,7 @@ class Coalescer:
                 waiting.future.set_result(result)
 
     def _end(self, lane: _Lane, now: int) -> None:
-        """The lane's request has its results."""
+        """Free a lane whose request has completed."""
         self._moved_at = now
         self._gathering.expected = len(lane.carried)
         lane.carried, lane.writes = (), False
@@ -425,7 +426,7 @@ class Coalescer:
     # ------------------------------------------------------------------------------------------------ time
 
     def _ring(self) -> None:
-        """A deadline may have come: sessions send again, and operations time out."""
+        """Timer callback: retransmit requests and time out operations that are due."""
         now = microseconds_now()
         deadlines = [self._expiry, *(lane.session.next_deadline() for lane in self._lanes)]
         if any(deadline is not None and now >= deadline for deadline in deadlines):

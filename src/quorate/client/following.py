@@ -30,8 +30,10 @@ def write_down(folder: Path, configuration: ClusterConfiguration) -> None:
 async def look_when_cut_off(
     folder: Path, is_cut_off: Callable[[], bool], follow: Callable[[ClusterConfiguration], None]
 ) -> None:
-    """All replicas that a client knows may have left while it slept. Then another process with the same folder, or an
-    operator, may have put a later configuration there."""
+    """While the client is cut off, poll its folder for a later configuration.
+
+    All replicas that it knows may have left, and another process or an operator may have updated the folder.
+    """
     while True:
         await asyncio.sleep(LOOK_SECONDS)
         if is_cut_off():

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 
 class Gathering:
-    """After many operations were answered at once, their callers come back one after the other with the next ones.
-    As long as each turn of the event loop brings some, the next message waits for one more turn. Nobody waits for a
-    caller who does not come back."""
+    """Delays a message while the callers of the last batch are still submitting their next operations.
+
+    The delay ends with the first event loop iteration that adds none, so an absent caller blocks nobody.
+    """
 
     def __init__(self) -> None:
         self.expected = 0
@@ -15,7 +16,7 @@ class Gathering:
         """How many operations waited in the last turn."""
 
     def are_more_coming(self, waiting: int) -> bool:
-        """Whether to wait for the next turn, now that so many operations wait."""
+        """Whether to wait one more iteration, given the number of operations now *waiting*."""
         has_grown, self._seen = waiting > self._seen, waiting
         if has_grown and waiting < self.expected:
             return True

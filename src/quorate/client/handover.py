@@ -22,7 +22,7 @@ from quorate.errors import RequestFailed
 
 _Result = TypeVar("_Result")
 _WAIT_SECONDS_MAX: Final = 3600.0
-"""A longer wait is made of several. gevent takes one without a timeout for a deadlock, as it sees no other thread."""
+"""Maximum length of one wait. gevent would report an unlimited wait as a deadlock, as it sees no other thread."""
 
 
 def _is_patched() -> bool:
@@ -40,7 +40,7 @@ def real_lock() -> _thread.LockType:
 
 
 def real_reentrant_lock() -> _thread.RLock:
-    """The same for code that a signal handler or a finalizer may enter again."""
+    """Like `real_lock`, but reentrant, for code that a signal handler or finalizer may re-enter."""
     return _original("RLock")()  # type: ignore[no-any-return]
 
 
@@ -72,12 +72,12 @@ class Outcome(Generic[_Result]):
         self._listeners: list[Callable[[], object]] = []
 
     def succeed(self, result: _Result) -> None:
-        """It has this result."""
+        """Set the result and wake the waiters."""
         self._result = result
         self._finish(None)
 
     def fail(self, error: BaseException) -> None:
-        """It has this error, unless it is done already."""
+        """Set the error and wake the waiters, unless already done."""
         self._finish(error)
 
     def _finish(self, error: BaseException | None) -> None:
@@ -130,14 +130,14 @@ class Outcome(Generic[_Result]):
 
 
 def _for_a_thread() -> tuple[Callable[[], object], Callable[[float], object]]:
-    """How another thread wakes this one, and how this one sleeps until then, for at most so many seconds."""
+    """Return `wake()` and `sleep(seconds)` functions for the current thread."""
     lock = real_lock()
     lock.acquire()
     return lock.release, partial(lock.acquire, True)
 
 
 def _for_a_greenlet() -> tuple[Callable[[], object], Callable[[float], object]]:
-    """The same for this greenlet."""
+    """Return `wake()` and `sleep(seconds)` functions for the current greenlet."""
     from gevent import get_hub
     from gevent.event import Event
 

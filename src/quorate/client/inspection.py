@@ -1,4 +1,4 @@
-"""INSPECT: ask one replica how it is. The answer is that replica's own word. Nobody else vouches for it."""
+"""INSPECT: requests one replica's status report, which no other replica confirms."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _PENDING_MAX: Final = 1024
 
 
 def new_nonce() -> int:
-    """What tells the answer to one question from all others."""
+    """Return a random nonce for matching a reply to its request."""
     return secrets.randbits(_NONCE_BITS)
 
 
@@ -35,7 +35,7 @@ class NoReport(RequestTimeout):
 
 
 class Inspections:
-    """By nonce the questions that are not answered yet."""
+    """The pending inspection requests, by nonce."""
 
     def __init__(self, authenticator: ClientAuthenticator, replicas: Replicas) -> None:
         self.client_id: Final = authenticator.client_id
@@ -73,7 +73,7 @@ class Inspections:
             raise NoReport(text, self._replicas.failure_code(replica_id)) from None
 
     async def ask_for_batch(self, replica_id: int, sequence_number: int) -> BatchReport | None:
-        """What a recent batch did at one replica; None: it does not say."""
+        """Fetch one replica's report on a recent batch. Returns None if it gives none."""
         nonce = nonce_for_batch(new_nonce(), sequence_number)
         report, _ = _parse(replica_id, await self.fetch(replica_id, Inspect(self.client_id, nonce)))
         return report.batch
@@ -84,7 +84,7 @@ class Inspections:
             self._replicas.send(replica_id, self._authenticator.seal_question(question, replica_id))
 
     async def fetch(self, replica_id: int, question: Inspect | FetchEvidence) -> bytes:
-        """What a replica answers with an INSPECTION, once it is connected. It may never answer."""
+        """Wait for the link, send *question*, and return the payload of the INSPECTION reply. No timeout."""
         await self._replicas.until(lambda connected: replica_id in connected)
         if len(self._pending) >= _PENDING_MAX:
             raise RequestRefused(f"{_PENDING_MAX} inspections are under way: wait for some of them")

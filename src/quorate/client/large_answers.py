@@ -15,7 +15,7 @@ from quorate.core.estimates import UNEVEN
 from quorate.core.quorum import quorums_of
 
 SECONDS_MAX: Final = 40.0
-"""Four answers of 16 MiB take 27 seconds on one line of 20 Mbit/s."""
+"""Maximum extended wait. Four answers of 16 MiB take 27 seconds on a 20 Mbit/s link."""
 
 
 class LargeAnswers:
@@ -25,7 +25,7 @@ class LargeAnswers:
         self._faults = quorums_of(replica_count).faults
         self._received = received
         self._took: dict[int, float] = {}
-        """By replica, the longest that its answers were on their way. Each quicker answer halves that."""
+        """Each replica's longest recent transfer time. Each faster transfer can halve it."""
 
     @asynccontextmanager
     async def timeout(self, replica: int, seconds: float) -> AsyncIterator[None]:

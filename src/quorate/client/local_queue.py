@@ -13,7 +13,7 @@ from quorate.waiters import PLACES_PER_CLIENT
 
 
 class _Queue(list[Future[None]]):
-    """It needs no mutex, because appending, removing and slicing are atomic."""
+    """The waiters for one lock. Appending, removing and slicing are atomic, so no mutex is needed."""
 
     def admit(self) -> None:
         for admitted in self[:PLACES_PER_CLIENT]:

@@ -1,4 +1,4 @@
-"""What a client knows of the cluster from authentic replies, and the timestamps of its openings. Pure."""
+"""Timestamps for opening sessions, and the client's estimate of the current view. No I/O."""
 
 from __future__ import annotations
 
@@ -7,8 +7,7 @@ from typing import Final
 from quorate.core.quorum import quorums_of
 
 OPENING_TICKS: Final = 2048
-"""Timestamps of openings count so many ticks in a microsecond. That leaves room for random bits, until the year
-2112."""
+"""Ticks per microsecond in opening timestamps. This leaves room for random bits until the year 2112."""
 CHANCE_BITS: Final = 21
 NUMBER_MAX: Final = 2**63 - 1
 """The largest session or timestamp."""
@@ -40,7 +39,7 @@ class Openings:
         return timestamp
 
     def pass_by(self, known: int) -> None:
-        """The replicas know an opening with this timestamp, so the next ones are larger."""
+        """Advance past *known*, an opening timestamp that the replicas have already seen."""
         self._least = max(self._least, known + self._step)
 
 
@@ -55,14 +54,14 @@ class Views:
         whatever f liars say (B13). It never goes back, as no correct replica does."""
 
     def state(self, replica: int, view: int) -> None:
-        """A replica named its view in an authentic reply."""
+        """Record the view in a replica's authenticated reply."""
         if view > self._latest[replica]:
             self._latest[replica] = view
             self.believed = sorted(self._latest, reverse=True)[self._faults]
 
 
 def number_of(results: tuple[bytes | None, ...]) -> int | None:
-    """The number in eight big-endian bytes: a session, or the timestamp of an opening."""
+    """Decode a session number or opening timestamp from eight big-endian bytes. Returns None if invalid."""
     if len(results) != 1 or results[0] is None or len(results[0]) != 8:
         return None
     number = int.from_bytes(results[0], "big")

@@ -15,10 +15,10 @@ from quorate.messages.protocol import OPERATIONS_MAX
 
 
 class OperationQueue:
-    """Operations with their callers. Compiled code has a class that does the same."""
+    """A bounded queue of operations and their callers. The native extension has an equivalent class."""
 
     def __init__(self, limits: tuple[int, int, int, int]) -> None:
-        """*limits* are the most operations and bytes of a message, and of the queue."""
+        """*limits* are the maximum operations and bytes per message, then the same for the whole queue."""
         self.limits: Final = limits
         self._waiting: deque[Waiting] = deque()
         self._is_open = False
@@ -33,15 +33,15 @@ class OperationQueue:
         return iter(self._waiting)
 
     def open(self, expiry: int | None) -> None:
-        """Let `put` take operations whose time is not up before *expiry*. None: it takes none with a time limit."""
+        """Enable `put` for operations with no deadline, or with one at or after *expiry* if that is given."""
         self._is_open, self._expiry = True, expiry
 
     def shut(self) -> None:
-        """Let `put` take nothing."""
+        """Disable `put`."""
         self._is_open = False
 
     def put(self, operation: object, receiver: Receiver, timeout: float | None) -> bool:
-        """Take an operation to the end, if nothing else has to be done or checked. Returns whether that was so."""
+        """Fast path: append an operation if it needs no further checks or timer. Returns whether it was appended."""
         if not self._is_open or type(operation) is not bytes or not self.has_room(len(operation)):
             return False
         deadline = deadline_after(timeout)
@@ -51,14 +51,14 @@ class OperationQueue:
         return True
 
     def has_room(self, size: int) -> bool:
-        """Whether an operation of so many bytes may wait."""
+        """Whether an operation of *size* bytes fits both a message and the queue."""
         _, message_bytes_max, waiting_max, waiting_bytes_max = self.limits
         size += OPERATION_HEADER_BYTES
         is_small = size <= message_bytes_max and self.bytes + size <= waiting_bytes_max
         return is_small and len(self._waiting) < waiting_max
 
     def append(self, waiting: Waiting) -> None:
-        """To the end, whether there is room or not."""
+        """Append an operation, ignoring the limits."""
         self._waiting.append(waiting)
         self.bytes += len(waiting.operation) + OPERATION_HEADER_BYTES
 
@@ -82,14 +82,14 @@ class OperationQueue:
         return taken
 
     def drop_done(self) -> None:
-        """Forget those that nobody waits for any more."""
+        """Remove the operations that were cancelled or timed out."""
         live = [waiting for waiting in self._waiting if not waiting.future.done()]
         self.clear()
         for waiting in live:
             self.append(waiting)
 
     def clear(self) -> None:
-        """Forget all."""
+        """Remove all operations."""
         self._waiting.clear()
         self.bytes = 0
 
@@ -103,13 +103,13 @@ else:
 def queue_of(
     configuration: ClusterConfiguration, limits: ClientLimits, operations_max: int = OPERATIONS_MAX
 ) -> OperationQueue:
-    """A queue for messages of so many operations."""
+    """Create a queue for messages of up to *operations_max* operations."""
     message_bytes_max = configuration.settings.request_bytes_max - request_overhead_bytes(configuration)
     return _Queue((operations_max, message_bytes_max, limits.waiting_operations_max, limits.waiting_bytes_max))
 
 
 def moved_to(queue: OperationQueue, old: OperationQueue) -> OperationQueue:
-    """A queue with other limits, and with the operations of an old one."""
+    """Move the operations of *old* into *queue*, and return *queue*."""
     old.shut()
     for waiting in old:
         append_if_it_fits(queue, waiting)
@@ -118,7 +118,7 @@ def moved_to(queue: OperationQueue, old: OperationQueue) -> OperationQueue:
 
 
 def append_if_it_fits(queue: OperationQueue, waiting: Waiting) -> None:
-    """Take an operation that has waited elsewhere, unless a new configuration has no message that is large enough."""
+    """Append an operation from another queue, or fail it if it exceeds the current message size limit."""
     if len(waiting.operation) + OPERATION_HEADER_BYTES <= queue.limits[1]:
         queue.append(waiting)
     else:
@@ -126,7 +126,7 @@ def append_if_it_fits(queue: OperationQueue, waiting: Waiting) -> None:
 
 
 def offer(queue: OperationQueue, submitted: Iterable[Waiting]) -> None:
-    """Take operations to the end of a queue, and refuse those for which there is no room."""
+    """Append operations to a queue, and fail those that do not fit."""
     for waiting in submitted:
         if queue.has_room(len(waiting.operation)):
             queue.append(waiting)

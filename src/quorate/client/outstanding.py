@@ -25,7 +25,7 @@ class Step(Enum):
 
 
 class Outstanding:
-    """What was sent, when to send it again, and what came back."""
+    """A request in flight, with its retransmission state and replies."""
 
     __slots__ = (
         *("began", "deadline", "designated", "frame", "interval", "is_signed", "request", "step", "votes", "whole_due"),
@@ -56,7 +56,7 @@ class Outstanding:
         self.designated = designated_of(request.client, request.session, request.timestamp, quorums.replica_count)
         """The replica that sends the results whole, if they are large (DIG-1)."""
         self.whole_due: int | None = None
-        """Until when to wait for these, once enough replicas agree on their digest."""
+        """Deadline for the full results, set once enough replicas agree on their digest."""
         self.was_asked_whole = False
         """Whether all replicas were asked for the results (DIG-4)."""
         self.has_lost_primary = False
@@ -64,7 +64,7 @@ class Outstanding:
         self.sent_to_all: int | None = None
         """When it was last sent to all, because it is large or was repeated."""
         self.progress: Sequence[int] = ()
-        """By replica, the progress of its link at the last look (LINK-8). Empty: the client does not look."""
+        """Each link's progress counter at the last check (LINK-8). Empty if progress is not tracked."""
         self.digest_senders: set[int] = set()
         """Who has sent a digest since the request was last repeated."""
         self.fruitless_rounds = 0
@@ -104,7 +104,7 @@ class Outstanding:
         return any(done != was for one, (done, was) in links if sender in (None, one))
 
     def next_deadline(self) -> int:
-        """When to look again."""
+        """Return the next deadline for retransmitting or requesting the full results."""
         if self.whole_due is None or self.was_asked_whole:
             return self.deadline
         return min(self.deadline, self.whole_due)

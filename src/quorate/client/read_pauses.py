@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 PAUSE_MAX: Final = 1_000_000
-"""After so many microseconds the replicas are asked again, however often that has failed."""
+"""Maximum back-off before direct reads are tried again, in microseconds."""
 
 
 class ReadPause:
@@ -26,7 +26,7 @@ class ReadPause:
         return now >= self._until
 
     def note(self, asked: int, ordered: int, sent: int, now: int) -> None:
-        """A READ has ended that was sent at *sent*: so many of its operations have to be ordered."""
+        """Update the back-off after a READ, of whose *asked* operations *ordered* had to fall back to ordering."""
         if 2 * ordered <= asked:
             self._pause = self._until = 0
         elif sent >= self._failed_at:

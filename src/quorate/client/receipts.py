@@ -51,14 +51,14 @@ class Receipts:
         reach: Callable[[], Reach],
     ) -> None:
         self.sessions: Final[list[SoloSession]] = []
-        """The client tells them what the links bring."""
+        """The receipt sessions. The client forwards replies and link events to them."""
         self._configuration = configuration
         self._make_session, self._inspections, self._reach = make_session, inspections, reach
         self._idle: list[SoloSession] = []
         self._room = asyncio.Semaphore(min(IN_PROGRESS_MAX, configuration.settings.sessions_per_client))
         self._callers = 0
         self._gatherings: dict[int, _Gathering] = {}
-        """By the nonce of their questions."""
+        """The signature collections in progress, by nonce."""
         self._last_signers: set[int] = set()
         self._has_format = self._is_closed = False
         self.is_replaced = False
@@ -77,7 +77,7 @@ class Receipts:
             is_due.set()
 
     def follow(self, configuration: ClusterConfiguration) -> None:
-        """Signatures of different configurations do not add up, so ask the new replicas."""
+        """Restart signature collection in a new configuration, since signatures of different ones cannot be mixed."""
         self._configuration, self.is_replaced = configuration, False
         for gathering in self._gatherings.values():
             gathering.is_due.set()
@@ -128,7 +128,7 @@ class Receipts:
             raise RequestNotSent(f"{CALLERS_MAX} operations wait for receipts already: wait for some of them")
 
     async def _require_format(self) -> None:
-        """Ask the replicas, as `cluster.toml` has only the format with which the cluster began. f + 1 prove it."""
+        """Wait until f + 1 replicas report a state format with receipts. `cluster.toml` has only the initial format."""
         while not (self._has_format or self._is_closed or self.is_replaced):
             quorums, formats = quorums_of(self._configuration.replica_count), []
             asking = [asyncio.create_task(self._format_at(one)) for one in range(quorums.replica_count)]
@@ -147,7 +147,7 @@ class Receipts:
                 await asyncio.sleep(_PAUSE_SECONDS[0])
 
     async def _format_at(self, replica_id: int) -> int:
-        """0: no answer."""
+        """Return a replica's state format, or 0 if it does not answer."""
         with suppress(RequestFailed):
             return (await self._inspections.ask(replica_id, _REPORT_SECONDS)).state_format or 1
         return 0

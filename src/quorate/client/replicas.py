@@ -68,7 +68,7 @@ _KEY_BYTES: Final = 32
 
 
 class _Present:
-    """Passes on what happens to links, as long as their configuration is the present one."""
+    """A link handler that forwards events only while its configuration is current."""
 
     def __init__(self, handler: LinkHandler, is_present: Callable[[], bool]) -> None:
         self._handler = handler
@@ -111,7 +111,7 @@ class Replicas:
 
         *on_moved* is told of a later configuration. It has to call `connect`."""
         self.counters: Final[dict[str, int]] = {}
-        """What happened to the links, by reason."""
+        """Connection event counts, by reason."""
         self._on_frames = on_frames
         self._on_change = on_change
         self._on_refusal = on_refusal
@@ -121,9 +121,9 @@ class Replicas:
         self._opened = asyncio.Event()
         self._dialers: list[Dialer] = []
         self._closing: list[Dialer] = []
-        """Those of the configuration before."""
+        """The previous configuration's dialers."""
         self._refusing: dict[int, Code] = {}
-        """By replica why it has refused this client since it was last connected."""
+        """Each replica's reason for refusing this client since it was last connected."""
         self.switchboard: Switchboard | None = None
         """The links, if they are compiled."""
         self.connect(configuration)
@@ -220,7 +220,7 @@ class Replicas:
             await self._opened.wait()
 
     def let_go(self) -> None:
-        """Close the copies of the links in a process that was forked. The parent process goes on with them."""
+        """Close the sockets inherited by a forked child, without affecting the parent's connections."""
         for dialer in self._dialers:
             if dialer.link is not None:
                 dialer.link.let_go()
@@ -238,22 +238,22 @@ class Replicas:
     # --------------------------------------------------------------------------------------- as the handler
 
     def link_opened(self, link: Link) -> None:
-        """A replica is connected."""
+        """Install a newly connected replica's session key, and notify the client."""
         if link.peer.replica_id in self._refusing:
             del self._refusing[link.peer.replica_id]
             self._on_refusal(self.refusal())
         if link.peer.replica_id is not None:
-            with suppress(AuthenticationFailed):  # a liar's: what it says will not be authentic
+            with suppress(AuthenticationFailed):  # a faulty replica: its messages will fail authentication
                 self._authenticator.learn(link.peer.replica_id, None if link.peer.half == NO_HALF else link.peer.half)
         self._opened.set()
         self._changed(link)
 
     def frames_received(self, link: Link, frames: list[bytes]) -> None:
-        """Frames of a replica; each is authenticated by itself."""
+        """Forward a replica's frames to the client, which authenticates each one."""
         self._on_frames(frames)
 
     def link_closed(self, link: Link, reason: str) -> None:
-        """A replica is lost."""
+        """Discard a disconnected replica's session key, and notify the client."""
         if link.peer.replica_id is not None:
             self._forget_keys(link.peer.replica_id)
         self._changed(link)
@@ -263,7 +263,7 @@ class Replicas:
             self._authenticator.forget(replica_id, secrets.token_bytes(_KEY_BYTES))
 
     def _refused(self, replica_id: int, address: str, reason: str) -> None:
-        """A replica ended the handshake. Nobody signs that, so it says nothing about requests that were sent before."""
+        """Record a refused handshake. It is unsigned, so it proves nothing about requests already sent."""
         code = self.failure_code(replica_id)
         if code in _REFUSALS and self._refusing.get(replica_id) is not code:
             self._refusing[replica_id] = code

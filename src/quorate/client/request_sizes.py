@@ -11,7 +11,7 @@ from quorate.errors import OperationTooLarge, RequestRefused
 from quorate.messages.protocol import OPERATIONS_MAX
 
 OPERATION_HEADER_BYTES: Final = 5
-"""An operation adds at most so many bytes to a request, besides its own."""
+"""Maximum encoding overhead per operation in a request."""
 
 
 def request_bytes(configuration: ClusterConfiguration, operations: tuple[bytes, ...]) -> int:

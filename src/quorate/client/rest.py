@@ -1,4 +1,4 @@
-"""How a client that is far from the replicas keeps a quiet session in use, before state format 4. Pure.
+"""Keep-alive for the idle sessions of a distant client, before state format 4. No I/O.
 
 A session that may have been closed is opened anew before the next request (`client.session`). Across sites that triples
 the time of a write. But only a later opening of the same client closes a session (SESS-1), and replicas repeat the
@@ -16,34 +16,34 @@ from typing import Final
 from quorate.messages.protocol import Outcome, Reply, Request
 
 ASK_MICROSECONDS: Final = 1_000_000
-"""Half of the time for which a session is trusted. The other half is for the answers."""
+"""Keep-alive interval: half of the time for which a session is trusted, leaving half for the replies."""
 REST_MAX: Final = 600_000_000
-"""After a longer rest a client falls silent."""
+"""Idle time after which keep-alives stop, in microseconds."""
 SESSIONS_MIN: Final = 64
-"""If a client may have fewer sessions, other processes with its key could open them all between two questions."""
+"""Minimum `sessions_per_client` for keep-alives. With fewer, other processes could evict a session between two."""
 
 
 class Rest:
-    """What is known of one session since its last request. Times are monotonic microseconds."""
+    """The keep-alive state of one idle session. Times are monotonic microseconds."""
 
     def __init__(self, opening: Request, quorum: int) -> None:
         self.opening: Final = opening
         self.open_at = 0
-        """When the last question was sent that a quorum has confirmed."""
+        """Send time of the last keep-alive that a quorum confirmed."""
         self._quorum = quorum
         self._asked_at: int | None = None
-        """When the question was sent that is not confirmed yet."""
+        """Send time of the unconfirmed keep-alive, if any."""
         self._confirming: set[int] = set()
 
     def next_question(self, last_used: int) -> int | None:
-        """When to ask. None: not before the session is used again."""
+        """Return when the next keep-alive is due, or None if there is none until the session is used again."""
         if self._asked_at is not None and self._asked_at >= last_used:
             return None
         due = max(last_used, self.open_at) + ASK_MICROSECONDS
         return due if due - last_used <= REST_MAX else None
 
     def asked(self, now: int) -> None:
-        """The opening was sent to all replicas again."""
+        """Record that a keep-alive was sent."""
         self._asked_at = now
         self._confirming.clear()
 

@@ -37,13 +37,13 @@ from quorate.messages.digests import results_bytes
 from quorate.messages.protocol import SEPARATE_BYTES, Outcome, Reply, Request
 
 IDLE_MICROSECONDS: Final = 2_000_000
-"""A session that was not used for so long may be closed by now (see above)."""
+"""Idle time after which a session may have been closed."""
 _SPREAD: Final = 1 << 20
-"""Processes that share a key, and all have to open above the same timestamp, choose from so many timestamps."""
+"""Range of the random offset that separates the opening timestamps of processes sharing a key."""
 _BACK_OFF_MAX: Final = 16
-"""The pauses between copies grow up to so many times the first one."""
+"""Maximum retransmission interval, as a multiple of the first."""
 SIGNED_AFTERWARDS: Final = 100
-"""After a request that had to be sent again, so many of the next ones are signed from the start (REQ-3)."""
+"""Number of requests that are signed from the start after a retransmission (REQ-3)."""
 RESULTS_LOST: Final = (
     "the request was executed, but the replicas no longer have its large result, for example since they were restarted "
     "or replaced before it arrived: call again only if the operation is idempotent"
@@ -72,7 +72,7 @@ class Completed(NamedTuple):
 
 
 class Failed(NamedTuple):
-    """The request has no result that can be believed."""
+    """The request failed without a trusted result."""
 
     error: RequestFailed
     results_lost: bool = False
@@ -82,13 +82,13 @@ SessionEffect = SendRequest | Completed | Failed
 
 
 class Loan(NamedTuple):
-    """A request that somebody else sends (`Session.lend`)."""
+    """A request delegated to the native sender (`Session.lend`)."""
 
     request: tuple[int, int, int]
     """Its session and timestamp, and the view in which the replicas probably are."""
     primary: int
     goes_to_all: bool
-    """Whether the others get it too."""
+    """Whether to send it to the backups too."""
 
 
 class Session:
@@ -124,9 +124,9 @@ class Session:
         self._to_sign = 0
         """How many of the next requests are signed, whatever the policy says."""
         self._lent_at: int | None = None
-        """When the present request was left to somebody else (`lend`)."""
+        """When the current request was delegated with `lend`."""
         self._lent_until = 0
-        """When it is taken back if it has no answer. Only then its size is looked at."""
+        """When an unanswered delegated request is taken back. Only then is its size considered."""
         self._results_due: int | None = None
         """Until when the results of that request have to come, now that enough replicas agree on their digest."""
         self._unreliable: set[int] = set()
@@ -184,7 +184,7 @@ class Session:
         return explain(reach) if votes is None else explain(reach, len(votes), votes.are_alike())
 
     def next_deadline(self) -> int | None:
-        """When to call `settle` although nothing came."""
+        """Return when `settle` must be called even without input, or None."""
         if self._lent_at is not None:
             return self._results_due or self._lent_until
         return None if self._outstanding is None else self._outstanding.next_deadline()
@@ -212,7 +212,7 @@ class Session:
         self._administer(now)
 
     def receive(self, reply: Reply, now: int) -> None:
-        """Take in an authentic reply. `settle` draws the conclusions."""
+        """Record an authenticated reply. Call `settle` afterwards."""
         if reply.replica >= self._quorums.replica_count:
             return
         self._views.state(reply.replica, reply.view)
@@ -222,9 +222,10 @@ class Session:
             self._rest.receive(reply)
 
     def believe(self, ballot: Ballot, voters: Iterable[tuple[int, int, bool]], now: int) -> None:
-        """Enough replicas have sent this answer to the present request. *voters* are those that have answered, each
-        with its view and with whether it sent results. This does what `receive` does with their replies, and `settle`
-        then."""
+        """Conclude the current request with a *ballot* that enough replicas sent, in place of `receive` and `settle`.
+
+        *voters* holds (replica, view, whether it sent full results) for each replica that answered.
+        """
         if self._outstanding is not None:
             whole = set()
             for replica, view, has_results in voters:
@@ -234,16 +235,18 @@ class Session:
             self._conclude(self._outstanding, ballot, self._outstanding.designated in whole, now)
 
     def link_changed(self, replica: int, now: int) -> None:
-        """The link to a replica was lost or opened. What was under way is lost."""
+        """Handle a link opening or closing: messages in transit on it are presumed lost."""
         if replica == self.primary:
             self.primary_lost(now)
         if self._outstanding is not None and replica == self._outstanding.designated:
             self._unreliable.add(replica)
 
     def primary_lost(self, now: int) -> None:
-        """The link to the probable primary was lost or opened, or was never there. Send the request to all at once.
-        Replicas that have it already get it again, as they pass on a large request when it comes again (decisions;
-        SEP-4). Of a very large one that all have, one backup's copy is enough."""
+        """Schedule an immediate broadcast, because the primary's link changed or is missing.
+
+        Replicas that have the request get it again, since a repeat makes them forward a large one (SEP-4). For a very
+        large request that all have, repeating it to one backup is enough.
+        """
         if self._outstanding is not None:
             self._outstanding.deadline, self._outstanding.has_lost_primary = now, True
 
@@ -286,7 +289,7 @@ class Session:
         self._effects.clear()
 
     def settle(self, now: int) -> list[SessionEffect]:
-        """Draw the conclusions: first from the replies, then from the time."""
+        """Process the replies, then the timers, and return the resulting effects."""
         while self._outstanding is not None:
             ballot = self._outstanding.votes.certified()
             if ballot is None:
@@ -307,7 +310,7 @@ class Session:
         return self._rest.next_question(self._last_used)
 
     def ask_if_open(self, now: int) -> SendRequest | None:
-        """What asks the replicas whether this quiet session is still open, if that is due (`client.rest`)."""
+        """Return the keep-alive request for this idle session, if one is due (`client.rest`)."""
         due = self.next_question()
         if self._rest is None or due is None or now < due:
             return None
@@ -317,9 +320,11 @@ class Session:
     # -------------------------------------------------------------------------------------------- lending
 
     def lend(self, now: int) -> Loan | None:
-        """Leave the next request to somebody who sends it as `begin` would, and tells its callers the results. It ends
-        with `give_back`, or with `take_back` when it is not that simple. None: it needs the rules here from the
-        start."""
+        """Delegate the next request to an external sender, which also delivers its results.
+
+        End the delegation with `give_back` on success, or else with `take_back`. Returns None if the request must go
+        through `begin`.
+        """
         if self._session is None or self._to_sign or self.needs_opening(now) or self._pacing.results_time(now):
             return None
         timestamp, client = self._timestamp_at(now), self._authenticator.client_id
@@ -333,20 +338,19 @@ class Session:
         return Loan((self._session, timestamp, self._views.believed), self.primary, goes_to_all)
 
     def await_results(self, now: int) -> None:
-        """Of the request that was lent, only the results are missing that one replica has to send (DIG-1). It gets as
-        much time again as the others took."""
+        """Set the deadline for a delegated request's full results (DIG-1): as long again as the digests took."""
         if self._lent_at is not None and self._results_due is None:
             self._results_due = min(2 * now - self._lent_at, self._lent_until)
 
     def give_back(self, now: int) -> None:
-        """The callers of the request that was lent have their results."""
+        """Mark the delegated request as completed."""
         if self._lent_at is not None:
             self._pacing.answered(self._lent_at, 0, now)
         self.abandon()
         self._last_used = now
 
     def take_back(self, operations: tuple[bytes, ...]) -> None:
-        """Go on with the request that was lent, if one was, as if it had been sent from here."""
+        """Resume a delegated request, if any, as if this session had sent it."""
         if self._lent_at is None or self._session is None:
             return
         began, self._lent_at = self._lent_at, None
@@ -362,8 +366,11 @@ class Session:
             self._effects.append(self._first_copy(self._outstanding.step, self._outstanding.frame, now))
 
     def _conclude(self, outstanding: Outstanding, ballot: Ballot, has_designated: bool, now: int) -> None:
-        """The present request has this answer. If the replica that had to send the results did so in time, it is waited
-        for the next time too. So it is after very large results, which no narrow link brings in time."""
+        """Apply the agreed answer to the current request.
+
+        The designated replica counts as reliable again if it sent the results in time, or if they were too large for a
+        slow link to deliver in time.
+        """
         size = results_bytes(ballot.results)
         if size >= SAMPLE_BYTES or (has_designated and (outstanding.whole_due is None or now <= outstanding.whole_due)):
             self._unreliable.discard(outstanding.designated)
@@ -390,7 +397,7 @@ class Session:
         self._send(Step.OPENING, opening, now)
 
     def _timestamp_at(self, now: int) -> int:
-        """After a rest it follows the clock, to be above those of the sessions that were closed meanwhile (SESS-3)."""
+        """Return the next request timestamp. After idling it follows the clock, to pass closed sessions' (SESS-3)."""
         if self._is_lasting and now - self._last_used >= IDLE_MICROSECONDS:
             return max(self._next_timestamp, self._openings.next(now))
         return self._next_timestamp
@@ -543,14 +550,14 @@ class Session:
         self._effects.append(Completed(()))
 
     def _on_closed(self, ballot: Ballot, now: int) -> None:
-        """The session is closed. Whether an earlier copy was executed cannot be known (see above)."""
+        """Fail the request: its session is closed, and an earlier copy may have been executed."""
         self._fail(
             "the session was closed while the request was on its way: outcome unknown, it is not sent again; "
             "raise sessions_per_client, run `quorate upgrade` if it is due, or give each process a key of its own"
         )
 
     def _on_stale_request(self, ballot: Ballot, now: int) -> None:
-        """Another process used this session: a later timestamp was executed in it."""
+        """Fail the request: another process executed a later timestamp in this session."""
         self._fail(
             "another process used this session: outcome unknown, the request is not sent again; "
             "give every process a key of its own"
@@ -590,4 +597,4 @@ _RULES: Final[dict[tuple[Step, int], Callable[[Session, Ballot, int], None]]] = 
     (Step.ACCESS, Outcome.STALE): Session._on_stale_access,
     (Step.ACCESS, Outcome.DENIED): Session._on_no_administrator,
 }
-"""What follows from an outcome in each step. Any other pair is unexpected."""
+"""The handler for each (step, outcome). Any other pair is unexpected."""

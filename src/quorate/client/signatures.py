@@ -28,7 +28,7 @@ class Signatures:
         self._payload, self._result = encode(request), result
         self._digests = digests_of(self._payload, result)
         self._by_place: dict[tuple[int, int], list[Signed]] = {}
-        """By sequence number and time, which a liar may sign wrongly."""
+        """Signatures grouped by sequence number and time, which a faulty replica may misstate."""
 
     @property
     def is_over(self) -> bool:

@@ -20,7 +20,7 @@ class Reach(NamedTuple):
     connected: int
     total: int
     needed: int
-    """So many have to be connected for an answer to be believed."""
+    """Number of connected replicas needed for a trusted result."""
     failures: str = ""
     """For example "replica 2 at 127.0.0.1:7002: Connection refused"."""
     remedy: str = ""
@@ -34,8 +34,7 @@ class Reach(NamedTuple):
 
 
 def explain(reach: Reach, answered: int | None = None, are_alike: bool = True) -> str:
-    """Why there is no result: who was reached, how many *answered* (None: nobody was asked) and whether alike, and
-    what to do."""
+    """Explain a timeout and suggest a remedy. *answered* is the number of replies, or None if nothing was sent."""
     if not are_alike:
         remedy = _DIFFER
     elif reach.connected < reach.needed:

@@ -12,7 +12,7 @@ from quorate.messages.reads import Read, ReadReply
 
 
 class SingleReads:
-    """By nonce, who was asked and who waits."""
+    """The pending single-replica reads, by nonce."""
 
     def __init__(self, authenticator: ClientAuthenticator, send: Callable[[int, bytes], bool]) -> None:
         self._authenticator = authenticator

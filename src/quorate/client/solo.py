@@ -14,7 +14,7 @@ from quorate.net.alarm import Alarm, microseconds_now
 
 
 class SoloSession:
-    """Does what a `Session` wants done, for one caller at a time. Used inside one event loop."""
+    """Performs the I/O of a `Session`, for one caller at a time. Use it from one event loop."""
 
     def __init__(
         self, session: Session, send: Callable[[int, bytes], bool], refusal: Callable[[], RequestFailed | None]
@@ -43,7 +43,7 @@ class SoloSession:
         self._settle()
 
     def link_changed(self, replica_id: int) -> None:
-        """The link to a replica was opened or lost. A request that waits for that replica goes to all."""
+        """Handle a link opening or closing. A request that depends on that replica is broadcast."""
         self.session.link_changed(replica_id, microseconds_now())
         self._settle()
 

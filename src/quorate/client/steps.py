@@ -30,7 +30,7 @@ from quorate.objects.opened import (
 _Result = TypeVar("_Result")
 
 _UNDOING: Final[set[asyncio.Task[None]]] = set()
-"""The event loop does not keep its tasks alive."""
+"""Strong references to the clean-up tasks, which the event loop holds only weakly."""
 _LINES: Final[WeakValueDictionary[tuple[object, ...], _Line]] = WeakValueDictionary()
 
 
@@ -41,7 +41,7 @@ class _Line:
 
     lock: Any
     free: int = 0
-    """So many more may try without a look, as that much was available."""
+    """Number of further waiters that may try without watching, because that much was available."""
 
     def take(self) -> bool:
         is_free, self.free = self.free > 0, max(0, self.free - 1)
@@ -49,8 +49,7 @@ class _Line:
 
 
 class Wait(NamedTuple):
-    """A step: watch something for up to *seconds*. Its result is whether *is_over* was true of the first result and a
-    later one, or of the first and itself."""
+    """A step: watch a value for up to *seconds*, until `is_over(first, latest)`. Its result is False on timeout."""
 
     cluster: Any
     watched: Any
@@ -120,7 +119,7 @@ def run_steps(steps: Steps[_Result]) -> _Result:
 
 
 async def run_steps_later(steps: Steps[_Result], undo: Callable[[Any], Steps[None]] | None = None) -> _Result:
-    """If the task is cancelled during a call, *undo* gets that call's result in the background."""
+    """Run *steps* in a task. If it is cancelled during a call, *undo* gets that call's result in the background."""
     resume: Callable[[Any], Any] = steps.send
     value: Any = None
     while True:

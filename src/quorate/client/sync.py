@@ -56,40 +56,56 @@ class Client:
         _clients.add(self)
 
     def invoke(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """Have *operation* ordered and executed by a service of bytes, and return its result. *timeout* is in seconds;
-        None waits for ever. Raises a `RequestFailed`, whose class says whether a retry is safe."""
+        """Execute *operation* on a service of bytes, and return its result.
+
+        *timeout* is in seconds; None waits for ever. Raises a `RequestFailed`, whose class says whether a retry is
+        safe, or TypeError if *operation* is not bytes.
+        """
         return self._submit(bytes_of(operation), False, seconds_to_send(timeout))
 
     def query(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """The result of *operation*, which only reads. The read is linearizable, and is ordered only if that is needed
-        (see `AsyncClient.submit`)."""
+        """Execute the read-only *operation*, and return its result.
+
+        The read is linearizable, and skips ordering when it can (see `AsyncClient.submit`). *timeout* and errors are as
+        for `invoke`.
+        """
         return self._submit(bytes_of(operation), True, seconds_to_send(timeout))
 
     def open(self, cls: type[_Class], name: str, *, timeout: float | None = INVOKE_SECONDS) -> _Class:
-        """The replicated object of this class and name (`quorate.replicated`). It need not be created: it begins with
-        its defaults. Its methods run at the replicas. *timeout* is the default for its calls, in seconds; None waits
-        for ever.
+        """Return a proxy for the object *name* of the replicated class *cls*. Its methods run on the replicas.
 
-        Example: `cluster.open(Account, "alice").deposit(5)`"""
+        Objects need not be created: a new one starts with its defaults. *timeout* is the default for its calls, in
+        seconds; None waits for ever.
+
+        Example: `cluster.open(Account, "alice").deposit(5)`
+        """
         return open_object(cls, name, self if timeout is INVOKE_SECONDS else WithDefault(self, timeout))
 
     def names(
         self, cls: type[Any], after: str | None = None, count: int = 1000, *, timeout: float | None = INVOKE_SECONDS
     ) -> list[str]:
-        """Up to *count* names of the objects of a class, oldest first. For the next page, pass the last name as
-        *after*."""
+        """Return up to *count* names of objects of *cls*, oldest first.
+
+        For the next page, pass the last name as *after*. *timeout* and request failures are as for `invoke`.
+        """
         call = call_of_all(cls, self, "", NAMES, (after, count))
         return self.together(call, timeout=timeout)[0]  # type: ignore[no-any-return]
 
     def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:
-        """Delete an object that `open` returned. Returns whether it was there. It begins with its defaults again."""
+        """Delete an object returned by `open`, and return whether it existed.
+
+        If it is used again, it starts with its defaults. *timeout* and request failures are as for `invoke`.
+        """
         return self.together(deletion(opened), timeout=timeout)[0]  # type: ignore[no-any-return]
 
     def together(self, *calls: Pending[Any], timeout: float | None = INVOKE_SECONDS) -> list[Any]:
-        """Execute several calls as one atomic transaction, and return their results. If one raises, none has changed
-        anything. Without *timeout*, the shortest holds with which one of the objects was opened.
+        """Execute *calls*, built with `quorate.call`, as one atomic transaction. Return their results in order.
 
-        Example: `cluster.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`"""
+        If a call raises, all are rolled back and its exception is raised here. *timeout* defaults to the shortest that
+        was passed to `open` for these objects. Request failures are as for `invoke`.
+
+        Example: `cluster.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`
+        """
         return perform(calls, partial(self.ask, timeout=timeout_of(calls, timeout)))
 
     @overload
@@ -101,10 +117,12 @@ class Client:
         self, call: Sequence[Pending[Any]], *, timeout: float | None = ...
     ) -> tuple[list[Any], Receipt]: ...
     def with_receipt(self, call: Any, *, timeout: float | None = INVOKE_SECONDS) -> tuple[Any, Receipt]:
-        """Execute a call, and return its result and a `Receipt`, with which outsiders can check both. See
-        `AsyncClient.with_receipt`.
+        """Execute *call*, and return its result and a `Receipt` that proves both to a third party.
 
-        Example: `balance, receipt = cluster.with_receipt(quorate.call(alice.deposit, 5))`"""
+        See `AsyncClient.with_receipt` for the arguments and errors.
+
+        Example: `balance, receipt = cluster.with_receipt(quorate.call(alice.deposit, 5))`
+        """
         return self._call(lambda client: client.with_receipt(call, timeout=timeout))
 
     @overload
@@ -112,11 +130,13 @@ class Client:
     @overload
     def watch(self, watched: _Class, *, timeout: float | None = None) -> Watch[_Class]: ...
     def watch(self, watched: Any, *, timeout: float | None = None) -> Watch[Any]:
-        """Yield the fields of an object, or the result of a call that only reads: at once, and after each change. A
-        step that has waited *timeout* seconds raises `WatchTimeout`, and the watch stays usable. See
-        `AsyncClient.watch`.
+        """Return an iterator that yields the current value of *watched*, and a new value after each change.
 
-        Example: `for account in cluster.watch(alice): print(account.balance)`"""
+        *watched* is an object from `open`, or a read-only `quorate.call`. Waiting more than *timeout* seconds for a
+        value raises `WatchTimeout`, and the iterator stays usable. See `AsyncClient.watch`.
+
+        Example: `for account in cluster.watch(alice): print(account.balance)`
+        """
         return Watch(watched, timeout, self._next_answer)
 
     def _next_answer(self, operation: bytes, known: bytes | None) -> Job[bytes]:
@@ -132,11 +152,11 @@ class Client:
         return job.result()
 
     def ask(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """The answer to an operation on replicated objects."""
+        """Execute an encoded operation on replicated objects, and return the encoded answer."""
         return self._submit(operation, only_reads, seconds_to_send(timeout))
 
     async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """The same for a caller in an event loop, which goes on meanwhile."""
+        """Like `ask`, without blocking the caller's event loop."""
         job = self._begin(lambda client: client.ask_later(operation, only_reads, timeout))
         try:
             await job.wait_in_task()
@@ -145,7 +165,10 @@ class Client:
         return job.result()
 
     def inspect(self, replica_id: int, timeout: float = INSPECT_SECONDS) -> dict[str, object]:
-        """What one replica says about itself. See `AsyncClient.inspect`."""
+        """Return one replica's status report, which no other replica confirms.
+
+        Raises RequestTimeout after *timeout* seconds, or RequestRefused if there is no such replica.
+        """
         return self._call(lambda client: client.inspect(replica_id, timeout))
 
     def close(self) -> None:
@@ -175,7 +198,7 @@ class Client:
         refuse_at_exit()
         if self._thread.is_current():
             raise RequestFailed(_IN_OWN_THREAD)
-        # Under the lock: what is handed over before `close` is started before the loop ends, and so gets an end.
+        # The lock ensures that a job submitted before `close` starts before the loop ends, and so finishes.
         with self._lock:
             if self._is_closed:
                 raise RequestFailed(CLOSED)
@@ -194,7 +217,7 @@ class Client:
         return _result_of(self._hand_over(lambda thread: thread.submit(operation, only_reads, timeout)))
 
     def _note_fork(self) -> None:
-        """This process was forked. Another thread of the parent may have held the lock just then."""
+        """Reset the client in a forked child. The lock is replaced, as a thread of the parent may have held it."""
         self._lock = real_reentrant_lock()
         if not self._is_forked:
             self._is_forked = True
@@ -239,10 +262,14 @@ def connect_sync(
     wait_seconds: float = CONNECT_SECONDS,
     passphrase: str | None = None,
 ) -> Client:
-    """Connect to the cluster of the client folder *path*. `connect` explains the arguments and the errors.
+    """Connect to the cluster of the client folder *path*, and return a blocking `Client`.
+
+    The arguments are as for `connect`. Raises ConfigurationError if the folder is invalid, or ClusterUnreachable if too
+    few replicas connect within *wait_seconds*.
 
     Processes that are forked later may use the same client. Each connects anew with its first call.
 
-    Example: `with quorate.connect_sync("quorate-data/client") as cluster: ...`"""
+    Example: `with quorate.connect_sync("quorate-data/client") as cluster: ...`
+    """
     connecting()
     return Client(path, sessions, wait_seconds, passphrase)

@@ -1,7 +1,7 @@
-"""How long a call waits.
+"""Call timeouts.
 
-A `timeout=` argument and the `quorate.timeout` blocks around a call all hold: the first that is up ends it. Without an
-argument and outside of blocks a default holds: that of the object, or else 30 seconds.
+The earliest of a `timeout=` argument and all enclosing `quorate.timeout` blocks applies. With neither, the object's
+default applies, or else 30 seconds.
 """
 
 from __future__ import annotations
@@ -32,12 +32,14 @@ was started in the block keeps a copy of this variable."""
 
 @contextmanager
 def timeout(seconds: float | None) -> Iterator[None]:
-    """Limit the calls and watches of this thread or task inside a `with` block. They raise `RequestTimeout` once
-    *seconds* have passed since the block began; None waits for ever.
+    """Set a deadline for the calls and watches of this thread or task inside a `with` block.
 
-    It replaces the default of 30 seconds, and that of `open`. An outer block and a `timeout=` argument still hold.
+    They raise `RequestTimeout` once *seconds* have passed since the block began; None waits for ever. This replaces the
+    default of 30 seconds, and that of `open`. An outer block or a `timeout=` argument still applies if it expires
+    first.
 
-    Example: `with quorate.timeout(2): alice.deposit(5)`"""
+    Example: `with quorate.timeout(2): alice.deposit(5)`
+    """
     deadline = [time.monotonic() + checked(seconds)]
     token = _blocks.set((*filter(None, _blocks.get()), deadline))
     try:
@@ -68,7 +70,7 @@ def seconds_left(seconds: float | None) -> float | None:
 
 
 def seconds_to_send(seconds: float | None) -> float | None:
-    """The same for a call that is about to be sent. Raises RequestTimeout if the time of a block is up already."""
+    """Like `seconds_left`, but raise RequestTimeout if an enclosing block has already expired."""
     if seconds is INVOKE_SECONDS and not _blocks.get():
         return float(INVOKE_SECONDS)
     if _blocks.get() and seconds_left(None) == 0:
@@ -83,18 +85,18 @@ class _Client(Protocol):
 
 
 class WithDefault:
-    """A client as an object sees it that was opened with a timeout of its own."""
+    """A client wrapper that applies the default timeout given to `open`."""
 
     def __init__(self, client: _Client, seconds: float | None) -> None:
         self._client = client
         self.seconds: Final = Default(checked(seconds))
 
     def ask(self, operation: bytes, only_reads: bool) -> bytes:
-        """The answer to an operation."""
+        """Execute an operation with the default timeout."""
         return self._client.ask(operation, only_reads, self.seconds)
 
     async def ask_later(self, operation: bytes, only_reads: bool) -> bytes:
-        """The answer to an operation, for asyncio."""
+        """Like `ask`, for asyncio."""
         return await self._client.ask_later(operation, only_reads, self.seconds)
 
     def __getattr__(self, name: str) -> Any:

@@ -14,7 +14,7 @@ from quorate.errors import RequestFailed
 from quorate.messages.report import Report
 
 ASK_SECONDS: Final = 5.0
-"""A replica is asked at most so often, and has so long to answer."""
+"""Minimum interval between queries of a replica's format, and the time allowed for its answer."""
 
 
 class UpgradeWatch:
@@ -34,7 +34,7 @@ class UpgradeWatch:
         forms.when_costly = self._ask_all
 
     def close(self) -> None:
-        """Ask no more."""
+        """Stop polling."""
         self._forms.when_costly = None
         self._give_up()
 

@@ -1,4 +1,4 @@
-"""The replicas' answers to one request, and when a result can be believed. Pure."""
+"""Counts the replies to one request, and decides when a result can be trusted. No I/O."""
 
 from __future__ import annotations
 
@@ -88,13 +88,17 @@ class Votes:
         return replica in self._votes and self._votes[replica].ballot is not None
 
     def replies_needed(self) -> int:
-        """So many equal final replies are believed: f + 1 (OSDI'99 4.1). Where reads are answered without ordering
-        them, it is a quorum, so that at least one correct replica knows of both (RO-5)."""
+        """Return the number of matching committed replies needed: f + 1 (OSDI'99 4.1).
+
+        With unordered reads it is a quorum, so that a write and a later read share a correct replica (RO-5).
+        """
         return self._quorums.quorum if self._has_read_only_path else self._quorums.weak
 
     def tentative_replies_needed(self) -> int:
-        """So many equal replies are believed if some are tentative: a quorum. Then f + 1 correct replicas have
-        prepared the request (OSDI'99 5.1)."""
+        """Return the number of matching replies needed if some are tentative.
+
+        It is a quorum, so that f + 1 correct replicas have prepared the request (OSDI'99 5.1).
+        """
         return self._quorums.quorum
 
     def certified(self) -> Ballot | None:

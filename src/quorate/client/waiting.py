@@ -26,7 +26,7 @@ _TIMEOUT_SECONDS_MAX: Final = 1e9
 """A longer time limit counts as this one, 31 years. The native extension has 64 bits for a deadline."""
 
 Operation = bytes | bytearray | memoryview
-"""What a caller may hand over."""
+"""The accepted types of an operation."""
 
 
 def bytes_of(operation: object) -> bytes:
@@ -46,13 +46,13 @@ class Receiver(Protocol):
     """What gets the result of an operation: a future, or something with these three of its methods."""
 
     def done(self) -> bool:
-        """Whether nobody waits any more."""
+        """Whether it has a result or an error, or was cancelled."""
 
     def set_result(self, result: bytes, /) -> None:
-        """The operation has this result."""
+        """Deliver the operation's result."""
 
     def set_exception(self, exception: RequestFailed, /) -> None:
-        """The operation has failed."""
+        """Deliver the operation's error."""
 
 
 class Waiting(NamedTuple):
@@ -65,26 +65,26 @@ class Waiting(NamedTuple):
 
 
 def deadline_after(timeout: float | None) -> int | None:
-    """When so many seconds from now are over, in monotonic microseconds."""
+    """Convert a timeout in seconds to a deadline in monotonic microseconds."""
     if timeout is None:
         return None
     return microseconds_now() + int(min(max(timeout, 0), _TIMEOUT_SECONDS_MAX) * MICROSECONDS)
 
 
 def earliest(waiting: Iterable[Waiting]) -> int | None:
-    """When the time of the first of these is up."""
+    """Return the earliest deadline, or None if there is none."""
     return min([one.deadline for one in waiting if one.deadline is not None], default=None)
 
 
 def fail_all(waiting: Iterable[Waiting], error: RequestFailed) -> None:
-    """Tell all who still wait. Each gets an error of its own, as each raises it in another place."""
+    """Fail all pending operations. Each gets its own copy of *error*, since each raises it elsewhere."""
     for one in waiting:
         if not one.future.done():
             one.future.set_exception(copy(error))
 
 
 def time_out(waiting: Iterable[Waiting], now: int, why: Callable[[], str]) -> None:
-    """Tell those whose time is up. *why* is called only if there are any."""
+    """Fail the expired operations with RequestTimeout. *why* is called only if there are any."""
     due = [one for one in waiting if one.deadline is not None and one.deadline <= now]
     if due:
         fail_all(due, RequestTimeout(why()))

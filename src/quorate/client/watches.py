@@ -22,7 +22,7 @@ _Result = TypeVar("_Result")
 
 
 class _Watch(Generic[_Result]):
-    """What both kinds have in common."""
+    """Base class of `Watch` and `AsyncWatch`."""
 
     def __init__(self, watched: Any, timeout: float | None) -> None:
         checked(timeout)
