@@ -7,11 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorate.core.meter import AWAIT, READ, Meter
+from quorate.core.meter import AWAIT, READ, REQUEST, Meter
 from quorate.messages.codec import Envelope, encode, encode_envelope
 from quorate.messages.digests import request_digest
+from quorate.messages.proofs import Attest, FetchEvidence
 from quorate.messages.protocol import Inspect, Request
-from quorate.messages.reads import Read
+from quorate.messages.reads import Await, Read
 from quorate.runtime import accounts, throttle
 from quorate.runtime.throttle import Throttle
 
@@ -197,3 +198,52 @@ def test_no_wait_is_longer_than_the_largest_debt():
     replica.throttle.admit([(heavy, b"")] * 2, replica.now)
     assert replica.throttle.admit([], replica.now + accounts.DEBT_MAX)
     assert replica.throttle.admit([], replica.now + 2 * accounts.DEBT_MAX)
+
+
+MESSAGES = {
+    Request: (A_REQUEST, REQUEST),
+    Read: (Read(A, 1, (b"read",)), READ),
+    Await: (Await(A, 1, b"read", bytes(32)), AWAIT),
+    Attest: (Attest(A, 1, 1, 1), None),
+    FetchEvidence: (FetchEvidence(A, 1, "name", 0), None),
+}
+"""With the kind under which the core charges it. The others are only charged for their reception."""
+
+
+@pytest.mark.parametrize("is_contended", [True, False])
+@pytest.mark.parametrize("message_type", [*throttle.CHARGED, None])
+def test_a_backlog_drains_in_proportion_to_its_work(message_type, is_contended):
+    message, kind = MESSAGES[message_type] if message_type else (None, None)
+    frame, request = frame_of(message) if message else b"garbage", frame_of(A_REQUEST)
+    (replica, heavy), work = in_debt(), 0
+    replica.meter.clock = lambda: replica.now
+    began = replica.now = replica.now + 2 * accounts.ACTIVE
+    arrived, due = [(heavy, one) for one in ([frame] * 99 + [request]) * 20], began
+    while due is not None:
+        replica.now = max(replica.now, due)
+        if is_contended:
+            replica.serve(B, None, 30)
+        for _, one in replica.throttle.admit(arrived, replica.now):
+            replica.now += 100
+            replica.throttle.charge_reception(heavy, replica.now - 100, replica.now)
+            work += 100
+            if one is request or kind is not None:
+                replica.serve(A, heavy, 100, REQUEST if one is request else kind)
+                work += 100
+        arrived, due = [], replica.throttle.next_release(replica.now)
+    slowdown = (replica.now - began) / work
+    if is_contended:
+        flood = throttle.FLOOD_FACTOR if kind in (REQUEST, READ) else 1
+        assert 0.9 * accounts.SLOWDOWN < slowdown < 1.1 * accounts.SLOWDOWN * flood
+    else:
+        assert slowdown == 1
+
+
+def test_watches_wait_only_while_somebody_contends():
+    replica, heavy = in_debt()
+    replica.meter.clock = lambda: replica.now
+    replica.meter.charge(A, AWAIT, heavy, 1, replica.now - 50_000)
+    assert not replica.meter.may_watch(A)
+    replica.serve(A, heavy, accounts.ACTIVE)
+    assert A in replica.meter.throttled
+    assert replica.meter.may_watch(A)

@@ -23,6 +23,8 @@ class Meter:
         self.charges: list[Charge] = []
         self.throttled: Container[bytes] = ()
         """The clients that are heavy, or have a heavy connection."""
+        self.is_contended = True
+        """Whether a light client is active. Otherwise no watch waits."""
         self._watches_resume_at = 0
 
     def now(self) -> int:
@@ -35,9 +37,9 @@ class Meter:
             return
         work = self.clock() - began
         self.charges.append((client, kind, number, operations, work))
-        if kind == AWAIT and client in self.throttled:
+        if kind == AWAIT and self.is_contended and client in self.throttled:
             self._watches_resume_at = max(self._watches_resume_at, began - WATCH_CREDIT) + WATCH_SLOWDOWN * work
 
     def may_watch(self, client: bytes) -> bool:
         """Whether a watch of this client may run now. No message starts it, so the runtime cannot hold it back."""
-        return client not in self.throttled or self.now() >= self._watches_resume_at
+        return not self.is_contended or client not in self.throttled or self.now() >= self._watches_resume_at

@@ -38,7 +38,7 @@ class Account:
 
     work: float = 0.0
     operations: float = 0.0
-    messages: float = 0.0
+    charges: float = 0.0
     present_until: int = 0
 
 
@@ -64,25 +64,30 @@ class Accounts(Generic[Connection]):
         """Whether the messages of a connection wait for `resume_at`."""
         return connection in self.heavy_connections or key in self._heavy_keys
 
-    @property
-    def resume_at(self) -> int:
-        """When heavy connections may go on: their debt is paid, or nobody else is active any more."""
-        return min(self._paid_until, self._contended_until)
+    def is_contended(self, now: int) -> bool:
+        """Whether a light client is active."""
+        return now < self._contended_until
 
-    def charge(self, key: bytes, connection: Connection | None, work: int, now: int, factor: int = 1) -> None:
-        """Book work that has just ended. While its connection is throttled it counts *factor* times."""
+    def resume_at(self, busy_until: int) -> int:
+        """When heavy connections may go on: their work is done and paid for, or nobody else is active any more."""
+        return min(max(self._paid_until, busy_until), self._contended_until)
+
+    def charge(
+        self, key: bytes, connection: Connection | None, work: int, now: int, factor: int = 1, operations: int = 0
+    ) -> None:
+        """Book and count work that has just ended. While its connection is throttled it costs *factor* times."""
         self._reported[key] += work
-        if now < self._contended_until and self.is_heavy(key, connection):
+        if self.is_contended(now) and self.is_heavy(key, connection):
             work *= factor
             self._paid_until = min(max(self._paid_until, now - work) + SLOWDOWN * work, now + DEBT_MAX)
-        self._accounts[key, connection].work += work
-
-    def note_message(self, key: bytes, connection: Connection | None, operations: int, now: int) -> None:
-        """Record that a request or READ was served. Watching alone does not make a client active."""
         account = self._accounts[key, connection]
+        account.work += work
         account.operations += operations
-        account.messages += 1
-        account.present_until = now + PRESENT
+        account.charges += 1
+
+    def note_activity(self, key: bytes, connection: Connection | None, now: int) -> None:
+        """Record that a request or READ was served. Watching alone does not make a client active."""
+        self._accounts[key, connection].present_until = now + PRESENT
         if not self.is_heavy(key, connection):
             self._contended_until = now + ACTIVE
 
@@ -111,7 +116,7 @@ class Accounts(Generic[Connection]):
         for owner, account in list(self._accounts.items()):
             account.work *= factor
             account.operations *= factor
-            account.messages *= factor
+            account.charges *= factor
             if now >= account.present_until and account.work < 100:
                 del self._accounts[owner]
         factor = exp(-passed / REPORT_WINDOW)

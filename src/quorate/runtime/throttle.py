@@ -67,7 +67,7 @@ class Throttle:
         self._requests: dict[bytes, tuple[Link, _Held]] = {}
         self._bytes: Counter[bytes] = Counter()
         self._busy_until = 0
-        """When the frames that were let in last will be done. A request is charged only after its agreement."""
+        """When the requests and READs that were let in last should be done. They may be charged turns later."""
         self._advise_at = 0
         self.held_messages = 0
         """How many messages have had to wait."""
@@ -109,7 +109,7 @@ class Throttle:
         line, work = deque(sorted(accounts, key=lambda link: accounts[link].work)), 0
         while line:
             link = line.popleft()
-            expected = max(FRAME_WORK_MIN, int(accounts[link].work / max(1, accounts[link].messages)))
+            expected = max(FRAME_WORK_MIN, int(accounts[link].work / max(1, accounts[link].charges)))
             if work and work + expected > QUANTUM:
                 break
             held = self._queues[link][0]
@@ -117,9 +117,10 @@ class Throttle:
             if not held.is_read or now - held.since < READ_AGE_MAX:
                 released.append(taken)
                 work += expected
+                if held.is_read or held.digest:
+                    self._busy_until = now + min(work, DEBT_MAX)
             if link in self._queues:
                 line.append(link)
-        self._busy_until = now + min(work, DEBT_MAX)
         return released
 
     def next_release(self, now: int) -> int | None:
@@ -138,10 +139,13 @@ class Throttle:
             link = self._origin(key, kind == REQUEST, number)
             backlog = 0 if link is None or kind == AWAIT else len(self._queues.get(link, ()))
             factor = FLOOD_FACTOR if backlog > FLOOD_FRAMES else 1
-            accounts.charge(key, link, work + OPERATION_OVERHEAD * operations, now, factor)
+            accounts.charge(key, link, work + OPERATION_OVERHEAD * operations, now, factor, operations)
             if kind != AWAIT:
-                accounts.note_message(key, link, operations, now)
+                accounts.note_activity(key, link, now)
+                if accounts.is_heavy(key, link):
+                    self._busy_until = 0  # the measured work replaces the estimate
         charges.clear()
+        self.meter.is_contended = accounts.is_contended(now)
 
     def charge_reception(self, link: Link, began: int, now: int) -> None:
         """A client's frame was checked and queued, or refused, since *began* by the meter's clock."""
@@ -154,7 +158,7 @@ class Throttle:
         self.accounts.close(link.peer.public_key, link)
 
     def _resume_at(self) -> int:
-        return max(self.accounts.resume_at, self._busy_until) - SLACK
+        return self.accounts.resume_at(self._busy_until) - SLACK
 
     def _needed(self) -> list[tuple[Link, _Held]]:
         digests = set(self._proposed()) if self._requests else ()
