@@ -215,6 +215,34 @@ def test_two_faulty_replicas_have_it_ordered(fake_cluster: Any, run: Any, twist:
     run(scenario())
 
 
+def test_a_read_that_responsive_replicas_have_lost_is_ordered(fake_cluster: Any, run: Any) -> None:
+    async def scenario() -> None:
+        async with fake_cluster(settings=QUICK, has_read_only_path=True) as cluster, connect(cluster.path) as client:
+            hold_back(cluster)
+            assert await client.query(b"get x") == b"done get x"
+
+    run(scenario())
+
+
+def test_a_read_that_keeps_the_replicas_busy_is_not_ordered(fake_cluster: Any, run: Any) -> None:
+    async def scenario() -> None:
+        async with fake_cluster(settings=QUICK, has_read_only_path=True) as cluster, connect(cluster.path) as client:
+            while len(client.connected) < len(cluster.replicas):
+                await asyncio.sleep(0.001)
+            backlog: list[Any] = []
+            for replica in cluster.replicas:
+                replica.frames_received = lambda *arrived, at=replica: backlog.append((at, *arrived))
+            answer = client.submit(b"get x", only_reads=True)
+            while len(backlog) < 5 * len(cluster.replicas):
+                await asyncio.sleep(0.01)
+            for replica, link, frames in backlog:
+                type(replica).frames_received(replica, link, frames)
+            assert await answer == b"got get x"
+            assert cluster.replicas[0].requests == []
+
+    run(scenario())
+
+
 def test_answers_that_are_not_authentic_count_for_nothing(fake_cluster: Any, run: Any) -> None:
     async def scenario() -> None:
         async with fake_cluster(settings=QUICK, has_read_only_path=True) as cluster, connect(cluster.path) as client:

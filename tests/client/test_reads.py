@@ -8,7 +8,8 @@ from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.client.reads import PATIENCE_MIN, Answered, Certificates, Reads, ToBeOrdered
 from quorate.client.session import SendRequest, first_interval_of
 from quorate.core.quorum import quorums_of
-from quorate.messages.protocol import REPLICAS_MAX
+from quorate.messages.codec import decode, decode_envelope
+from quorate.messages.protocol import REPLICAS_MAX, Inspection
 from quorate.messages.reads import Answer, Read, ReadReply
 from support.core.group import configuration_of, key_pair
 
@@ -183,3 +184,43 @@ def test_a_read_that_nobody_waits_for_is_forgotten() -> None:
     reads.receive(reply(3, (b"1", 1, 1), (b"2", 1, 1)), 2)
     assert reads.settle(PATIENCE) == []
     assert reads.next_deadline() is None
+
+
+NEVER = 99
+IDLE, SILENT, LIAR = (NEVER, None, range(0)), (NEVER, None, range(NEVER)), (0, b"lie", range(0))
+
+
+def slow(end: int, start: int = 0) -> tuple[int, bytes, range]:
+    """When a replica answers, in units of PATIENCE; its result; and when it answers no probes."""
+    return end, b"1", range(start, end)
+
+
+@pytest.mark.parametrize("faulty", [IDLE, SILENT, LIAR], ids=["idle", "silent", "liar"])
+@pytest.mark.parametrize(
+    ("correct", "outcome", "latest"),
+    [
+        pytest.param([slow(10), slow(12), slow(19)], Answered, 19, id="slow"),
+        pytest.param([slow(10, start=2)] * 3, Answered, 10, id="overtaken by a probe"),
+        pytest.param([IDLE] * 3, ToBeOrdered, 2, id="lost"),
+        pytest.param([(NEVER, None, range(5))] * 3, ToBeOrdered, 6, id="probes lost too"),
+        pytest.param([slow(10), slow(10), IDLE], ToBeOrdered, 20, id="lost at one"),
+        pytest.param([slow(10), IDLE, IDLE], ToBeOrdered, 20, id="lost at two"),
+    ],
+)
+def test_ro_7_a_slow_read_is_awaited_and_a_lost_one_is_ordered(correct, faulty, outcome, latest) -> None:
+    reads = Reads(ClientAuthenticator(key_pair(200), CONFIGURATION), CONFIGURATION, FIRST, may_probe=lambda: True)
+    reads.take_back(reads.lend(), 1, 0)
+    replicas, outcomes = [*correct, faulty], []
+    for step in range(latest + 1):
+        now = step * PATIENCE
+        for replica, (end, result, _) in enumerate(replicas):
+            if step >= end:  # a repeated answer must not extend the wait
+                reads.receive(reply(replica, (result, 1, 1)), now)
+        while effects := reads.settle(now):
+            for effect in effects:
+                if not isinstance(effect, SendRequest):
+                    outcomes.append(type(effect))
+                elif step not in replicas[effect.receivers[0]][2]:
+                    probe = decode(decode_envelope(effect.frame).payload)
+                    reads.receive_probe(Inspection(probe.nonce, b"", effect.receivers[0]), now)
+    assert outcomes == [outcome]

@@ -112,7 +112,7 @@ class AsyncClient:
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
         self._receipts = Receipts(configuration, self._make_solo_session, self.inspections, reach)
-        reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS), self._pacing)
+        reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS), self._pacing, self._may_probe)
         self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self.inspections.ask)
         self._single_reads = SingleReads(self._authenticator, send)
         self._queries = Queries(reads, send, self._coalescer, configuration, limits, reach, self._mailbox)
@@ -421,6 +421,11 @@ class AsyncClient:
         """Whether too few replicas are connected for a result to be trusted."""
         return len(self.connected) < self._reach().needed
 
+    def _may_probe(self) -> bool:
+        """Otherwise a late READ goes to the coalescer, which reports refusals and waits for links."""
+        quorum = quorums_of(self.configuration.replica_count).quorum
+        return len(self.connected) >= quorum and not self._coalescer.is_refused
+
     def _make_mailbox(self) -> Mailbox | None:
         """Create the native request sender and reply counter. Returns None without the extension."""
         settings, quorums = self.configuration.settings, quorums_of(self.configuration.replica_count)
@@ -535,9 +540,10 @@ class AsyncClient:
                     asker.receive(message)
                     break
         elif isinstance(message, Inspection):
+            self._authenticator.open(frame)
+            self._queries.receive_probe(message)
             for inquirer in (self.inspections, self._receipts):
                 if inquirer.awaits(message):
-                    self._authenticator.open(frame)
                     inquirer.receive(message)
         elif isinstance(message, BackupPieces) and self._backups.awaits(message):
             self._authenticator.open(frame)

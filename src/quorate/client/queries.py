@@ -33,6 +33,7 @@ from quorate.client.waiting import (
 )
 from quorate.config import ClusterConfiguration
 from quorate.errors import RequestFailed, RequestRefused
+from quorate.messages.protocol import Inspection
 from quorate.messages.reads import READ_OPERATIONS_MAX, ReadReply
 from quorate.net.alarm import Alarm, microseconds_now
 
@@ -148,6 +149,12 @@ class Queries:
         """Take in a verified answer."""
         self._reads.receive(reply, microseconds_now())
         self._settle()
+
+    def receive_probe(self, inspection: Inspection) -> None:
+        """Take in a verified INSPECTION."""
+        if self._carried:
+            self._reads.receive_probe(inspection, microseconds_now())
+            self._settle()
 
     def receive_advice(self, advice: ReadReply) -> None:
         """Take in verified advice. The first limit ends a pause, as READs may have failed only for their size."""

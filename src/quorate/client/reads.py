@@ -1,11 +1,15 @@
 """The client's rules for operations that only read (OSDI'99 5.1; facts 3.3). All replicas are asked at once. Pure.
 
 RO-4  A result is believed if a quorum of replicas gave it alike, for one sequence number.
-RO-7  An operation without such a result in time is ordered like any other.
+RO-7  An operation without such a result in time is ordered like any other. But replicas that are still executing a
+      slow READ would then execute it twice. So while at most f have answered, the client probes them with INSPECT,
+      which a busy replica cannot answer. The READ is lost once a quorum has answered two rounds of probes. Ordering
+      needs a quorum too, so faulty replicas cannot prolong the wait.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from quorate.auth.authenticator import ClientAuthenticator
@@ -13,6 +17,7 @@ from quorate.client.pacing import FixedPacing
 from quorate.client.session import SendRequest
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
+from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reads import Read, ReadReply
 
 NONCE_BITS: Final = 62
@@ -21,6 +26,8 @@ ones."""
 PATIENCE_MIN: Final = 1_000
 """If a quorum has answered and does not agree, the client waits for the other replicas for at least so many
 microseconds."""
+PROBE_ROUNDS: Final = 2
+"""The first probe can overtake a READ that is queued or throttled."""
 
 
 class Answered(NamedTuple):
@@ -92,7 +99,7 @@ class Certificates:
 class _Reading:
     """A READ in progress."""
 
-    __slots__ = ("certificates", "deadline", "open", "sent")
+    __slots__ = ("certificates", "deadline", "open", "probe", "responsive", "rounds", "sent")
 
     def __init__(self, certificates: Certificates, places: int, sent: int, deadline: int) -> None:
         self.certificates = certificates
@@ -100,6 +107,11 @@ class _Reading:
         """The places of the operations that have no result yet."""
         self.sent = sent
         self.deadline = deadline
+        self.rounds = 0
+        self.probe: int | None = None
+        """The nonce of the current round of probes."""
+        self.responsive: set[int] = set()
+        """The replicas that have answered it."""
 
 
 class Reads:
@@ -113,8 +125,11 @@ class Reads:
         configuration: ClusterConfiguration,
         first_nonce: int,
         pacing: FixedPacing | None = None,
+        may_probe: Callable[[], bool] = lambda: False,
     ) -> None:
+        """Unless *may_probe* returns true, a READ is ordered as soon as `patience` has passed."""
         self._authenticator = authenticator
+        self._may_probe = may_probe
         self._quorums = quorums_of(configuration.replica_count)
         self._everyone = tuple(range(configuration.replica_count))
         self._pacing = pacing or FixedPacing(configuration)
@@ -170,12 +185,23 @@ class Reads:
     def receive(self, reply: ReadReply, now: int) -> None:
         """Take in an authentic answer. `settle` draws the conclusions."""
         reading = self._readings.get(reply.nonce)
-        if reading is None:
+        if reading is None or reading.certificates.has(reply.replica):
             return
         reading.certificates.take(reply)
+        if len(reading.certificates) == self._quorums.weak and self._may_probe():
+            # A correct replica has finished. The others get as long again.
+            reading.probe, reading.deadline = None, reading.sent + max(self.patience, 2 * (now - reading.sent))
         if len(reading.certificates) == self._quorums.quorum:
             # Who is late may decide it, but gets no more time than all others needed.
             reading.deadline = min(reading.deadline, now + max(PATIENCE_MIN, now - reading.sent))
+
+    def receive_probe(self, inspection: Inspection, now: int) -> None:
+        """Take in an authentic INSPECTION, which may answer a probe."""
+        for reading in self._readings.values():
+            if reading.probe == inspection.nonce:
+                reading.responsive.add(inspection.replica)
+                if self._is_lost(reading):
+                    reading.deadline = now
 
     def next_deadline(self) -> int | None:
         """When to call `settle` although nothing came."""
@@ -188,8 +214,25 @@ class Reads:
         effects, self._effects = self._effects, []
         return effects
 
+    def _is_lost(self, reading: _Reading) -> bool:
+        return reading.rounds == PROBE_ROUNDS and len(reading.responsive) >= self._quorums.quorum
+
+    def _probe(self, reading: _Reading, now: int) -> None:
+        """Start the next round of probes, or repeat the current one: a link may have lost them."""
+        if reading.probe is None or len(reading.responsive) >= self._quorums.quorum:
+            reading.probe, reading.responsive = self.lend(), set()
+            reading.rounds += 1
+        probe = Inspect(self._authenticator.client_id, reading.probe)
+        for replica in self._everyone:
+            if replica not in reading.responsive:
+                self._effects.append(SendRequest((replica,), self._authenticator.seal_question(probe, replica)))
+        reading.deadline = now + self.patience
+
     def _conclude(self, nonce: int, reading: _Reading, now: int) -> None:
         certificates, missing = reading.certificates, []
+        is_unanswered = now >= reading.deadline and len(certificates) < self._quorums.weak
+        if is_unanswered and not self._is_lost(reading) and self._may_probe():
+            self._probe(reading, now)
         if now < reading.deadline and len(certificates) <= self._quorums.replica_count - self._quorums.quorum:
             return  # so few decide nothing
         for place in reading.open:

@@ -29,7 +29,7 @@ from quorate.messages.reads import READ_BYTES_MAX, READ_OPERATIONS_MAX, Answer, 
 OFF: Final = "the read-only path is off"
 WRITES: Final = "an operation in it may change something"
 WORK_MAX: Final = 250 * MILLISECOND
-"""Maximum work for one READ, and for the READs of one turn. By default a client waits no longer."""
+"""Maximum work for one READ, and for the READs of one turn."""
 
 
 def on_read(core: Core, opened: Opened) -> None:
