@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from quorate.core.quorum import Quorums
-from quorate.messages.digests import are_large, reply_digest
+from quorate.messages.digests import WHOLE_BYTES_MAX, encoded_bytes, reply_digest
 from quorate.messages.protocol import REPLICAS_MAX, Reply
 
 Results = tuple[bytes | None, ...]
@@ -56,7 +56,7 @@ class Votes:
                 ballot = before.ballot
         else:
             said = ballot = Ballot(reply.outcome, reply.results)
-            if are_large(reply.results):
+            if encoded_bytes(reply.results) > WHOLE_BYTES_MAX:  # SESS-4: a repeated reply may be their digest
                 said = reply_digest(reply.outcome, reply.results)
         self._votes[reply.replica] = Vote(said, ballot, reply.view, reply.is_tentative)
 

@@ -54,6 +54,8 @@ def newest(core: Core) -> tuple[int, TablesSnapshot]:
 def take(core: Core, sequence_number: int) -> None:
     """CP-1: freeze the state every K sequence numbers. It may be hashed while more is executed."""
     require(core.checkpoints.hashing is None, "a checkpoint is taken when the one before is hashed")
+    for closed in core.tables.close_idle_sessions(sequence_number - core.settings.checkpoint_interval):
+        core.large_results.drop(closed)
     for trimmed in core.tables.trim_results():
         core.large_results.put(*trimmed)
     frozen = Frozen(core.tables.snapshot(), core.tables.digest())

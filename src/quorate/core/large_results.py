@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 from quorate.core.tables import Results
-from quorate.messages.digests import results_bytes
+from quorate.messages.digests import encoded_bytes, results_bytes
 from quorate.messages.protocol import Request
 
 BYTES_MAX: Final = 128 << 20
@@ -30,11 +30,11 @@ class LargeResults:
     def put(self, request: Request, digest: bytes, results: Results) -> None:
         """Cache a session's latest results, evicting the oldest entries if necessary."""
         key = (request.client, request.session)
-        self._drop(key)
+        self.drop(key)
         self._kept[key] = (digest, results)
-        self._bytes += results_bytes(results)
+        self._bytes += encoded_bytes(results)
         while self._bytes > BYTES_MAX:
-            self._drop(next(iter(self._kept)))
+            self.drop(next(iter(self._kept)))
 
     def whole(self, request: Request, results: Results | bytes) -> Results | bytes:
         """Resolve a digest to its cached results. Return *results* unchanged if it is no digest, or not cached."""
@@ -56,9 +56,10 @@ class LargeResults:
     def take_over(self, earlier: LargeResults, bytes_max: int) -> None:
         """Copy the previous configuration's cache, except for results larger than *bytes_max*."""
         self._kept = {key: one for key, one in earlier._kept.items() if results_bytes(one[1]) <= bytes_max}
-        self._bytes = sum(results_bytes(results) for _, results in self._kept.values())
+        self._bytes = sum(encoded_bytes(results) for _, results in self._kept.values())
 
-    def _drop(self, key: tuple[bytes, int]) -> None:
+    def drop(self, key: tuple[bytes, int]) -> None:
+        """Forget the results of a client's session."""
         self._repeats.pop(key, None)
         _, dropped = self._kept.pop(key, (b"", ()))
-        self._bytes -= results_bytes(dropped)
+        self._bytes -= encoded_bytes(dropped)

@@ -17,6 +17,8 @@ CONNECTIONS_FACTOR: Final = 16
 CONNECTIONS_MIN: Final = 64
 CONNECTIONS_MAX: Final = 8192
 SESSIONS_PER_CONNECTION: Final = 2
+IDLE_MAX: Final = 3_600_000_000
+"""Microseconds of agreed time after which an unused session is closed."""
 FIRST_OPENING: Final = 1 << 63
 """Offset for the keys of session-opening requests. Larger than any session id."""
 
@@ -55,6 +57,10 @@ class Timestamps(Struct, array_like=True):
     def add(self, timestamp: int, session: int, limit: int) -> None:
         """Remember a timestamp, and forget those beyond *limit*."""
         insort(self.entries, (timestamp, session))
+        self.trim(limit)
+
+    def trim(self, limit: int) -> None:
+        """Forget all but the largest *limit* timestamps."""
         while len(self.entries) > limit:
             self.floor = max(self.floor, self.entries.pop(0)[0])
 

@@ -23,14 +23,14 @@ from quorate.core.approvals import Approvals
 from quorate.core.disk_table import DiskReport, DiskTable, report_in
 from quorate.core.members import Members
 from quorate.core.recoveries import Recoveries
-from quorate.core.sessions import SessionHistory, Timestamps, sessions_max
+from quorate.core.sessions import IDLE_MAX, SessionHistory, Timestamps, sessions_max
 from quorate.errors import MalformedMessage, UnknownStateFormat
 from quorate.messages.access import (
     STATE_FORMAT,
     Refused,
     encode_access,
 )
-from quorate.messages.digests import are_large, reply_digest, results_bytes
+from quorate.messages.digests import WHOLE_BYTES_MAX, encoded_bytes, reply_digest, results_bytes
 from quorate.messages.protocol import REQUESTS_MAX, ClientId, Digest, Natural, Outcome, Request
 
 Results = tuple[bytes | None, ...]
@@ -54,8 +54,8 @@ class SessionRow(Struct, array_like=True):
     time: int = 0
 
     def stored(self) -> SessionRow | tuple[int, int, Results | bytes]:
-        """Return the row as a checkpoint stores it. Without a request digest it has the layout of older formats."""
-        return self if self.request else (self.timestamp, self.outcome, self.results)
+        """Return the row as a checkpoint stores it. Without a digest or time it has the layout of older formats."""
+        return self if self.request or self.time else (self.timestamp, self.outcome, self.results)
 
 
 class ClientRow(Struct, array_like=True):
@@ -265,11 +265,34 @@ class ReplicatedTables:
         row.sessions[session] = SessionRow(0, Outcome.SESSION_OPENED, ())
         limit = self._sessions_per_client if row.history is None else sessions_max(self._sessions_per_client)
         while len(row.sessions) > limit:
-            oldest = next(iter(row.sessions))
-            closed = row.sessions.pop(oldest)
-            if row.history is not None:
-                row.history.closed.add(closed.timestamp, oldest, limit)
+            self._close(row, next(iter(row.sessions)))
         return Verdict(True, Outcome.SESSION_OPENED, results)
+
+    def _close(self, row: ClientRow, session: int) -> None:
+        closed = row.sessions.pop(session)
+        if row.history is not None:
+            row.history.closed.add(closed.timestamp, session, sessions_max(self._sessions_per_client))
+
+    def close_idle_sessions(self, previous_checkpoint: int) -> list[tuple[bytes, int]]:
+        """SESS-1: close the sessions that were unused for `IDLE_MAX`, and return them with their clients.
+
+        One that was used after *previous_checkpoint* stays, as the time may have jumped."""
+        if self.state_format < features.IDLE_SESSIONS_CLOSE:
+            return []
+        idle, now = [], self.time
+        for client, row in self._rows.items():
+            for session, last in row.sessions.items():
+                if not last.time:  # never used, or only before format 4
+                    last.time = now
+                    self._changed.add(client)
+                elif abs(now - last.time) > IDLE_MAX and last.sequence_number <= previous_checkpoint:
+                    idle.append((client, session))
+        for client, session in idle:
+            self._close(row := self._rows[client], session)
+            if row.history is not None:
+                row.history.opened.trim(len(row.sessions) + self._sessions_per_client)
+            self._changed.add(client)
+        return idle
 
     def change_access(self, request: Request, sequence_number: int, room: int) -> tuple[Verdict, list[bytes]]:
         """ACCESS-1: execute an administrator's operations on the access table, once. Returns the clients that were
@@ -332,14 +355,15 @@ class ReplicatedTables:
     def trim_results(self) -> list[tuple[Request, bytes, Results]]:
         """SESS-4: replace the results beyond `CLIENT_BYTES_MAX` by their digests. Returns them, for `LargeResults`."""
         trimmed = []
+        size_of = encoded_bytes if self.state_format >= features.IDLE_SESSIONS_CLOSE else results_bytes
         for client in sorted(self._changed):
             if self._rows[client].history is None:
                 continue
             room = CLIENT_BYTES_MAX
             for session, row in reversed(self._rows[client].sessions.items()):
-                if isinstance(row.results, bytes) or not are_large(row.results):
+                if isinstance(row.results, bytes) or (size := size_of(row.results)) <= WHOLE_BYTES_MAX:
                     continue
-                room -= results_bytes(row.results)
+                room -= size
                 if room < 0:
                     digest = reply_digest(row.outcome, row.results)
                     trimmed.append((Request(client, session, row.timestamp, ()), digest, row.results))

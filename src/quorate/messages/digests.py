@@ -46,6 +46,11 @@ def results_bytes(results: tuple[bytes | None, ...]) -> int:
     return sum([len(result) for result in results if result is not None])
 
 
+def encoded_bytes(results: tuple[bytes | None, ...]) -> int:
+    """Return about how much room results take. Unlike `results_bytes`, it counts empty and missing ones too."""
+    return results_bytes(results) + 2 * len(results)
+
+
 def are_large(results: tuple[bytes | None, ...]) -> bool:
     """Whether the results are so large that a digest may be sent instead (OSDI'99 5.1)."""
     return results_bytes(results) > WHOLE_BYTES_MAX
