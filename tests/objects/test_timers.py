@@ -7,9 +7,12 @@ from random import Random
 import pytest
 
 import quorate
+from quorate.backup.gathering import digest_of, nodes_of
 from quorate.core.ports import Context
+from quorate.messages.tree import NodeKind
 from quorate.objects import timers
 from quorate.objects.rows import MemoryRows
+from quorate.services.objects import ObjectsService
 from support.objects.replica import Replica
 
 
@@ -201,3 +204,55 @@ def test_a_list_of_names_goes_on_after_one_that_is_deleted(replica):
     assert replica.names(Purse, after="c") == ["d", "e", "b"]
     with pytest.raises(LookupError, match="list the names from the beginning"):
         replica.names(Purse, after="never")
+
+
+def timer_count(replica):
+    return sum(timers.awaited(replica.service.table).values())
+
+
+@pytest.mark.parametrize(("state_format", "counts"), [(4, [8, 8, 8]), (5, [5, 2, 1])])
+def test_a_deletion_removes_timers_a_few_at_a_time(replica, monkeypatch, state_format, counts):
+    monkeypatch.setattr(timers, "_SWEPT_MAX", 3)
+    replica.state_format, a = state_format, replica.open(Purse, "a")
+    for _ in range(7):
+        a.set(1000, "old")
+    replica.delete(a)
+    a.set(1000, "new")
+    for count in counts:
+        assert timer_count(replica) == count
+        tick(replica, 0)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_no_timer_outlasts_its_object_through_an_upgrade_and_restarts(monkeypatch, seed):
+    monkeypatch.setattr(timers, "_SWEPT_MAX", 2)
+    roots = []
+    for has_restarts in (False, True):
+        random, replica, owners = Random(seed), Replica(Purse), {}
+        for step in range(1, 200):
+            replica.state_format = 4 if step < 120 else 5
+            purse, choice = replica.open(Purse, name := random.choice("abcdef")), random.random()
+            if choice < 0.7:
+                owners[purse.set(random.randrange(1000, 2000) - 5 * step, "x")] = name
+            elif choice < 0.9:
+                number = random.randrange(step)
+                assert purse.cancel(number) == bool(owners.pop(number, None))
+            else:
+                replica.delete(purse)
+                owners = {number: owner for number, owner in owners.items() if owner != name}
+            tick(replica, 0)
+            if has_restarts and step % 25 == 0:
+                nodes = nodes_of(replica.service, step, digest_of(replica.service, step))
+                replica.service = ObjectsService(replica.kinds)
+                replica.service.install(step, {node.path: node.data for node in nodes if node.kind is NodeKind.LEAF})
+        while replica.service.next_deadline() == 0:
+            tick(replica, 0)
+        assert timer_count(replica) == len(owners)
+        roots.append(digest_of(replica.service, 200))
+        for name in "abcdef":
+            own = {number for number, owner in owners.items() if owner == name}
+            found, is_complete = timers.of_object(replica.service.table, f"Purse/{name}".encode(), len(own))
+            assert ({number for _, number, _ in found}, is_complete) == (own, True)
+        tick(replica, 2000)
+        assert sum(key.startswith(b"\0timer") for key in replica.service.table) == 2, "only two counters stay"
+    assert roots[0] == roots[1]

@@ -174,7 +174,7 @@ class Execution:
 
     def fire(self, timer: Timer) -> None:
         """Make the call of a timer, unless its object was deleted."""
-        if self._has_its_object(timer):
+        if timers.has_its_object(self._rows, timer):
             self._served.class_values.begin_call()
             try:
                 self._fire(timer)
@@ -196,9 +196,6 @@ class Execution:
             mark_outdated(error)
             raise
         as_one_call(self._run, stored, timer.name, method, arguments, lambda _: b"")
-
-    def _has_its_object(self, timer: Timer) -> bool:
-        return bool(self._rows.get(f"{timer.kind}/{timer.name}".encode() + timers.LIFE) == timer.life)
 
     def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
         self._used, self.hashes, self._changes, self._timer_arguments = {}, {}, self._rows.changes, []
@@ -358,7 +355,7 @@ class Execution:
         for field in stored.history.containers:
             stored.container(rows, key, field).clear()
         rows.put(key, None)
-        rows.put(key + timers.LIFE, None)
+        timers.remove_object(rows, key)
         rows.put(key + QUEUE, None)
 
     def _has_queue(self, stored: StoredClass) -> bool:
@@ -411,13 +408,15 @@ class Execution:
         own = timers.stamps_of(found, stored)
         stamps = {name: own[name] for name in bound if name in own}
         timer = Timer(stored.name, used.name, found.name, written, self._context.client, life, stamps)
+        if self._context.state_format >= features.TIMERS_BY_OBJECT:
+            timers.start_lists(rows)
         return timers.add(rows, due, timer)
 
     def cancel_timer(self, number: int) -> bool:
         """Whether the timer was still set."""
         self._refuse_in_migration()
         timer = timers.remove(self._rows, number) if type(number) is int else None
-        return timer is not None and self._has_its_object(timer)
+        return timer is not None and timers.has_its_object(self._rows, timer)
 
     def _used_as(self, instance: object) -> _Used:
         self._refuse_in_migration()

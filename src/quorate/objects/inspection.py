@@ -25,7 +25,6 @@ from quorate.objects.values.scopes import Scope
 PAGE_DEFAULT: Final = 20
 PAGE_MAX: Final = 1000
 TIMERS_SCANNED_MAX: Final = 10_000
-"""Timers have no index by object."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _LATEST: Final = datetime.max.replace(tzinfo=UTC) - _EPOCH
 

@@ -2,12 +2,15 @@
 
 The heap is ordered by monotonic time, which is the agreed time plus `time_offset`. So setting the agreed time back
 changes one row, however many timers there are.
+
+From state format 5 on, the timers of each object also form a linked list, so that they can be removed with it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import cache
+from itertools import islice
 from typing import Any, Final
 
 import msgspec
@@ -19,6 +22,8 @@ from quorate.objects.values import codec
 from quorate.objects.values.hints import Misfit, check_classes
 
 TIMERS_MAX: Final = 10_000_000
+_SWEPT_MAX: Final = 100
+"""Maximum number of timers that one deletion or tick removes or links."""
 _PAUSE_MIN: Final = 1_000_000
 _PAUSE_MAX: Final = 300_000_000
 _NUMBERS: Final = b"\0timer numbers"
@@ -28,6 +33,13 @@ _INDEX: Final = b"\0timer index\0"
 _CALL: Final = b"\0timer call\0"
 _AWAITED: Final = b"\0timer methods"
 _SUSPENDED: Final = b"\0timer methods suspended"
+_NEXT: Final = b"\0timer next\0"
+_PREVIOUS: Final = b"\0timer previous\0"
+"""With a timer's number: its neighbour in its object's list. The list begins at the negated life."""
+_UNLINKED: Final = b"\0timers unlinked"
+"""The heap index below which timers of older formats may be in no list yet. Without this row there are no lists."""
+_ORPHANED: Final = b"\0timers orphaned"
+"""The height of a stack of deleted objects that still have timers. With a position, the life of one."""
 OFFSET: Final = b"\0time offset"
 LIFE: Final = b"\0\0life"
 """With the key of an object: the number by which its timers know it."""
@@ -123,6 +135,8 @@ def _insert(rows: Rows, due: int, number: int, timer: Timer) -> None:
     count = next_number(rows, _HEAP)
     rows.put(_CALL + encode(number), encode(timer))
     _count(rows, timer, 1)
+    if rows.get(_UNLINKED) is not None:
+        _link(rows, number)
     _settle(rows, count - 1, (due + time_offset(rows), number), count)
 
 
@@ -133,6 +147,7 @@ def remove(rows: Rows, number: int) -> Timer | None:
         return None
     timer = _read_timer(rows.get(_CALL + encode(number)))
     _count(rows, timer, -1)
+    _unlink(rows, number)
     count = rows.get(_HEAP) - 1
     last = rows.get(_HEAP + encode(count))
     for key in (_CALL + encode(number), _INDEX + encode(number), _HEAP + encode(count)):
@@ -184,13 +199,91 @@ def some(rows: Rows, most: int) -> Iterator[Timer]:
 
 def of_object(rows: Rows, key: bytes, most: int) -> tuple[list[tuple[int, int, Timer]], bool]:
     """The timers of an object with their agreed times and numbers, earliest first, and whether these are all. Only so
-    many places of the heap are searched."""
+    many are searched: its own, or those of all objects while the lists are incomplete."""
     life, found = rows.get(key + LIFE), []
-    count = 0 if life is None else rows.get(_HEAP) or 0
-    for due, number in sorted(rows.get(_HEAP + encode(index)) for index in range(min(count, most))):
+    if life is None:
+        return [], True
+    own = (rows.get(_INDEX + encode(number)) for number in _numbers_of(rows, life))
+    indexes = list(islice(own if rows.get(_UNLINKED) == 0 else range(rows.get(_HEAP) or 0), most + 1))
+    for due, number in sorted(rows.get(_HEAP + encode(index)) for index in indexes[:most]):
         if (timer := _read_timer(rows.get(_CALL + encode(number)))).life == life:
             found.append((due - time_offset(rows), number, timer))
-    return found, count <= most
+    return found, len(indexes) <= most
+
+
+def has_its_object(rows: Rows, timer: Timer) -> bool:
+    """False if the timer's object was deleted, even if it was created again."""
+    return bool(rows.get(f"{timer.kind}/{timer.name}".encode() + LIFE) == timer.life)
+
+
+def start_lists(rows: Rows) -> None:
+    """Keep a list for each object from now on. `sweep` adds the existing timers."""
+    if rows.get(_UNLINKED) is None:
+        rows.put(_UNLINKED, rows.get(_HEAP) or 0)
+
+
+def remove_object(rows: Rows, key: bytes) -> None:
+    """Remove the timers of a deleted object. If it has many, the rest is left to `sweep`."""
+    life = rows.get(key + LIFE)
+    rows.put(key + LIFE, None)
+    if life is not None:
+        _remove_list(rows, life, _SWEPT_MAX)
+
+
+def needs_sweep(rows: Rows) -> bool:
+    """Whether `sweep` has work to do."""
+    return bool(rows.get(_UNLINKED) or rows.get(_ORPHANED))
+
+
+def sweep(rows: Rows) -> None:
+    """Link some timers of older formats, and remove some of deleted objects."""
+    for _ in range(_SWEPT_MAX):
+        if height := rows.get(_ORPHANED):
+            life = rows.get(_ORPHANED + encode(height))
+            rows.put(_ORPHANED + encode(height), None)
+            rows.put(_ORPHANED, height - 1 or None)
+            _remove_list(rows, life, 1)
+        elif unlinked := rows.get(_UNLINKED):
+            rows.put(_UNLINKED, unlinked - 1)
+            if place := rows.get(_HEAP + encode(unlinked - 1)):
+                _link(rows, place[1])
+        else:
+            return
+
+
+def _remove_list(rows: Rows, life: int, most: int) -> None:
+    for number in list(islice(_numbers_of(rows, life), most)):
+        remove(rows, number)
+    if rows.get(_NEXT + encode(-life)):
+        rows.put(_ORPHANED + encode(next_number(rows, _ORPHANED)), life)
+
+
+def _numbers_of(rows: Rows, life: int) -> Iterator[int]:
+    number = -life
+    while number := rows.get(_NEXT + encode(number)):
+        yield number
+
+
+def _link(rows: Rows, number: int) -> None:
+    if rows.get(_PREVIOUS + encode(number)) is None:
+        timer = _read_timer(rows.get(_CALL + encode(number)))
+        _join(rows, number, rows.get(_NEXT + encode(-timer.life)))
+        _join(rows, -timer.life, number)
+        if not has_its_object(rows, timer):
+            rows.put(_ORPHANED + encode(next_number(rows, _ORPHANED)), timer.life)
+
+
+def _unlink(rows: Rows, number: int) -> None:
+    if (previous := rows.get(_PREVIOUS + encode(number))) is not None:
+        _join(rows, previous, rows.get(_NEXT + encode(number)))
+        rows.put(_PREVIOUS + encode(number), None)
+        rows.put(_NEXT + encode(number), None)
+
+
+def _join(rows: Rows, previous: int, number: int | None) -> None:
+    rows.put(_NEXT + encode(previous), number)
+    if number is not None:
+        rows.put(_PREVIOUS + encode(number), previous)
 
 
 def _count(rows: Rows, timer: Timer, change: int) -> None:
@@ -218,3 +311,5 @@ def _settle(rows: Rows, index: int, place: _Place, count: int) -> None:
 def _put(rows: Rows, index: int, place: _Place) -> None:
     rows.put(_HEAP + encode(index), place)
     rows.put(_INDEX + encode(place[1]), index)
+    if 0 < (rows.get(_UNLINKED) or 0) <= index:  # `sweep` has passed this index
+        _link(rows, place[1])

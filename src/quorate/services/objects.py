@@ -222,8 +222,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return encode(Raised(index, type(error).__name__, arguments))
 
     def next_deadline(self) -> int | None:
-        """When the first timer is due; at once if there are entries to sweep up."""
-        return 0 if GARBAGE in self.table else timers.next_due(self.table)
+        """When the first timer is due; at once if there are entries or timers to sweep up."""
+        return 0 if GARBAGE in self.table or timers.needs_sweep(self.table) else timers.next_due(self.table)
 
     def tick(self, context: Context) -> None:
         """Sweep up some entries, and make the calls of some timers. Each is atomic by itself."""
@@ -231,6 +231,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         assert served is not None, "older formats have no deadlines"
         rows = ChangedRows(self.table)
         sweep(rows, _SWEPT_A_TICK)
+        timers.sweep(rows)
         self._write(rows)
         for number, timer in self._take_due(context):
             if self.table.call_log is not None:
@@ -322,6 +323,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             set_portable(served is not None and served.catalogue.is_portable)
         if self._version is not None and VERSION_KEY not in self.table:
             rows.put(VERSION_KEY, self._version)
+        if context.state_format >= features.TIMERS_BY_OBJECT and timers.next_due(rows) is not None:
+            timers.start_lists(rows)
         if not (rows.changed and self.table.is_asked):
             for key, row in rows.changed.items():
                 self.table.put(key, row)
