@@ -99,6 +99,10 @@ INTERNAL: Final = {
     },
 }
 """Members that only other parts of Quorate call."""
+EVERYDAY: Final = ("open", "together", "watch", "names", "delete", "with_receipt", "invoke", "query", "close")
+"""The members of both clients that are listed first, in this order."""
+ADVANCED: Final = {"Client": "For monitoring:", "AsyncClient": "For gateways, administration and monitoring:"}
+"""The line that introduces the other members of each client."""
 QUESTIONS: Final = ("Executed", "Safe to retry")
 """The docstring of each error has a paragraph that begins with each of these."""
 WITH_CONSTRUCTOR: Final = (
@@ -269,7 +273,14 @@ def entry(name: str) -> Iterator[str]:
 def list_of_members(name: str) -> Iterator[str]:
     """The blocks that describe the attributes and methods of a class."""
     module, node = public(name)
-    for member, docstring in members_of(node) if isinstance(node, ast.ClassDef) else ():
+    members = list(members_of(node)) if isinstance(node, ast.ClassDef) else []
+    if name in ADVANCED:
+        by_name = {name_of(member): (member, docstring) for member, docstring in members}
+        members = [by_name.pop(one) for one in EVERYDAY]
+        members += by_name.values()
+    for index, (member, docstring) in enumerate(members):
+        if name in ADVANCED and index == len(EVERYDAY):
+            yield ADVANCED[name]
         only_reads = "quorate.reads" in map(ast.unparse, getattr(member, "decorator_list", ()))
         yield f"- `{signature_of(module, name_of(member), member)}`{' (read-only)' * only_reads}"
         yield from (filled(text, "  ") for text in paragraphs_of(f"{name}.{name_of(member)}", docstring))

@@ -37,6 +37,12 @@ def test_every_public_name_and_every_method_of_a_ready_made_class_is_there() -> 
         assert set(re.findall(r"^- `(\w+)\(", section(kind.cls.__name__), re.MULTILINE)) == named
 
 
+def test_everyday_methods_come_before_those_for_gateways() -> None:
+    everyday, _, advanced = section("AsyncClient").partition("\nFor gateways")
+    assert "- `open(" in everyday
+    assert "- `submit_all(" in advanced
+
+
 def test_every_error_that_a_client_makes_is_in_the_table_of_retries() -> None:
     source = "".join(
         path.read_text() for part in ("client", "objects") for path in (ROOT / "src" / "quorate" / part).glob("*.py")
