@@ -12,7 +12,7 @@ from quorate.admin.founding import endorsements_needed, refuse_former_replicas
 from quorate.admin.newcomers import retire
 from quorate.cli import founding
 from quorate.cli.common.terminal import Terminal
-from quorate.client.changes import Wish, exchange, named_replicas, next_step, preview
+from quorate.client.changes import DesiredChange, exchange, named_replicas, next_step, preview
 from quorate.config import Member
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestTimeout
@@ -52,17 +52,17 @@ NEW = Member("127.0.0.1", 9, key_pair(9).public_key.hex(), "new")
 
 
 def moving(replica_id):
-    return Wish(moving=(replace(named_replicas(FIRST)[replica_id], port=9),))
+    return DesiredChange(moving=(replace(named_replicas(FIRST)[replica_id], port=9),))
 
 
 WISHES = {
     "move an end": (moving(2), False),
     "move the other end": (moving(1), False),
     "move a third": (moving(3), True),
-    "replace": (Wish((KEYS[3],), (NEW,)), False),
-    "add": (Wish((), (NEW,)), False),
-    "remove": (Wish((KEYS[2],)), False),
-    "settings": (Wish(settings={"clock_skew_ms": 6000}), False),
+    "replace": (DesiredChange((KEYS[3],), (NEW,)), False),
+    "add": (DesiredChange((), (NEW,)), False),
+    "remove": (DesiredChange((KEYS[2],)), False),
+    "settings": (DesiredChange(settings={"clock_skew_ms": 6000}), False),
 }
 
 
@@ -94,7 +94,9 @@ def test_no_group_that_cannot_recover_begins_with_a_replica_that_is_down(leaving
     fields = {"settings": FIRST.settings, "outdated_clients": [], "report": SimpleNamespace(dead_links=[])}
     standing = SimpleNamespace(configuration=FIRST, working=KEYS[:3], **fields)
     with nullcontext() if leaving == 3 else pytest.raises(ConfigurationError, match="first repair or remove replica-3"):
-        asyncio.run(refusals.refuse_harm(standing, next_step(FIRST, FIRST.settings, Wish((KEYS[leaving],)), KEYS[:3])))
+        asyncio.run(
+            refusals.refuse_harm(standing, next_step(FIRST, FIRST.settings, DesiredChange((KEYS[leaving],)), KEYS[:3]))
+        )
 
 
 def test_the_way_out_takes_no_namesake_and_no_key_that_has_left(tmp_path, monkeypatch):
@@ -103,7 +105,7 @@ def test_the_way_out_takes_no_namesake_and_no_key_that_has_left(tmp_path, monkey
 
     monkeypatch.chdir(tmp_path)
     leaver = create_member(tmp_path / "new", NEW, None)
-    old = after(after(FIRST, Wish((KEYS[3],), (leaver,))), Wish((leaver.public_key,), (NEW,)))
+    old = after(after(FIRST, DesiredChange((KEYS[3],), (leaver,))), DesiredChange((leaver.public_key,), (NEW,)))
     assert founding._member("new", old) == NEW
     with pytest.raises(ConfigurationError, match="has left"):
         founding._member("new/member.toml", old)
@@ -138,7 +140,7 @@ def test_those_who_have_not_endorsed_are_no_quorum(count):
 def test_no_replica_moves_to_the_address_of_another_however_it_is_written(host, is_taken):
     first = replace(FIRST, replicas=tuple(replace(one, host="127.0.0.1") for one in FIRST.replicas))
     moving = replace(named_replicas(first)[0], host=host, port=first.replicas[1].port)
-    step = next_step(first, first.settings, Wish(moving=(moving,)), KEYS)
+    step = next_step(first, first.settings, DesiredChange(moving=(moving,)), KEYS)
     with pytest.raises(ConfigurationError, match="is the address of replica-1") if is_taken else nullcontext():
         asyncio.run(refusals.refuse_taken_addresses(step))
 
@@ -153,7 +155,7 @@ def test_newcomers_are_made_on_this_machine_if_most_replicas_are_here(monkeypatc
 
 def test_a_new_incarnation_retires_a_replica_that_the_first_change_removed(tmp_path, monkeypatch):
     """The first configuration has no names."""
-    retired, later = [], preview(FIRST, next_step(FIRST, FIRST.settings, Wish((KEYS[2],)), KEYS))
+    retired, later = [], preview(FIRST, next_step(FIRST, FIRST.settings, DesiredChange((KEYS[2],)), KEYS))
     monkeypatch.setattr(newcomers, "load_configuration", lambda folder: later)
     monkeypatch.setattr(newcomers, "retire", lambda directory, member: retired.append(member.name))
     with newcomers.retiring_former(tmp_path):

@@ -5,7 +5,7 @@ from contextlib import nullcontext
 import pytest
 
 from quorate.admin.start_plan import EXITED, Obstacle, plan_start
-from quorate.client.changes import Wish, next_step, preview
+from quorate.client.changes import DesiredChange, next_step, preview
 from quorate.errors import ConfigurationError
 from support.core.group import configuration_of
 
@@ -17,7 +17,7 @@ def plan_for(found, is_reconfigured):
     configuration = configuration_of(len(found))
     keys = [member.public_key for member in configuration.replicas]
     if is_reconfigured:
-        step = next_step(configuration, configuration.settings, Wish(number_min=1), keys)
+        step = next_step(configuration, configuration.settings, DesiredChange(number_min=1), keys)
         configuration = preview(configuration, step)
     local = {key: FOUND[letter] for key, letter in zip(keys, found, strict=True) if letter != "-"}
     return plan_start(configuration, local | {"a former member": EXITED, "a newcomer": None})

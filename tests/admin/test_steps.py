@@ -13,7 +13,7 @@ from quorate.admin import changing, members, watching
 from quorate.admin.members import wish_for
 from quorate.admin.standing import Standing
 from quorate.cli.common.terminal import Terminal
-from quorate.client.changes import Wish, next_step, preview
+from quorate.client.changes import DesiredChange, next_step, preview
 from quorate.config import Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.folders.folder import load_member
@@ -60,7 +60,7 @@ def cluster(tmp_path, monkeypatch):
 
 
 def removing(count):
-    return lambda standing: Wish(tuple(one.public_key for one in standing.configuration.replicas[-count:]))
+    return lambda standing: DesiredChange(tuple(one.public_key for one in standing.configuration.replicas[-count:]))
 
 
 def crash(answers):
@@ -145,7 +145,7 @@ def test_another_command_leaves_a_wish_that_is_half_done_alone(cluster):
 def set_skew(cluster, value):
     present = cluster.configuration
     keys = [one.public_key for one in present.replicas]
-    return next_step(present, present.settings, Wish(settings={"clock_skew_ms": value}), keys)
+    return next_step(present, present.settings, DesiredChange(settings={"clock_skew_ms": value}), keys)
 
 
 def test_a_command_that_still_waits_undoes_no_later_change(cluster):
@@ -186,8 +186,8 @@ NEW = Member("127.0.0.1", 9, key_pair(99).public_key.hex(), "new")
 WISHES = {
     "remove": removing(1),
     "remove in steps": removing(3),
-    "add": lambda standing: Wish((), (NEW,)),
-    "replace": lambda standing: Wish((standing.working[-1],), (NEW,)),
+    "add": lambda standing: DesiredChange((), (NEW,)),
+    "replace": lambda standing: DesiredChange((standing.working[-1],), (NEW,)),
 }
 FATES = {  # the answer to the first run, what became of its step, and whether the second run has the same wish
     ("lost", "nothing"): True,
@@ -222,7 +222,7 @@ def test_a_command_goes_on_only_with_its_own_change(cluster, name, answer, fate)
     elif fate == "open":
         cluster.rows = [SimpleNamespace(number=1, operation=encode_access(ChangeMembers(encode_members(step))))]
     elif fate == "overtaken":  # by a change in which the same replica leaves
-        cluster.run(lambda standing: Wish((standing.working[0], standing.working[-1])), "other words")
+        cluster.run(lambda standing: DesiredChange((standing.working[0], standing.working[-1])), "other words")
     cluster.run(lambda standing: new_wishes.append(standing) or WISHES[name](standing))
     assert (not new_wishes) == FATES[answer, fate]
     growth = {"remove": -1, "remove in steps": -3, "add": 1, "replace": 0}[name]
@@ -246,7 +246,7 @@ MEANWHILE = {
     "nothing": lambda cluster: None,
     "a restore": restore,
     "a setting": lambda cluster: cluster.begin(set_skew(cluster, 7000)),
-    "the ids shift": lambda cluster: cluster.run(lambda standing: Wish((standing.working[0],))),
+    "the ids shift": lambda cluster: cluster.run(lambda standing: DesiredChange((standing.working[0],))),
     "hundreds of changes": forget_the_chain,
 }
 

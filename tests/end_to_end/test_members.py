@@ -26,7 +26,7 @@ from quorate.admin.standing import standing_of
 from quorate.admin.versions import put_into_force
 from quorate.cli.backup import _back_up
 from quorate.cli.main import cli
-from quorate.client.changes import LIVE_RANGES, Wish, next_step
+from quorate.client.changes import LIVE_RANGES, DesiredChange, next_step
 from quorate.folders.folder import load_configuration, load_member
 from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
@@ -381,7 +381,7 @@ def test_up_goes_on_with_a_newcomer_that_runs_elsewhere(start_cluster, helpers, 
     async def ask_for_it():
         async with quorate.connect(directory) as client:
             standing = await standing_of(client, 30)
-            wish = Wish((), (load_member(file),))
+            wish = DesiredChange((), (load_member(file),))
             await client.access.change_members(
                 next_step(standing.configuration, standing.settings, wish, standing.working)
             )

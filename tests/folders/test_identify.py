@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from quorate.client.changes import Wish, named_replicas, next_step, preview
+from quorate.client.changes import DesiredChange, named_replicas, next_step, preview
 from quorate.config import Settings
 from quorate.folders.folder import KEY_FILE, FolderIdentity, create_cluster, identify
 from quorate.folders.member_folders import destroy_key, mark_left, save_configuration
@@ -23,7 +23,7 @@ def test_a_folder_from_membership_to_removal(cluster):
     assert [identify(folder).can_run(one) for one in members] == [False, True, False, False]
     mark_left(folder, members[1])
     assert identify(folder) == FolderIdentity("present", True, keys[1], has_private_key=True)
-    save_configuration(folder, preview(first, next_step(first, first.settings, Wish((keys[1],)), keys)))
+    save_configuration(folder, preview(first, next_step(first, first.settings, DesiredChange((keys[1],)), keys)))
     assert identify(folder) == FolderIdentity("left", True, keys[1], has_private_key=True)
     destroy_key(folder, members[1])
     assert identify(folder) == FolderIdentity("left", True, keys[1], has_private_key=False)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from quorate.admin.standing import describe
 from quorate.client.administration import Administration
-from quorate.client.changes import Wish, check_proposed, next_step
+from quorate.client.changes import DesiredChange, check_proposed, next_step
 from quorate.config import ClientEntry, Member
 from quorate.core import approvals
 from quorate.core.access import AccessTable
@@ -42,7 +42,7 @@ A, B, C, D, NEW = (key_pair(number).public_key for number in range(200, 205))
 ADMINISTRATORS = tuple(ClientEntry(name, key.hex(), True) for name, key in zip("abcd", (A, B, C, D), strict=True))
 CONFIGURATION = replace(configuration_of(4), clients=ADMINISTRATORS)
 KEYS = [member.public_key for member in CONFIGURATION.replicas]
-MEMBERSHIP = next_step(CONFIGURATION, CONFIGURATION.settings, Wish(settings={"clock_skew_ms": 1234}), KEYS)
+MEMBERSHIP = next_step(CONFIGURATION, CONFIGURATION.settings, DesiredChange(settings={"clock_skew_ms": 1234}), KEYS)
 GOVERNED = [
     AddClient(Grant(NEW, "new", is_administrator=True)),
     RevokeClient(D),
@@ -94,7 +94,7 @@ def test_access_6_access_7_a_change_needs_distinct_administrators_and_is_logged_
 def test_access_6_one_administrator_cannot_cancel_what_three_have_decided():
     cluster, newcomer = Cluster(), replace(CONFIGURATION.replicas[0], port=1, public_key=NEW.hex(), name="new")
     change = ChangeMembers(
-        encode_members(next_step(CONFIGURATION, CONFIGURATION.settings, Wish((), (newcomer,)), KEYS))
+        encode_members(next_step(CONFIGURATION, CONFIGURATION.settings, DesiredChange((), (newcomer,)), KEYS))
     )
     *_, accepted = (cluster.ask(one, change) for one in (A, B, C))
     assert isinstance(cluster.ask(D, CancelChange(accepted.sequence_number)), Proposed)
@@ -143,7 +143,7 @@ def test_access_7_changes_of_ordinary_clients_do_not_push_the_others_out(monkeyp
 
 
 NEWCOMER = Member("127.0.0.1", 9, NEW.hex(), "new")
-REPLACEMENT = next_step(CONFIGURATION, CONFIGURATION.settings, Wish((KEYS[3],), (NEWCOMER,)), KEYS)
+REPLACEMENT = next_step(CONFIGURATION, CONFIGURATION.settings, DesiredChange((KEYS[3],), (NEWCOMER,)), KEYS)
 ADMISSIONS = pytest.mark.parametrize(
     "operation", [ChangeMembers(encode_members(REPLACEMENT)), GOVERNED[0]], ids=["replica", "administrator"]
 )
@@ -244,7 +244,7 @@ def test_approvers_see_and_refuse_members_that_no_command_proposes(last, shown):
 
 
 def test_approvers_see_the_key_and_address_of_a_replica_that_leaves():
-    proposed = next_step(CONFIGURATION, CONFIGURATION.settings, Wish((KEYS[2],)), KEYS)
+    proposed = next_step(CONFIGURATION, CONFIGURATION.settings, DesiredChange((KEYS[2],)), KEYS)
     check_proposed(CONFIGURATION, CONFIGURATION.settings, proposed, KEYS)
     assert describe(CONFIGURATION, CONFIGURATION.settings, proposed) == [
         f"replica-2 leaves, at {TWO.address}, with the key {KEYS[2][:16]}…",

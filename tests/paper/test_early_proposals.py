@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from quorate.client.changes import Wish, next_step
+from quorate.client.changes import DesiredChange, next_step
 from quorate.config import Settings, new_settings
 from quorate.core import admission
 from quorate.core.effects import Broadcast, Effect, Persist, Trace, begins_with_proposal
@@ -220,13 +220,13 @@ KEYS = [member.public_key for member in FIRST.replicas]
 
 @pytest.mark.parametrize(("state_format", "outcome"), [(3, Refused), (4, Accepted)])
 def test_the_setting_is_unknown_while_older_replicas_may_take_part(state_format: int, outcome: type) -> None:
-    step = next_step(FIRST, FIRST.settings, Wish(settings={"early_proposals": True}), KEYS)
+    step = next_step(FIRST, FIRST.settings, DesiredChange(settings={"early_proposals": True}), KEYS)
     assert isinstance(Members(FIRST).begin(encode_members(step), 5, lambda key: False, state_format), outcome)
 
 
 def test_older_versions_never_see_the_setting_while_it_is_off() -> None:
     first = replace(FIRST, state_format=3)
-    step = encode_members(next_step(first, first.settings, Wish(settings={"clock_skew_ms": 6000}), KEYS))
+    step = encode_members(next_step(first, first.settings, DesiredChange(settings={"clock_skew_ms": 6000}), KEYS))
     second = first.after(Transition(step, 256, bytes(32)))
     for written in (step, second.founded_with, second.as_json(), render_configuration(second).encode()):
         assert b"early_proposals" not in written

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import asdict, fields, replace
 
 from quorate import native
-from quorate.client.changes import Wish, check_proposed, next_step
+from quorate.client.changes import DesiredChange, check_proposed, next_step
 from quorate.config import NEVER_LIVE, Settings
 from quorate.errors import ConfigurationError
 from quorate.lab.sim.plan import MemberChange
@@ -25,7 +25,7 @@ ENDS = ("lowest", "lowest above 0", "highest")
 
 def is_accepted(present, **wanted):
     try:
-        next_step(FIRST, present, Wish(settings=wanted), KEYS)
+        next_step(FIRST, present, DesiredChange(settings=wanted), KEYS)
     except ConfigurationError:
         return False
     return True
@@ -107,7 +107,7 @@ def test_all_settings_work_at_the_same_end_together(end):
 def test_a_period_that_becomes_too_short_is_refused_by_proposers_and_approvers(wanted):
     present = Settings(recovery_interval_ms=60_000)
     assert not is_accepted(present, **wanted)
-    step = next_step(FIRST, present, Wish(number_min=1), KEYS)
+    step = next_step(FIRST, present, DesiredChange(number_min=1), KEYS)
     with pytest.raises(ConfigurationError, match="choose 0, or at least"):
         check_proposed(FIRST, present, replace(step, settings=step.settings | wanted), KEYS)
 

@@ -9,7 +9,7 @@ from quorate import native
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
-from quorate.client.changes import LIVE_RANGES, Wish, all_steps, check_proposed, next_step
+from quorate.client.changes import LIVE_RANGES, DesiredChange, all_steps, check_proposed, next_step
 from quorate.config import Member
 from quorate.core.members import Members, border_after
 from quorate.core.reconfiguration import due_transition
@@ -85,7 +85,7 @@ def test_member_2_newcomers_that_are_ready_at_different_times_join_with_the_long
     scene.until(lambda: scene.latest.number == 1, seconds=60)
 
 
-GOOD = next_step(FIRST, FIRST.settings, Wish((KEYS[3],), (stranger(9),)), KEYS)
+GOOD = next_step(FIRST, FIRST.settings, DesiredChange((KEYS[3],), (stranger(9),)), KEYS)
 
 
 @pytest.mark.parametrize(
@@ -123,9 +123,9 @@ def test_member_3_there_is_one_change_at_a_time_and_a_fixed_border_stays():
 @pytest.mark.parametrize(
     ("count", "working", "wish"),
     [
-        (3, KEYS[:2], Wish((KEYS[0],))),
-        (4, KEYS[:3], Wish(moving=(replace(FIRST.replicas[0], port=1, name="replica-0"),))),
-        (1, KEYS[:1], Wish(moving=(replace(FIRST.replicas[0], port=1, name="replica-0"),))),
+        (3, KEYS[:2], DesiredChange((KEYS[0],))),
+        (4, KEYS[:3], DesiredChange(moving=(replace(FIRST.replicas[0], port=1, name="replica-0"),))),
+        (1, KEYS[:1], DesiredChange(moving=(replace(FIRST.replicas[0], port=1, name="replica-0"),))),
     ],
     ids=["remove", "move", "move the only one"],
 )
@@ -142,14 +142,17 @@ def test_a_change_that_would_stop_the_cluster_is_refused_also_when_it_is_approve
 def test_many_replicas_leave_in_steps():
     seven = configuration_of(7)
     keys = [member.public_key for member in seven.replicas]
-    assert [len(step.replicas) for step in all_steps(seven, seven.settings, Wish(tuple(keys[4:])), keys)] == [5, 4]
+    assert [len(step.replicas) for step in all_steps(seven, seven.settings, DesiredChange(tuple(keys[4:])), keys)] == [
+        5,
+        4,
+    ]
 
 
 @pytest.mark.parametrize("name", [name for name, value in asdict(FIRST.settings).items() if type(value) is int])
 def test_no_setting_takes_a_value_after_which_it_could_not_be_changed_back(name):
     for value in (10**18, 10**30, *([LIVE_RANGES[name][0] - 1] if name in LIVE_RANGES else [])):
         with pytest.raises(ConfigurationError, match=name):
-            next_step(FIRST, FIRST.settings, Wish(settings={name: value}), KEYS)
+            next_step(FIRST, FIRST.settings, DesiredChange(settings={name: value}), KEYS)
 
 
 @pytest.mark.parametrize("rules", ["python", "compiled"] if native.is_used else ["python"])

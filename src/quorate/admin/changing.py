@@ -21,7 +21,7 @@ from quorate.admin.versions import pin_version
 from quorate.admin.watching import LOOK_SECONDS, Options, Watcher
 from quorate.auth.keyfile import is_encrypted
 from quorate.client.aio import AsyncClient, connect
-from quorate.client.changes import Wish, all_steps, is_same_step, replica_named
+from quorate.client.changes import DesiredChange, all_steps, is_same_step, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed
 from quorate.folders.folder import KEY_FILE, client_folder_of, identify
@@ -43,7 +43,7 @@ class Change:
         """Whether the newcomers are started once their change is accepted. Otherwise they have to run before."""
         self.when_left: Callable[[Member], object] = lambda member: None
 
-    async def run(self, make_wish: Callable[[Standing], Wish]) -> ClusterConfiguration:
+    async def run(self, make_wish: Callable[[Standing], DesiredChange]) -> ClusterConfiguration:
         """Resume this command's saved change, or else carry out a new one. Return the new configuration."""
         key_file = client_folder_of(self._options.directory) / KEY_FILE
         passphrase = self._options.ui.passphrase(key_file) if is_encrypted(key_file) else None
@@ -60,7 +60,7 @@ class Change:
         self._file.remove()
         return client.configuration
 
-    def _begun(self, configuration: ClusterConfiguration, wish: Wish) -> PendingChange:
+    def _begun(self, configuration: ClusterConfiguration, wish: DesiredChange) -> PendingChange:
         named = ((word, replica_named(configuration, word)) for word in self.leavers)
         leaving = {word: one for word, one in named if one is not None and one.public_key in wish.leaving}
         return PendingChange(wish, configuration.identity(), leaving)
@@ -118,7 +118,7 @@ class Change:
             standing = await self._until_harmless(client, standing, wish)
         await self._watcher.until_all_vote(client, newcomers)
 
-    async def _until_harmless(self, client: AsyncClient, standing: Standing, wish: Wish) -> Standing:
+    async def _until_harmless(self, client: AsyncClient, standing: Standing, wish: DesiredChange) -> Standing:
         """Check that the remaining steps are safe, retrying for `--timeout` seconds while the new links open."""
         patience = time.monotonic() + self._options.timeout
         while True:
@@ -132,7 +132,7 @@ class Change:
             await asyncio.sleep(LOOK_SECONDS)
             standing = await standing_of(client, GLANCE_SECONDS)
 
-    async def _announce(self, client: AsyncClient, standing: Standing, wish: Wish) -> Standing:
+    async def _announce(self, client: AsyncClient, standing: Standing, wish: DesiredChange) -> Standing:
         """Describe the change and ask for confirmation. Return a fresh status, as the answer may come much later."""
         if not (steps := await self._checked_steps(standing, wish)):
             return standing
@@ -148,7 +148,7 @@ class Change:
         await self._checked_steps(later, wish)
         return later
 
-    async def _checked_steps(self, standing: Standing, wish: Wish) -> list[Membership]:
+    async def _checked_steps(self, standing: Standing, wish: DesiredChange) -> list[Membership]:
         """Plan the remaining steps. Raises an error if one is unsafe, or a newcomer does not answer."""
         steps = _steps_of(standing, wish)
         for step in steps if standing.change is None else ():
@@ -199,7 +199,7 @@ def _other_meaning(pending: PendingChange) -> RequestFailed:
     )
 
 
-def _steps_of(standing: Standing, wish: Wish) -> list[Membership]:
+def _steps_of(standing: Standing, wish: DesiredChange) -> list[Membership]:
     """Return the remaining steps. Raises RequestFailed if a change other than the first step is in progress, even if no
     steps remain, as that change may undo this one."""
     steps = all_steps(standing.configuration, standing.settings, wish, standing.working)

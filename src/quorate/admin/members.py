@@ -21,7 +21,7 @@ from quorate.admin.changing import Change
 from quorate.admin.refusals import another_change
 from quorate.admin.standing import Standing
 from quorate.admin.watching import Options
-from quorate.client.changes import Wish, check_size, exchange, has_left, replica_named
+from quorate.client.changes import DesiredChange, check_size, exchange, has_left, replica_named
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import APPLICATION_FOLDER, AUTHORITY_FOLDER, CLIENT_FOLDER
@@ -54,7 +54,7 @@ async def change_members(
     change.starts_newcomers = not joining
     change.when_left = partial(newcomers.retire, options.directory)
 
-    def make_wish(standing: Standing) -> Wish:
+    def make_wish(standing: Standing) -> DesiredChange:
         present = {one.public_key for one in standing.configuration.replicas}
         adds_some = count or any(one.public_key not in present for one in joining)  # it would grow, and not replace
         gone = [] if adds_some else [name for name in leaving if has_left(standing.configuration, name)]
@@ -69,7 +69,7 @@ async def change_members(
         made = newcomers.make_newcomers(options.directory, standing.configuration, count, options.ui.passphrase)
         for one in () if is_running(options.directory) else made:
             options.ui.tell(f"start it: {own_name()} replica {options.directory / one.name}")
-        return Wish(keys, made)
+        return DesiredChange(keys, made)
 
     configuration = await change.run(make_wish)
     options.ui.tell(
@@ -83,13 +83,13 @@ async def move_member(options: Options, replica: str, host: str, port: int) -> C
     """Give the replica with this id or name another address."""
     host, port = Address.parse(f"{host}:{port}", "address")
 
-    def make_wish(standing: Standing) -> Wish:
+    def make_wish(standing: Standing) -> DesiredChange:
         present = find_replica(standing, replica)
         newcomers.need_usable_address(options.directory, present, host, port)
         if present.public_key not in standing.working:
             remedy = f"if it cannot listen at its old address, run `{own_name()} join FOLDER cluster.toml` afterwards"
             options.ui.tell(f"{present.name} does not work: {remedy}")
-        return Wish(moving=(msgspec.structs.replace(present, host=host, port=port),))
+        return DesiredChange(moving=(msgspec.structs.replace(present, host=host, port=port),))
 
     return await Change(options, ["move"]).run(make_wish)
 
@@ -115,10 +115,10 @@ def checked_setting(name: str, value: bool | int | str) -> bool | int | str:
     return converted
 
 
-def wish_for(wanted: dict[str, bool | int | str], standing: Standing) -> Wish:
+def wish_for(wanted: dict[str, bool | int | str], standing: Standing) -> DesiredChange:
     """Build the change for these settings. It is forced if any replica reports another value, as after a local edit."""
     differs = any(told.get(name, value) != value for told in standing.told_settings for name, value in wanted.items())
-    return Wish(settings=wanted, number_min=standing.configuration.number + differs)
+    return DesiredChange(settings=wanted, number_min=standing.configuration.number + differs)
 
 
 def find_replica(standing: Standing, name: str) -> Member:

@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 
 from quorate.auth.files import replace_file
-from quorate.client.changes import Wish, is_same_step, replica_named
+from quorate.client.changes import DesiredChange, is_same_step, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.folders.folder import client_folder_of
 from quorate.messages.members import Membership
@@ -26,7 +26,7 @@ _FILES: Final = "change-*.json"
 class PendingChange(msgspec.Struct):
     """A requested membership change and its progress."""
 
-    wish: Wish
+    wish: DesiredChange
     wished_in: bytes
     """The identity of the configuration whose ids the command named."""
     leaving: dict[str, Member]

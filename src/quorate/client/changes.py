@@ -47,7 +47,7 @@ KEY_REFRESH_MIN_MS: Final = 2000
 """A refresh discards unfinished votes (KEY-3), so keys have to outlive an agreement over long links."""
 
 
-class Wish(Struct, frozen=True):
+class DesiredChange(Struct, frozen=True):
     """The change that an administrator asks for, which may take several steps. Ids change between the steps, so it
     names replicas by their keys."""
 
@@ -61,7 +61,9 @@ class Wish(Struct, frozen=True):
     """Minimum configuration number to reach, even if nothing else changes."""
 
 
-def exchange(configuration: ClusterConfiguration, leaving: tuple[str, ...], joining: tuple[Member, ...]) -> Wish:
+def exchange(
+    configuration: ClusterConfiguration, leaving: tuple[str, ...], joining: tuple[Member, ...]
+) -> DesiredChange:
     """Build a change in which some replicas leave and others join. A key in both stays, as in a repeated command.
 
     Raises ConfigurationError if a member is to take another's place: the group would only shrink.
@@ -70,7 +72,7 @@ def exchange(configuration: ClusterConfiguration, leaving: tuple[str, ...], join
     for member in joining if leaving else ():
         if any(member.public_key == one.public_key for one in configuration.replicas):
             raise ConfigurationError(f"{member.name} is a member already: `quorate member prepare` makes a new one")
-    return Wish(leaving, joining)
+    return DesiredChange(leaving, joining)
 
 
 def named_replicas(configuration: ClusterConfiguration) -> list[Member]:
@@ -98,7 +100,7 @@ def has_left(configuration: ClusterConfiguration, name: str) -> bool:
 
 
 def next_step(
-    configuration: ClusterConfiguration, settings: Settings, wish: Wish, working: Sequence[str]
+    configuration: ClusterConfiguration, settings: Settings, wish: DesiredChange, working: Sequence[str]
 ) -> Membership | None:
     """Return the next configuration towards the requested change, or None if it is complete.
 
@@ -122,7 +124,9 @@ def is_same_step(one: Membership, other: Membership) -> bool:
     return structs.replace(one, view=other.view) == other
 
 
-def _replicas_after(before: list[Member], wish: Wish, working: Sequence[str]) -> tuple[list[Member], tuple[int, ...]]:
+def _replicas_after(
+    before: list[Member], wish: DesiredChange, working: Sequence[str]
+) -> tuple[list[Member], tuple[int, ...]]:
     """The replicas after one step, and the ids of those that move. Replicas that do not work leave first."""
     keys = [member.public_key for member in before]
     leaving = sorted((key for key in keys if key in wish.leaving), key=lambda key: key in working)
@@ -232,7 +236,7 @@ def preview(configuration: ClusterConfiguration, membership: Membership) -> Clus
 
 
 def all_steps(
-    configuration: ClusterConfiguration, settings: Settings, wish: Wish, working: Sequence[str]
+    configuration: ClusterConfiguration, settings: Settings, wish: DesiredChange, working: Sequence[str]
 ) -> list[Membership]:
     """The configurations on the way, if all newcomers work. Raises what `next_step` raises for any of them."""
     steps: list[Membership] = []

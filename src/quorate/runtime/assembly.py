@@ -36,7 +36,7 @@ from quorate.runtime.divergence.recorder import Recorder, attach_call_log
 from quorate.runtime.driver import Outlet
 from quorate.runtime.health.disk_probe import DiskProbe
 from quorate.runtime.health.inspection import Inspector, Parts
-from quorate.runtime.health.lookout import Lookout, Sources
+from quorate.runtime.health.lookout import HealthChecker, Sources
 from quorate.runtime.health.monitors import Monitors
 from quorate.runtime.health.readiness import why_not_voting
 from quorate.runtime.hindrances import Hindrances
@@ -121,9 +121,9 @@ class Assembly:
         """Its TLS certificate, as soon as it listens."""
         self.disk_probe: Final = DiskProbe(storage_of(folder))
         self.space_watch: Final = SpaceWatch(folder, found, self.replica)
-        self.lookout: Final = self._lookout(clock)
+        self.health: Final = self._health_checker(clock)
         self.proofs: Final = ProofHandler(folder, self.replica, self.authenticator, driver, self.telemetry)
-        parts = Parts(folder, self.replica, self.authenticator, roster, refusals, driver, clock, found, self.lookout)
+        parts = Parts(folder, self.replica, self.authenticator, roster, refusals, driver, clock, found, self.health)
         self._monitors: Final = Monitors(folder.path, clock.now, self.telemetry.say)
         meter = self.replica.core.meter
         meter.clock = microseconds_now
@@ -172,7 +172,7 @@ class Assembly:
         change = self.replica.core.tables.members.change
         return () if change is None or change.border else decode_members(change.membership, Membership).replicas
 
-    def _lookout(self, clock: Clock) -> Lookout:
+    def _health_checker(self, clock: Clock) -> HealthChecker:
         replica, configuration = self.replica, self.folder.configuration
         sources = Sources(
             replica.report,
@@ -182,7 +182,9 @@ class Assembly:
             self.disk,
             lambda: None if self.credentials is None else self.credentials.refused,
         )
-        return Lookout(sources, quorums_of(configuration.replica_count), clock, self.telemetry, configuration.service)
+        return HealthChecker(
+            sources, quorums_of(configuration.replica_count), clock, self.telemetry, configuration.service
+        )
 
     def _note_results(self, calls: CallLog | None) -> ResultsFile | None:
         """Keep a checksum of each batch, to compare with a replay (DISK-7) and with other replicas."""

@@ -212,7 +212,7 @@ def _chores(
 ) -> Iterator[Coroutine[Any, Any, None]]:
     """Yield the replica's background tasks."""
     yield _recover_in_time(assembly, end, fittings)
-    yield assembly.lookout.watch()
+    yield assembly.health.watch()
     if isinstance(service := unwrapped(assembly.found.service), ObjectsService):
         service.load_version()  # now, so that the first report is right
         yield _retry_version(assembly, service)

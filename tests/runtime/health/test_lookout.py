@@ -13,7 +13,17 @@ from quorate.errors import require
 from quorate.messages.report import Disk
 from quorate.runtime.health.agreement import describe_disagreement, find_disagreement
 from quorate.runtime.health.disk_probe import HANGS_SECONDS
-from quorate.runtime.health.lookout import DAY, INVARIANTS, MINUTE, REMIND, RESTLESS, SECOND, STALLED, Lookout, Sources
+from quorate.runtime.health.lookout import (
+    DAY,
+    INVARIANTS,
+    MINUTE,
+    REMIND,
+    RESTLESS,
+    SECOND,
+    STALLED,
+    HealthChecker,
+    Sources,
+)
 from quorate.runtime.telemetry import Telemetry
 
 FOUR = quorums_of(4)
@@ -32,7 +42,7 @@ class FakeReport:
 
 
 class Bench:
-    """A lookout whose replica, disk, certificate and clocks are set by hand."""
+    """A health checker whose replica, disk, certificate and clocks are set by hand."""
 
     def __init__(self, records: list[logging.LogRecord]) -> None:
         self.report = FakeReport()
@@ -44,7 +54,7 @@ class Bench:
         self.disk = Disk()
         sources = Sources(lambda: self.report, lambda: self.trouble, lambda: self.expires, self.check_invariants)
         sources = sources._replace(disk=lambda: self.disk)
-        self.lookout = Lookout(sources, FOUR, self, Telemetry(2, self.now, dict), "shop:Stock")
+        self.health = HealthChecker(sources, FOUR, self, Telemetry(2, self.now, dict), "shop:Stock")
 
     def check_invariants(self) -> None:
         """As a replica's."""
@@ -62,7 +72,7 @@ class Bench:
         """The events that are logged when it looks so many microseconds later."""
         self.time += later
         self._records.clear()
-        self.lookout.look()
+        self.health.look()
         return [record.getMessage() for record in self._records]
 
     def fields(self) -> dict[str, object]:
@@ -113,12 +123,12 @@ def test_it_is_logged_that_nothing_is_ordered_while_something_waits(bench: Bench
     assert bench.look() == []
     assert bench.look(STALLED - 1) == []
     assert bench.look(1) == ["nothing-is-ordered"]
-    assert bench.lookout.stalled == STALLED
+    assert bench.health.stalled == STALLED
     bench.report.last_executed += 1
     assert bench.look() == ["nothing-is-ordered-ended"]
     bench.report.is_waiting = False
     assert bench.look(STALLED) == []
-    assert bench.lookout.stalled == 0
+    assert bench.health.stalled == 0
 
 
 def test_views_that_keep_changing_are_logged(bench: Bench) -> None:
@@ -179,7 +189,7 @@ def test_a_disk_that_hangs_is_named(bench: Bench) -> None:
     bench.disk = Disk(waiting_seconds=HANGS_SECONDS / 2)
     assert bench.look() == []
     bench.disk = Disk(waiting_seconds=HANGS_SECONDS)
-    assert bench.look() == bench.lookout.conditions == ["disk-hangs"]
+    assert bench.look() == bench.health.conditions == ["disk-hangs"]
     bench.disk = Disk()
     assert bench.look() == ["disk-hangs-ended"]
 
@@ -187,9 +197,9 @@ def test_a_disk_that_hangs_is_named(bench: Bench) -> None:
 def test_an_idle_replica_is_checked_once_a_second_but_disk_trouble_at_once(bench: Bench) -> None:
     def poll() -> list[str]:
         bench.time += SECOND // 4
-        bench.lookout.poll()
-        assert bench.lookout.stalled == 0
-        return bench.lookout.conditions
+        bench.health.poll()
+        assert bench.health.stalled == 0
+        return bench.health.conditions
 
     assert poll() == []
     bench.report.disk_alarm = True

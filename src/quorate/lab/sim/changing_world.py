@@ -20,7 +20,7 @@ from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.chain import Departure, follow, must_leave
 from quorate.auth.keys import KeyPair
 from quorate.auth.newcomer import authenticator_of
-from quorate.client.changes import Wish, all_steps, next_step
+from quorate.client.changes import DesiredChange, all_steps, next_step
 from quorate.config import ClusterConfiguration, Member
 from quorate.core.effects import Move
 from quorate.core.quorum import quorums_of
@@ -345,18 +345,18 @@ class ChangingWorld(World):
     def _faulty_keys(self) -> set[str]:
         return {self._keys[at].public_key.hex() for at in (*self._liars, *self._heirs, *losing_votes(self.plan))}
 
-    def _working(self, wish: Wish) -> list[str]:
+    def _working(self, wish: DesiredChange) -> list[str]:
         """Faulty replicas that leave count as down, so they leave in the first step, before f falls."""
         down = self._faulty_keys().intersection(wish.leaving)
         return [member.public_key for member in self.latest.replicas if member.public_key not in down]
 
-    def _wish(self, change: MemberChange) -> Wish:
+    def _wish(self, change: MemberChange) -> DesiredChange:
         """Start the newcomers of a change. As many of them will lie as each of its steps tolerates."""
         latest, faulty = self.latest, self._faulty_keys()
         keys = [member.public_key for member in latest.replicas]
         count, leaving = within_bounds(change, len(keys), [at for at, key in enumerate(keys) if key in faulty])
         joining = tuple(self._newcomer() for _ in range(count))
-        wish = Wish(tuple(keys[at] for at in leaving), joining, (), change.settings)
+        wish = DesiredChange(tuple(keys[at] for at in leaving), joining, (), change.settings)
         if joining and change.strategies:
             groups = [step.replicas for step in all_steps(latest, latest.settings, wish, self._working(wish))]
             room = min(
@@ -366,7 +366,7 @@ class ChangingWorld(World):
                 self._heirs[self._addresses[bytes.fromhex(heir.public_key)]] = change.strategies
         return wish
 
-    def _ask(self, wish: Wish, asked: tuple[int, bytes] = (-1, b"")) -> None:
+    def _ask(self, wish: DesiredChange, asked: tuple[int, bytes] = (-1, b"")) -> None:
         """Ask for the next step of a wish again and again, until some replica is in its configuration."""
         latest = self.latest
         if asked[0] < latest.number:

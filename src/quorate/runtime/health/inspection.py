@@ -32,7 +32,7 @@ from quorate.runtime.disk.durability import Found
 from quorate.runtime.divergence.recorder import Recorder
 from quorate.runtime.driver import Outlet
 from quorate.runtime.health.hearing import is_silent
-from quorate.runtime.health.lookout import Lookout
+from quorate.runtime.health.lookout import HealthChecker
 from quorate.runtime.health.monitors import Monitors, without_data
 from quorate.runtime.health.readiness import batches_behind, why_not_ready
 from quorate.runtime.moving import may_save_configuration
@@ -66,7 +66,7 @@ class Parts(NamedTuple):
     driver: Outlet
     clock: Clock
     found: Found
-    lookout: Lookout
+    health: HealthChecker
 
 
 class Inspector:
@@ -145,11 +145,11 @@ class Inspector:
         fields |= {"checkpoints": signed, "incidents": {**told.incidents, **parts.driver.damages}}
         if isinstance(service := unwrapped(parts.found.service), ObjectsService):
             fields["service_trouble"] = told.service_trouble or service.version_trouble
-        return Report(**fields, storage_trouble=parts.driver.trouble, disk=parts.lookout.disk)
+        return Report(**fields, storage_trouble=parts.driver.trouble, disk=parts.health.disk)
 
     def report(self) -> Report:
         """Build the full status report."""
-        folder, replica, _, _, refusals, driver, clock, found, lookout = self._parts
+        folder, replica, _, _, refusals, driver, clock, found, health = self._parts
         others = [other for other in range(folder.configuration.replica_count) if other != folder.replica_id]
         told = self._with_clients(self._among_the_others(self.brief_report()))
         wall, (turns, native_turns) = clock.wall(), driver.turn_counts or (None, None)
@@ -177,14 +177,14 @@ class Inspector:
             settings=self._settings,
             clock_us=wall,
             agreed_time_ahead_us=max(0, told.agreed_time - wall),
-            stalled_seconds=lookout.stalled / 1_000_000,
-            recent_view_changes=lookout.recent_view_changes,
-            certificate_expires=lookout.certificate_expires,
-            certificate_refused=lookout.certificate_refused,
+            stalled_seconds=health.stalled / 1_000_000,
+            recent_view_changes=health.recent_view_changes,
+            certificate_expires=health.certificate_expires,
+            certificate_refused=health.certificate_refused,
             class_versions=_versions_of(unwrapped(found.service)),
             class_version=_version_in_force(found.service, replica),
             approved_version=replica.core.tables.approvals.permitted_version or None,
-            conditions=lookout.conditions,
+            conditions=health.conditions,
             codes=self._codes(),
         )
 

@@ -91,7 +91,7 @@ class Condition(NamedTuple):
     fields: Fields
 
 
-class Lookout:
+class HealthChecker:
     """Checks one replica's health, and logs when problems begin and end."""
 
     def __init__(
