@@ -24,7 +24,7 @@ class Tail(Struct, frozen=True, forbid_unknown_fields=True):
     """What the folders of stopped replicas hold beyond the checkpoint."""
 
     batches: tuple[Ordered, ...]
-    """Those of the sequence numbers that follow the checkpoint, without a gap."""
+    """The consecutive batches that follow the checkpoint."""
     witnesses: tuple[ReplicaId, ...]
     """The replicas of which every vote above the checkpoint was read."""
     highest: Natural
@@ -37,7 +37,7 @@ class Supplement(Struct, frozen=True, forbid_unknown_fields=True):
     """The uncertified part of a backup: later batches, class sources and CA certificates."""
 
     tail: Tail | None = None
-    """None: the backup was fetched from a running cluster."""
+    """The batches after the checkpoint, or None in a backup of a running cluster."""
     sources: tuple[bytes, ...] = ()
     """The versions of the module with the replicated classes."""
     first_version: str | None = None

@@ -48,7 +48,7 @@ class Uncertified(NamedTuple):
     read_from: list[int]
     """The replicas whose folders were read. Each has signed the backup."""
     witnesses: list[int]
-    """Those of them whose votes were whole."""
+    """The replicas in `read_from` whose vote logs were complete."""
     highest: int
     """The highest sequence number of which a folder knew."""
     versions: list[str]
@@ -76,11 +76,11 @@ class Summary(NamedTuple):
     """Number of keys in the state, or None if they cannot be counted without the service."""
     file_bytes: int
     tail: Uncertified | None
-    """None: the backup was fetched from a running cluster."""
+    """The batches after the checkpoint, or None in a backup of a running cluster."""
     version: str | None
     """The version of the replicated classes that is in force at the checkpoint."""
     versions: list[str]
-    """Those whose source is in the backup."""
+    """The class versions whose source is in the backup."""
     successors: tuple[Member, ...] = ()
     """If the checkpoint is the last of its configuration: the replicas of the next one."""
 

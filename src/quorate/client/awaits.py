@@ -58,9 +58,7 @@ class _Room:
         """How many callers wait for the next poll."""
 
     async def is_found(self) -> bool:
-        """Return True once a quorum supports many AWAITs, or False at the next poll. Callers poll together to share
-        READs.
-        """
+        """Return True once a quorum supports many AWAITs, or False at the next poll, which all callers share."""
         if self._is_enough.is_set():
             return True
         for replica in range(self.quorums.replica_count):

@@ -42,9 +42,7 @@ def watch_for_crashes(folder: Path) -> None:
 
 
 def take_crash(folder: Path) -> str | None:
-    """Return a one-line summary of the previous process's crash, or None. Renames the report, so it is returned
-    once.
-    """
+    """Summarise the previous process's crash, or return None. The report is renamed, so it is returned only once."""
     path = folder / FILE
     try:
         lines = path.read_text(errors="replace").splitlines()

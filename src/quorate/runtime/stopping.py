@@ -18,9 +18,7 @@ _LOOK_SECONDS: Final = 0.01
 
 
 class Stopping:
-    """Graceful shutdown: resolves *end* to False on SIGTERM or SIGINT. A primary hands over first, unless signalled
-    again.
-    """
+    """Resolves *end* to False on SIGTERM or SIGINT. A primary hands over first, unless it is signalled again."""
 
     def __init__(self, replica: Replica, node: Node, roster: Roster, end: asyncio.Future[bool]) -> None:
         self._replica = replica

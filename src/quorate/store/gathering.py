@@ -48,9 +48,7 @@ class Gathering:
         return not self._is_begun or (bool(self._unseen) and len(self._missing) < MISSING_MAX)
 
     def known(self) -> list[Whole]:
-        """Return the partial trees that a later transfer can reuse: this one, and the two most complete earlier
-        ones.
-        """
+        """Return the partial trees that a later transfer can reuse: this one and the two most complete others."""
         paths = [*self._missing, *(path for path, _ in self._unseen[:1])]
         own = Whole(min(paths, default=END) if self._is_begun else (), self.root)
         return [*sorted(self._known)[-2:], own]
