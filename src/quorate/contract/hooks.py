@@ -35,6 +35,8 @@ class Hooks:
     """Replaces `tick` in a skipped batch. It puts aside what is due, which may have caused the crash (GUARD-4)."""
     time_set_back: Callable[[int], None] | None
     """Move stored deadlines after the agreed time was set back by this many microseconds (TIME-4)."""
+    state_was_repaired: Callable[[], None] | None
+    """Recompute all that is derived from the state. It follows an `install` that has repaired a damaged state."""
 
     # Methods that the runtime calls
 

@@ -60,6 +60,7 @@ class WithoutExits(ServiceWrapper):
             fit_to_disks=hooks.fit_to_disks and guard("fit_to_disks", hooks.fit_to_disks),
             skip_tick=hooks.skip_tick and guard("tick", hooks.skip_tick),
             time_set_back=hooks.time_set_back and guard("time_set_back", hooks.time_set_back),
+            state_was_repaired=hooks.state_was_repaired and guard("install", hooks.state_was_repaired),
         )
 
     def _guard(self, name: str, method: Callable[P, R]) -> Callable[P, R]:

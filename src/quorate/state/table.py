@@ -359,7 +359,7 @@ class Table(Generic[Value]):
         contents = [(path, self._checked_leaf(path, data)) for path, data in leaves.items()]
         bare: dict[int, bytes] = {}
         for path, _ in contents:
-            for leaf in self._leaves_below(path):
+            for leaf in self._shape.leaves_below(path):
                 keys = list(self._index.keys(leaf))
                 for key in keys:
                     self.delete(key)
@@ -471,8 +471,3 @@ class Table(Generic[Value]):
         own = len(path) == self._shape.levels and all(self._shape.leaf_of(key) == number for key in contents[::2])
         require(own, f"the leaf {path} holds keys of its own partition only")
         return contents
-
-    def _leaves_below(self, path: Path) -> range:
-        span = self._shape.bits * (self._shape.levels - len(path))
-        first = (self._shape.number_of(path) or 0) << span
-        return range(first, first + (1 << span))

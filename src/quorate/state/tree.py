@@ -56,6 +56,12 @@ class Shape:
             return lambda leaf: (*prefix, leaf >> bits, leaf & mask)
         return lambda leaf: (*prefix, *[leaf >> shift & mask for shift in shifts])
 
+    def leaves_below(self, path: Path) -> range:
+        """The numbers of the leaves at or below *path*."""
+        span = self.bits * (self.levels - len(path))
+        first = (self.number_of(path) or 0) << span
+        return range(first, first + (1 << span))
+
     def number_of(self, path: Path) -> int | None:
         """The number of the node at *path* among those of its level, None when there is no such node."""
         number = 0

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sized
+from collections.abc import Callable, Iterable, Mapping, Sized
+from functools import partial
+from itertools import chain
 from typing import Any, Final, TypeVar, cast
 
 from quorate import features
@@ -42,6 +44,7 @@ _A_REMEMBERED_KEY: Final = 1500
 """The work of remembering a key of a database that a script or transaction empties."""
 _PAGES: Final = DATABASES + 3
 """The number of the table that holds the pages of large values."""
+_KEYS_SHAPE: Final = Shape()
 _copy: Final = EntryCodec().copy
 
 
@@ -64,7 +67,7 @@ class Database:
         tracker: Tracker,
     ) -> None:
         self.number = number
-        self.table: Table[Entry] = Table(EntryCodec(), prefix=(number,))
+        self.table: Table[Entry] = Table(EntryCodec(), _KEYS_SHAPE, prefix=(number,))
         self.deadlines: dict[bytes, int] = {}
         """The deadlines of all keys that have one. They follow from the table, and are kept here so that nobody has to
         search for them."""
@@ -344,19 +347,18 @@ class Database:
             self.table.delete(key)
         else:
             self.table.put(key, _copy(entry))
-        if entry is not None and entry.deadline:
-            self.note_deadline(key, entry.deadline)
-        else:
+        self._learn_deadline(key, entry)
+
+    def _learn_deadline(self, key: bytes, entry: Entry | None) -> None:
+        if entry is None or not entry.deadline:
             self.deadlines.pop(key, None)
+        elif entry.deadline != self.deadlines.get(key):
+            self.note_deadline(key, entry.deadline)
 
     def revert(self) -> None:
         """Go back to the newest checkpoint."""
         for key in self.table.revert():
-            entry = self.table.get(key)
-            if entry is not None and entry.deadline:
-                self.note_deadline(key, entry.deadline)
-            else:
-                self.deadlines.pop(key, None)
+            self._learn_deadline(key, self._get(key))
 
     def learn(self, unchanged: dict[int, Paged]) -> None:
         """Read all deadlines and large values again, after a table was installed. The *unchanged* values can stay."""
@@ -369,6 +371,15 @@ class Database:
             if entry is not None and type(entry.value) is not bytes:
                 self.large.learn(key, entry, unchanged)
 
+    def learn_some(self, keys: Iterable[bytes], unchanged: dict[int, Paged]) -> None:
+        """`learn` for these keys alone, which may be gone."""
+        for key in keys:
+            entry = self._get(key)
+            self._learn_deadline(key, entry)
+            self.large.values.pop(key, None)
+            if entry is not None and type(entry.value) is not bytes:
+                self.large.learn(key, entry, unchanged)
+
 
 class Keyspace:
     """All databases under one checkpoint tree. Each has a table, and there is one more for what concerns all of
@@ -378,6 +389,7 @@ class Keyspace:
     _ORDER = b"databases"
     _MEMORY = b"memory"
     _OFFSET = b"time offset"
+    _has_read_all = False  # in the last `install`
 
     def __init__(self) -> None:
         self.clock = Clock()
@@ -493,14 +505,35 @@ class Keyspace:
         """Replace the contents of the given leaves and hold the result as the checkpoint *sequence_number*."""
         self.whole.put(self._VERSION, self.clock.version)
         self._pages.write()
+        keys_below = partial(self._forest.keys_below, _KEYS_SHAPE, leaves)
+        is_whole = () in leaves or sum(len(database.table) for database in self._tables) <= len(leaves)
+        indexed = [each for each in self._tables if not is_whole and (each.deadlines or each.large.values)]
+        replaced = {database: list(keys_below(database.number)) for database in indexed}
         self._forest.install(sequence_number, leaves)
         self._learn_whole()
-        self._learn_keys(self._pages.installed(leaves, _PAGES))
+        changed = self._pages.installed(leaves, _PAGES)
+        self._has_read_all = is_whole
+        if is_whole:
+            self._learn_keys(changed)
+            return
+        unchanged = self._unchanged_values(changed)
+        for database in self._tables:
+            outdated = [key for key, value in database.large.values.items() if value.number not in unchanged]
+            keys = chain(replaced.get(database, ()), keys_below(database.number), outdated)
+            database.learn_some(dict.fromkeys(keys), unchanged)
+
+    def rebuild_indexes(self) -> None:
+        """Read all keys again. `install` cannot know of a key that a damaged table has lost."""
+        if not self._has_read_all:
+            self._learn_keys(set())
+
+    def _unchanged_values(self, changed: set[int]) -> dict[int, Paged]:
+        present = (value for database in self._tables for value in database.large.values.values())
+        return {value.number: value for value in present if changed.isdisjoint(value.numbers())}
 
     def _learn_keys(self, changed: set[int]) -> None:
         """Read all deadlines again, and the large values of which a part has one of the *changed* numbers."""
-        present = (value for database in self._tables for value in database.large.values.values())
-        unchanged = {value.number: value for value in present if changed.isdisjoint(value.numbers())}
+        unchanged = self._unchanged_values(changed)
         for database in self._tables:
             database.learn(unchanged)
         self.deadlines.watch(self._tables)

@@ -105,6 +105,7 @@ class RedisService:
         self.request_budget = self._keyspace.work.request_budget if has_deterministic_access(self) else None
         self.disk_headroom = self._keyspace.work.headroom
         self.release = self._keyspace.release
+        self.state_was_repaired = self._keyspace.rebuild_indexes
         self.fetch = self._keyspace.fetch
         self.record_changes = self._keyspace.record_changes
 
