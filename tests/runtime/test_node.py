@@ -84,6 +84,9 @@ class FakeCore:
     def note_received(self, replica: int, total: int) -> None:
         self.bytes_received = (replica, total)
 
+    def stood_still(self, delay: int) -> None:
+        self.delay = delay
+
     def worked(self, took: int) -> None:
         self.long_turns.append(took)
 

@@ -202,6 +202,7 @@ pub struct Timers {
     pub progress_since: Option<i64>,
     pub wrong_since: Option<i64>,
     pub wrong_until: i64,
+    pub delayed_until: i64,
     pub status_due: i64,
     pub status_said: i64,
     pub status_forced: i64,

@@ -118,7 +118,8 @@ impl Replica {
     fn watch_clock(&mut self, batch: &Batch, since: i64, is_vouched: bool) {
         let (now, wall, skew) = (self.state.now, self.state.wall, self.python.settings.clock_skew);
         let time = batch.time as i64;
-        let is_wrong = wall - time > skew || !is_vouched && time - (wall - (now - since)) > skew;
+        let delay = (self.state.timers.delayed_until - now).max(0);
+        let is_wrong = wall - time > skew + delay || !is_vouched && time - (wall - (now - since)) > skew;
         if is_wrong {
             (self.state.timers.wrong_since, self.state.timers.wrong_until) = (Some(now), now);
         }

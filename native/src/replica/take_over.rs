@@ -454,6 +454,7 @@ fn read_timers(timers: &Object<'_>) -> PyResult<Timers> {
         progress_since: read!(timers, progress_since),
         wrong_since: read!(timers, wrong_since),
         wrong_until: number!(timers, wrong_until),
+        delayed_until: number!(timers, delayed_until),
         status_due: number!(timers, status_due),
         status_said: number!(timers, status_said),
         status_forced: number!(timers, status_forced),

@@ -261,6 +261,8 @@ def _remarks(replica: Replica, report: Health) -> list[str]:
         remarks.append(f"is stopped by its service: {replica.service_trouble}")
     if replica.transfer is not None:
         remarks.append(_fetching(replica.transfer))
+    elif replica.is_catching_up and replica.lag:
+        remarks.append(f"has fetched the state, and executes the batches since then: {replica.lag:,} to go")
     elif replica.needs_state:
         remarks.append("is too far behind to catch up by messages: it needs a checkpoint from the others")
     remarks.extend(f"noticed {counted(count, 'time')}: {what}" for what, count in sorted(replica.incidents.items()))

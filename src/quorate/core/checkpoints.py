@@ -16,6 +16,8 @@ from quorate.messages.records import CheckpointRecord, Forget, StableRecord
 
 STUCK_ROUNDS_MAX: Final = 5
 """So often a replica asks for what it lacks, without getting any further, before it fetches a whole checkpoint."""
+CATCH_UP_ROUNDS_MAX: Final = 30
+"""The same while it catches up from the log (ST-9). Its STATUS may wait for the fetched state to reach the disk."""
 DIVERGED: Final = "others vouch for another state than the own; what differs is fetched"
 PACE_MAX: Final = 8
 """At most so many steps of hashing in one turn, of a millisecond each. They are done while nothing can be executed
@@ -146,6 +148,8 @@ def vouch(core: Core, service_digest: bytes) -> None:
         record(core, *said)
     else:
         stabilise_if_vouched(core, sequence_number)
+    if is_catching_up(core):
+        stabilise_passed(core)  # waiting for the peers' next CHECKPOINT would limit it to their pace
 
 
 def say(core: Core, sequence_number: int, digest: bytes) -> tuple[Checkpoint, bytes] | None:
@@ -235,7 +239,10 @@ def stabilise(core: Core, sequence_number: int, certificate: tuple[bytes, ...]) 
     """CP-4: the low watermark h moves to this checkpoint, which is held here. Forget everything at and below it."""
     digest = core.checkpoints.held[sequence_number].digest
     let_linger(core)
+    core.backlog.extend(core.log, sequence_number)
     core.log.move_low_watermark(sequence_number)
+    if is_catching_up(core):  # the window has room for more decisions
+        core.timers.status_due = core.timers.status_forced = core.now
     checkpoints = core.checkpoints
     checkpoints.votes = {number: votes for number, votes in checkpoints.votes.items() if number > sequence_number}
     checkpoints.stable_certificate = certificate
@@ -277,6 +284,12 @@ def release_old(core: Core) -> None:
     core.service.release(core.checkpoints.held.keys())
 
 
+def is_catching_up(core: Core) -> bool:
+    """ST-9: whether this replica has fetched a state, and now gets the batches since then from f + 1 peers."""
+    has_sources = core.transfer is None and len(core.log_sources) >= core.quorums.weak
+    return has_sources and core.timers.stuck_rounds < CATCH_UP_ROUNDS_MAX
+
+
 def state_is_needed(core: Core) -> bool:
     """ST-0: whether this replica can go on only with another replica's state. That is so in three cases:
 
@@ -284,9 +297,13 @@ def state_is_needed(core: Core) -> bool:
     - f + 1 others have forgotten the next batch, as it lies below their history.
     - f + 1 others are past the next batch, and nothing has come for some rounds of asking. A restart forgets the
       history.
+
+    Only the first applies while peers keep the batches for this replica (ST-9).
     """
     if core.diverged_at is not None:
         return True
+    if is_catching_up(core):
+        return False
     horizon = core.last_executed + core.log.window
     if core.timers.stuck_rounds >= STUCK_ROUNDS_MAX:
         horizon = core.last_executed

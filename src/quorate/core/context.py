@@ -13,6 +13,7 @@ from quorate.config import ClusterConfiguration, Settings
 from quorate.contract.hooks import hooks_of
 from quorate.core.access import AccessTable
 from quorate.core.awaited import Awaits
+from quorate.core.backlog import Backlog
 from quorate.core.effects import Broadcast, Effect, Persist, Send, SendReply, Trace
 from quorate.core.estimates import Estimate
 from quorate.core.guard import Guard
@@ -158,6 +159,9 @@ class Core:
         self.scrub = Scrub()
         self.pins: dict[int, tuple[int, int, int]] = {}
         """By peer the checkpoint that is kept for it, as it is fetching it: sequence number, since when, until when."""
+        self.backlog = Backlog()
+        self.log_sources: dict[int, int] = {}
+        """The peers that keep the batches after the checkpoint that this replica fetches, with its number (ST-9)."""
         self.parted: dict[int, Parted] = {}
         """By peer the large node that it is getting in parts."""
         self.backup: tuple[bytes, int] | None = None

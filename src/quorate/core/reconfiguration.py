@@ -105,6 +105,8 @@ def inherit(core: Core, old: Core) -> None:
     core.reads.changed_at = core.last_executed
     old.log.slots.clear()  # the bodies are large, and the garbage collector may never look at the old core again
     old.log.batches.clear()
+    old.backlog.leases.clear()
+    old.backlog.release(old.now)
 
 
 def has_joined(core: Core) -> bool:

@@ -233,6 +233,10 @@ class Replica:
         """The last turn took so many microseconds, which `now` leaves out (TIMER-9)."""
         timers.on_work(self._core, took)
 
+    def stood_still(self, delay: int) -> None:
+        """The process did not run for *delay* microseconds before this turn, which `now` leaves out."""
+        timers.on_delay(self.core, delay)
+
     def next_deadline(self) -> int | None:
         """When `settle` has to be called at the latest, in microseconds of the monotonic clock; None: never."""
         core = self._core

@@ -51,6 +51,10 @@ class ReplicaReport(Struct, frozen=True):
     change: ChangeReport | None = None
     disk_alarm: bool = False
     """Whether the cluster refuses growth (SPACE-2)."""
+    is_catching_up: bool = False
+    """Whether it executes the batches that were decided during its state transfer (ST-9)."""
+    backlog_bytes: int = 0
+    """Size of the batches that it keeps for such peers (GC-2)."""
 
 
 def report_of(core: Core) -> ReplicaReport:
@@ -82,6 +86,8 @@ def report_of(core: Core) -> ReplicaReport:
         configuration=core.tables.members.number,
         change=report_of_change(core),
         disk_alarm=core.tables.disks.alarm,
+        is_catching_up=checkpoints.is_catching_up(core),
+        backlog_bytes=core.backlog.size,
     )
 
 

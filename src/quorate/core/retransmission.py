@@ -9,7 +9,17 @@ from __future__ import annotations
 
 from typing import Final
 
-from quorate.core import admission, allowance, hand_over, large_requests, pings, session_keys, state_transfer
+from quorate.core import (
+    admission,
+    allowance,
+    checkpoints,
+    hand_over,
+    large_requests,
+    pings,
+    session_keys,
+    state_transfer,
+)
+from quorate.core.backlog import Lease
 from quorate.core.context import Core
 from quorate.core.log import Phase, Slot, open_batch
 from quorate.core.normal_case import decide
@@ -54,8 +64,9 @@ def settle(core: Core) -> None:
     """Send a STATUS if it is due, and ask for batches that are missing."""
     if unequal_primary.asks(core):
         say_status(core)
-    if core.missing and core.network.round_trip and core.transfer is None:
-        want_ahead(core)
+    is_catching_up = checkpoints.is_catching_up(core)
+    if core.missing and (core.network.round_trip or is_catching_up) and core.transfer is None:
+        want_ahead(core, FETCH_MAX if is_catching_up else AHEAD_MAX)
     fresh = [digest for digest, asked in core.missing.items() if asked == 0]
     if fresh:
         fetch(core, fresh)
@@ -73,7 +84,9 @@ def settle(core: Core) -> None:
         core.timers.status_forced = core.now + core.status_interval * IDLE_FACTOR
         session_keys.repeat(core)
         say_status(core)
-        fetch(core, sorted(core.missing, key=core.missing.__getitem__))  # least tried first, so that none starves
+        core.backlog.release(core.now)
+        if is_stuck or not is_catching_up:
+            fetch(core, sorted(core.missing, key=core.missing.__getitem__))  # least tried first, so that none starves
 
 
 def has_just_said(core: Core) -> bool:
@@ -92,9 +105,9 @@ def has_just_said(core: Core) -> bool:
     return is_slowed and core.now < core.timers.status_said + pause
 
 
-def want_ahead(core: Core) -> None:
-    """Prefetch the next decided batches, so that on slow links each does not cost a round trip of its own."""
-    for number in range(core.last_executed + 1, core.last_executed + 1 + AHEAD_MAX):
+def want_ahead(core: Core, count: int) -> None:
+    """Prefetch the next decided batches, so that each does not cost a round trip of its own."""
+    for number in range(core.last_executed + 1, core.last_executed + 1 + count):
         slot = core.log.slots.get(number)
         if slot is not None and slot.decided is not None and core.log.batch(slot.decided) is None:
             core.missing.setdefault(slot.decided, 0)
@@ -158,7 +171,11 @@ def on_status(core: Core, opened: Opened) -> None:
     hear_marks(core, message)
     unequal_primary.heard_status(core, message)
     hand_over.heard_status(core, message)
+    has_advanced = advance_lease(core, message)
     if core.now < core.answered_status.get(peer, -core.status_interval) + core.status_interval // 2:
+        if has_advanced and allowance.may_answer(core, peer):  # it has to be faster than the group
+            allowance.charge(core, peer, DECIDED_MAX, 0)
+            help_with_decisions(core, message)
         return
     core.answered_status[peer] = core.now
     help_with_views(core, message)
@@ -171,9 +188,27 @@ def on_status(core: Core, opened: Opened) -> None:
     pings.follow_repetitions(core, peer)
 
 
+def advance_lease(core: Core, message: Status) -> bool:
+    """GC-2: stop keeping what a peer has executed. Return whether it has a lease, and has made progress."""
+    lease = core.backlog.leases.get(message.replica)
+    if lease is None or message.last_executed <= lease.after:
+        return False
+    until = lease.until
+    if message.low_watermark >= core.log.low_watermark:  # it has caught up, but may still fall back
+        until = min(until, core.now + state_transfer.PIN_INTERVALS * core.status_interval)
+    core.backlog.leases[message.replica] = Lease(message.last_executed, until)
+    return True
+
+
 def hear_marks(core: Core, message: Status) -> None:
     """Record a peer's progress, and schedule a STATUS if it is ahead."""
     core.peer_marks[message.replica] = (message.last_executed, message.low_watermark)
+    fetched = core.log_sources.get(message.replica, NATURAL_MAX)
+    if (
+        fetched < message.last_executed <= core.last_executed
+        or fetched < message.low_watermark <= core.log.low_watermark
+    ):
+        del core.log_sources[message.replica]  # level with this peer (ST-9)
     core.timers.heard_at[message.replica] = core.now
     pings.heard(core, message.replica)
     known = max(core.log.slots, default=core.last_executed)
@@ -215,12 +250,16 @@ def help_with_checkpoints(core: Core, message: Status) -> None:
 
 
 def help_with_decisions(core: Core, message: Status) -> None:
-    """Send DECIDED claims for what the peer has not executed and this replica has."""
+    """Send DECIDED claims for what the peer has not executed and this replica has. A peer that fetches a checkpoint
+    also gets the claim after that checkpoint, which tells it that the log is kept from there (ST-9)."""
     first = message.last_executed + 1
     last = min(core.last_executed, message.last_executed + DECIDED_MAX)
     entries: list[Chosen] = []
-    for sequence_number in range(first, last + 1):
-        digest = core.log.decided_digest(sequence_number)
+    numbers = list(range(first, last + 1))
+    if (lease := core.backlog.leases.get(message.replica)) is not None and last <= lease.after < core.last_executed:
+        numbers[-1:] = [lease.after + 1]
+    for sequence_number in numbers:
+        digest = core.log.decided_digest(sequence_number) or core.backlog.digests.get(sequence_number)
         if digest is not None:
             entries.append(Chosen(sequence_number, digest))
     if entries:
@@ -272,6 +311,8 @@ def on_decided(core: Core, opened: Opened) -> None:
         admission.refuse(core, message, reason)
         return
     for entry in message.entries:
+        if core.transfer is not None and entry.sequence_number == core.transfer.sequence_number + 1:
+            core.log_sources[message.replica] = core.transfer.sequence_number
         if entry.sequence_number <= core.last_executed or not core.log.in_window(entry.sequence_number):
             continue
         slot = core.log.slot(entry.sequence_number)
@@ -309,6 +350,8 @@ def whom_to_ask(core: Core, digests: tuple[bytes, ...]) -> list[int]:
         punctual = [replica for replica in claimants(core, digests) if not pings.is_late(core, replica)]
         if punctual:
             return [punctual[tries % len(punctual)]]
+    if not tries and checkpoints.is_catching_up(core) and (holders := claimants(core, digests)):
+        return holders[: core.quorums.weak]  # a single slow one could keep this replica behind for ever
     if tries >= ASK_ALL_AFTER or core.primary == core.replica_id:
         return state_transfer.others(core)
     return [likely_holder(core, digests)]
@@ -364,12 +407,13 @@ def send_batches(core: Core, receiver: int, digests: tuple[bytes, ...]) -> None:
     bodies: list[bytes] = []
     for digest in digests:
         batch = core.log.batch(digest)
-        if batch is None:
+        kept, _ = core.backlog.bodies.get(digest, (b"", 0))
+        if batch is None and not kept:
             continue
-        room -= batch.size + _HEADER_BYTES
+        room -= (len(kept) if batch is None else batch.size) + _HEADER_BYTES
         if room < 0 and bodies:
             break
-        bodies.append(batch.data)
+        bodies.append(kept if batch is None else batch.data)
     if bodies:
         allowance.charge(core, receiver, len(bodies), sum(map(len, bodies)))
         core.send(receiver, Batches(core.replica_id), tuple(bodies))

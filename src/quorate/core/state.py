@@ -225,6 +225,8 @@ class Timers:
         """When the last one went out."""
         self.executed_at_status = -1
         """`last_executed` when the last STATUS was due, to detect a stall."""
+        self.delayed_until = 0
+        """Until when this replica may be reading messages that waited for it (TIMER-4)."""
         self.wrong_since: int | None = None
         """Since when the primary's clock has been wrong, as this replica sees it (TIMER-4)."""
         self.wrong_until = 0

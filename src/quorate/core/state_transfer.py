@@ -22,6 +22,7 @@ import msgspec
 
 from quorate.core import admission, allowance, checkpoints, epochs, guard, pieces, pings, reconfiguration, staging
 from quorate.core.admission import Reason
+from quorate.core.backlog import Lease
 from quorate.core.context import Core
 from quorate.core.execution import shut_out, undo_tentative
 from quorate.core.normal_case import is_executed
@@ -125,6 +126,7 @@ def begin(core: Core) -> Transfer | None:
             return None
         core.note("state-transfer", sequence_number=target.sequence_number, last_executed=base)
     core.transfer = Transfer(target.sequence_number, target.digest, base, core.transfer)
+    core.log_sources.clear()
     core.transfer.certificate = core.checkpoints.vouchers.frames(target)
     core.transfer.note_answer(core.now, core.status_interval)
     return core.transfer
@@ -238,6 +240,8 @@ def on_fetch_state(core: Core, opened: Opened) -> None:
         admission.refuse(core, message, admission.TOO_MUCH)
         return
     pin(core, message.replica, message.sequence_number)
+    until = core.now + PIN_INTERVALS_MAX * core.status_interval
+    core.backlog.leases[message.replica] = Lease(message.sequence_number, until)  # GC-2
     found = pieces.look_up(
         core, message.replica, message.sequence_number, message.paths, lambda: pieces.root_entry_of(held)
     )
@@ -434,6 +438,7 @@ def finish(core: Core, transfer: Transfer) -> None:
     core.diverged_at = core.guard.checkpoint = None
     core.checkpoints.held[sequence_number] = HeldCheckpoint(transfer.digest, transfer.service_digest, transfer.tables)
     core.checkpoints.lost = None
+    core.timers.stuck_rounds, core.timers.wrong_since = 0, None
     checkpoints.take_back(core)
     adopt_checkpoint(core, sequence_number, transfer)
     epochs.rise_to_fetched(core, recovered)
@@ -451,6 +456,8 @@ def install(core: Core, transfer: Transfer) -> None:
         core.service.revert()  # to the adopted checkpoint: that tells a service to drop its caches
     else:
         core.service.install(transfer.sequence_number, transfer.leaves)
+    if core.diverged_at is not None and core.hooks.state_was_repaired is not None:
+        core.hooks.state_was_repaired()
 
 
 def keep_claims(core: Core, fetched: int) -> None:

@@ -124,6 +124,8 @@ class Report(Struct, frozen=True, kw_only=True):
     configuration: Natural = 0
     change: ChangeReport | None = None
     disk_alarm: bool = False
+    is_catching_up: bool = False
+    backlog_bytes: Natural = 0
     # From the process.
     replica_count: Natural = 0
     address: str = ""

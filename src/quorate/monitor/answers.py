@@ -17,7 +17,7 @@ _IN_STATUS: Final = (
     *("class_version", "core", "compiled_parts", "turns", "native_turns", "state_format", "newest_state_format"),
     *("checkpoints", "clock_ahead_us", "agreed_time_ahead_us", "stalled_seconds", "recent_view_changes"),
     *("certificate_days", "certificate_refused", "peers", "disk", "disk_alarm", "lag", "lag_seconds", "role"),
-    *("busiest_clients", "throttled_messages", "damaged_files"),
+    *("busiest_clients", "throttled_messages", "damaged_files", "is_catching_up", "backlog_bytes"),
 )
 """The part of an answer that `quorate status --json` shows."""
 

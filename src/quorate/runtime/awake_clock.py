@@ -62,8 +62,10 @@ class AwakeClock:
         """Record a system time that the native core has seen, so that no later turn gets an earlier one."""
         self._latest = max(self._latest, began - self._left_out)
 
-    def woke(self, deadline: int | None, began: int | None = None) -> None:
-        """Start a turn scheduled for *deadline*, and exclude any suspension. *began* defaults to the system time."""
+    def woke(self, deadline: int | None, began: int | None = None) -> int:
+        """Start a turn scheduled for *deadline*, and exclude any suspension. *began* defaults to the system time.
+
+        Return how many microseconds the process stood still."""
         self._began = self._clock.now() if began is None else began
         # A deadline may have passed before the last turn: the process did not stand still since then.
         late = 0 if deadline is None else self._began - self._left_out - self.on_time(deadline)
@@ -71,6 +73,7 @@ class AwakeClock:
             self._left_out += late
         self._latest = self._began - self._left_out
         self._is_in_turn = True
+        return late if late > STANDSTILL else 0
 
     def worked(self) -> int:
         """End the turn. Returns the microseconds excluded from the clock: usually all of a long turn."""

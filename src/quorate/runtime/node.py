@@ -62,6 +62,9 @@ class Core(Protocol):
     def step_down(self, now: int, wall: int) -> None:
         """The replica is about to stop."""
 
+    def stood_still(self, delay: int) -> None:
+        """Record for how long the process did not run before this turn."""
+
     def worked(self, took: int) -> None:
         """Record the duration of a long turn that was excluded from the core's clock."""
 
@@ -239,7 +242,8 @@ class Node:
 
     def _take_turn(self, began: int | None) -> None:
         raise_if_failed()
-        self._clock.woke(self._deadline, began)
+        if delay := self._clock.woke(self._deadline, began):
+            self._core.stood_still(delay)
         now = self._clock.now()
         wall = self._clock.wall()
         for link, frame in self._throttle.admit(self._inbox.take(TURN_FRAMES_MAX), now):

@@ -10,7 +10,7 @@ TIMER-3  A view in which nothing new was executed doubles the timeout, up to a l
          a quorum does. Time with progress halves the timeout, down to its first value (P9). A view that its primary
          ends while nothing waits does not double it.
 TIMER-4  A primary is left whose proposed times are behind this replica's clock, or ahead of it, by more than
-         `clock_skew_ms` for a whole timeout (P12).
+         `clock_skew_ms` for a whole timeout (P12). This replica's own delay is subtracted first.
 TIMER-5  A slow primary is left: see `slow_primary` (P8).
 TIMER-6, TIMER-7  A primary that does not tell all replicas the same is left: see `unequal_primary` (P2, B9).
 TIMER-8  A replica that lags behind f + 1 others gives the primary another timeout, as long as it has executed something
@@ -30,7 +30,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from quorate.core import guard
+from quorate.core import checkpoints, guard
 from quorate.core.context import MILLISECOND, Core
 from quorate.core.log import OpenBatch, Phase
 from quorate.core.state import Mode
@@ -141,6 +141,14 @@ def on_work(core: Core, took: int) -> None:
     if timers.view_change_deadline is not None:
         timers.view_change_deadline += took
     core.pace.worked_until = core.now + took
+    on_delay(core, took)
+
+
+def on_delay(core: Core, delay: int) -> None:
+    """Note that this replica read nothing for *delay* microseconds, so proposals may seem older by as much (TIMER-4).
+    The tolerance shrinks as time passes, and never exceeds the longest timeout."""
+    timers = core.timers
+    timers.delayed_until = min(max(timers.delayed_until, core.now) + delay, core.now + timers.limit)
 
 
 def watch_clock(core: Core, sequence_number: int, batch: OpenBatch, since: int, is_vouched: bool) -> None:
@@ -155,7 +163,7 @@ def watch_clock(core: Core, sequence_number: int, batch: OpenBatch, since: int, 
     A right time ends the suspicion only if its batch is on the way to be executed. Else a primary could show the right
     time at numbers far ahead, and have old times executed below them."""
     timers, skew = core.timers, core.settings.clock_skew_ms * MILLISECOND
-    is_behind = core.wall - batch.time > skew
+    is_behind = core.wall - batch.time > skew + max(0, timers.delayed_until - core.now)
     is_ahead = not is_vouched and batch.time - (core.wall - (core.now - since)) > skew
     if is_behind or is_ahead:
         timers.wrong_since = core.now if timers.wrong_since is None else timers.wrong_since
@@ -200,7 +208,7 @@ def time_for_network(core: Core) -> int:
 def is_own_fault(core: Core) -> bool:
     """Whether another primary would change nothing, as the trouble is this replica's own: its service cannot execute
     anything, it lags and is catching up, or it hears too few others."""
-    return guard.stops_execution(core) or catches_up(core) or awaits_quorum(core)
+    return guard.stops_execution(core) or checkpoints.is_catching_up(core) or catches_up(core) or awaits_quorum(core)
 
 
 def lags(core: Core) -> bool:

@@ -31,7 +31,7 @@ def accepted(core: Core, slot: Slot, batch: OpenBatch, since: int, is_vouched: b
     excused = min(core.now - since, core.patience)
     heard = unequal_primary.accepted(core, slot.sequence_number, excused)
     slow_primary.proposed(core, slot.sequence_number, batch, excused, heard)
-    if not unequal_primary.is_past(core, slot):
+    if core.transfer is None and not unequal_primary.is_past(core, slot):
         timers.watch_clock(core, slot.sequence_number, batch, since, is_vouched)
 
 

@@ -85,6 +85,10 @@ class Turncoat:
         """The replica is about to stop."""
         self._replica.step_down(now, wall)
 
+    def stood_still(self, delay: int) -> None:
+        """The process did not run for a while."""
+        self._replica.stood_still(delay)
+
     def worked(self, took: int) -> None:
         """The last turn took long."""
         self._replica.worked(took)

@@ -13,6 +13,7 @@ from traceback import format_exception
 from typing import Any, NamedTuple
 
 from quorate.contract.headroom import NO_LIMIT
+from quorate.core import backlog
 from quorate.core.admission import ORDINARY
 from quorate.core.context import Core
 from quorate.core.ports import Context
@@ -431,11 +432,15 @@ def sizes_of(core: Core) -> list[tuple[str, int, int]]:
     log, window, replicas = core.log, core.log.window, core.replica_count
     digests = core.quorums.faults + 3
     kept = replicas + len(core.succession.lingering)
+    bodies = sum(len(data) for data, _ in core.backlog.bodies.values())
+    backlog_bytes = bodies + backlog.ENTRY_BYTES * len(core.backlog.digests)
     return [
         ("slots", len(log.slots), window),
         ("P", len(log.prepared_claims), window),
         ("Q", sum(map(len, log.pre_prepared_claims.values())), window * digests),
         ("history", len(log.history), window),
+        ("leases", len(core.backlog.leases), replicas - 1),
+        ("bytes of the backlog", backlog_bytes, backlog.BYTES_MAX if core.backlog.leases else 0),
         ("checkpoints held", len(core.checkpoints.held), window // core.settings.checkpoint_interval + 1 + kept),
         ("CHECKPOINTs", sum(map(len, core.checkpoints.votes.values())), window * replicas),
         ("VIEW-CHANGEs", len(core.views.view_changes), replicas),

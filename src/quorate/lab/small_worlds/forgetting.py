@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate.core.backlog import Backlog
 from quorate.core.context import Core
 from quorate.core.log import Phase, Slot
 from quorate.core.sessions import waiting_max
@@ -69,6 +70,8 @@ def forget(core: Core) -> None:
     core.missing = dict.fromkeys(core.missing, 1)
     core.peer_marks.clear()
     core.pins.clear()
+    core.backlog = Backlog()
+    core.log_sources.clear()
 
 
 def forget_restarts(core: Core) -> None:
