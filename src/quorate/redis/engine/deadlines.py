@@ -12,6 +12,7 @@ if TYPE_CHECKING:
 
 _VOID_DEADLINES = 1000
 """The heap may hold so many outdated deadlines, and as many more as there are valid ones."""
+_CLEANED_AN_ADDITION = 4
 
 
 class Deadlines:
@@ -22,11 +23,13 @@ class Deadlines:
         self._databases: list[Database] = []
         self._heap: list[tuple[int, int, bytes]] = []
         """The deadlines. Some may be outdated: the database knows the valid one."""
+        self._old: list[tuple[int, int, bytes]] = []
+        """A heap that is being cleaned. Its valid deadlines move to `_heap` a few at a time."""
         self._most = _VOID_DEADLINES
         """The heap is cleaned once it is larger than this."""
 
     def __bool__(self) -> bool:
-        return bool(self._heap)
+        return bool(self._heap or self._old)
 
     def watch(self, databases: list[Database]) -> None:
         """Read the deadlines of these databases, and forget all others."""
@@ -36,14 +39,27 @@ class Deadlines:
     def add(self, deadline: int, database: int, key: bytes) -> None:
         """Note that a key expires."""
         heappush(self._heap, (deadline, database, key))
-        if len(self._heap) > self._most:
-            self.rebuild()
+        if self._old:
+            for _ in range(min(_CLEANED_AN_ADDITION, len(self._old))):
+                self._clean_one()
+        elif len(self._heap) > self._most:
+            self._most = 2 * sum(len(each.deadlines) for each in self._databases) + _VOID_DEADLINES
+            if len(self._heap) > self._most:
+                self._old, self._heap = self._heap, []
+
+    def _clean_one(self) -> None:
+        entry = heappop(self._old)
+        is_duplicate = bool(self._old) and self._old[0] == entry
+        if not is_duplicate and self._holds(*entry):
+            heappush(self._heap, entry)
 
     def next(self) -> int | None:
         """The earliest deadline in milliseconds."""
         heap = self._heap
         while heap and not self._holds(*heap[0]):
             heappop(heap)
+        while self._old and (not heap or self._old[0] < heap[0]):
+            self._clean_one()
         return heap[0][0] if heap else None
 
     def first(self) -> tuple[int, bytes]:
@@ -69,7 +85,7 @@ class Deadlines:
 
     def settle(self) -> None:
         """Remove all keys that expired."""
-        self.purge(len(self._heap))
+        self.purge(len(self._heap) + len(self._old))
 
     def _holds(self, deadline: int, database: int, key: bytes) -> bool:
         return self._databases[database].deadlines.get(key) == deadline
@@ -82,4 +98,5 @@ class Deadlines:
             for key, deadline in database.deadlines.items()
         ]
         heapify(self._heap)
+        self._old = []
         self._most = 2 * len(self._heap) + _VOID_DEADLINES
