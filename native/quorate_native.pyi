@@ -445,13 +445,12 @@ class HotCommands:
         keyspace: object,
         largest_reply: int,
         purged: tuple[int, int],
-        work: tuple[int, int, int, int],
+        work: tuple[int, int, int, int, int],
         go_on: Callable[[bytes, Context, tuple[bytes, int] | None], bytes],
     ) -> HotCommands:
         """*purged* says how many expired keys are removed with each command; and with each operation, in format 1 of
-        the state. *work* is the budget of an operation, and what a command, an argument and an addition cost.
-        *go_on* gets the
-        operations that are not for this part, and what it has begun."""
+        the state. *work* is the budget of an operation, and what a command, an argument, an addition and watching an
+        argument cost. *go_on* gets the operations that are not for this part, and what it has begun."""
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """`RedisService.execute`."""
@@ -463,5 +462,5 @@ class HotCommands:
     def only_reads(self, operation: bytes) -> bool:
         """Whether all commands only read. False: Python has to tell."""
 
-    def query(self, operation: bytes) -> bytes | None:
+    def query(self, operation: bytes, prefixes: tuple[bytes, ...] = ...) -> bytes | None:
         """The answer to commands that only read; None: Python has to look at them."""

@@ -16,7 +16,7 @@ import os
 import sys
 from typing import Final
 
-INTERFACE: Final = 63
+INTERFACE: Final = 64
 """What this version of Quorate expects of the extension. One that was built for it has the same number."""
 
 

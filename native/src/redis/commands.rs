@@ -358,6 +358,36 @@ impl<'py> Run<'_, 'py> {
     }
 }
 
+/// `permission.keys_of`, for the commands of `Run::read` and `Run::write`.
+pub fn keys_of<'words>(arguments: &'words [&'words [u8]]) -> impl Iterator<Item = &'words [u8]> {
+    let (step, count) = match name(arguments[0]).as_slice() {
+        b"mset" => (2, usize::MAX),
+        b"mget" | b"exists" | b"touch" | b"del" | b"unlink" => (1, usize::MAX),
+        _ => (1, 1),
+    };
+    arguments[1..].iter().copied().step_by(step).take(count)
+}
+
+/// Whether a command of `Run::write` leaves each of its keys a string, or removes it.
+pub fn writes_strings(arguments: &[&[u8]]) -> bool {
+    matches!(
+        name(arguments[0]).as_slice(),
+        b"set"
+            | b"setex"
+            | b"psetex"
+            | b"setnx"
+            | b"mset"
+            | b"incr"
+            | b"decr"
+            | b"incrby"
+            | b"decrby"
+            | b"del"
+            | b"unlink"
+            | b"expire"
+            | b"pexpire"
+    )
+}
+
 /// The name of a command or an option in small letters.
 pub struct Name([u8; 8], usize);
 

@@ -5,6 +5,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict};
 
 use super::commands::{Kind, Stop};
+use super::memory::{self, Memory};
 use crate::state::leaf::{NewItem, Value};
 use crate::state::table::Table;
 use crate::state::values::StringEntry;
@@ -31,6 +32,8 @@ pub struct Database<'py> {
     large: Bound<'py, PyDict>,
     python: Bound<'py, PyAny>,
     pub moment: Moment,
+    /// None: there is no `maxmemory`, and nothing is counted.
+    pub memory: Option<Memory<'py>>,
 }
 
 impl<'py> Database<'py> {
@@ -41,7 +44,7 @@ impl<'py> Database<'py> {
         python: Bound<'py, PyAny>,
         moment: Moment,
     ) -> PyResult<Self> {
-        Ok(Database { table: table.try_borrow_mut()?, deadlines, large, python, moment })
+        Ok(Database { table: table.try_borrow_mut()?, deadlines, large, python, moment, memory: None })
     }
 
     /// The string that a key holds, with its version and deadline. None: there is no such key.
@@ -95,6 +98,7 @@ impl<'py> Database<'py> {
     /// Sets the string of a key whose deadline is known and stays.
     pub fn replace(&mut self, key: &[u8], value: &[u8], deadline: u64) -> Result<(), Stop> {
         self.release_large(key)?;
+        self.resize(key, memory::size_of(key, value))?;
         let entry = StringEntry { value, version: self.moment.version, deadline };
         self.table.set(&NewItem::written(key, value.len(), |into| entry.write(into)));
         Ok(())
@@ -136,12 +140,29 @@ impl<'py> Database<'py> {
     pub fn delete(&mut self, key: &[u8]) -> Result<(), Stop> {
         self.forget_deadline(key)?;
         self.release_large(key)?;
+        self.resize(key, 0)?;
         self.table.remove(key);
         if self.moment.state_format >= 2 {
             let py = self.python.py();
             self.python.call_method1(intern!(py, "note_removal"), (PyBytes::new(py, key),))?;
         }
         Ok(())
+    }
+
+    /// What a key counts towards `maxmemory`. None: only Python can tell.
+    pub fn size_of(&self, key: &[u8]) -> Option<i64> {
+        let Some(item) = self.table.find(key) else { return Some(0) };
+        let Value::Written(written) = item.value() else { return None };
+        Some(memory::size_of(key, StringEntry::read(written)?.value))
+    }
+
+    /// Counts a change of a key that is about to happen.
+    fn resize(&mut self, key: &[u8], size: i64) -> PyResult<()> {
+        if self.memory.is_none() {
+            return Ok(());
+        }
+        let growth = size - self.size_of(key).expect("the keys were checked before the command");
+        self.memory.as_mut().map_or(Ok(()), |memory| memory.add(&self.python, growth))
     }
 
     /// If the key holds a large value, that loses its pages.

@@ -6,6 +6,7 @@
 mod clock;
 mod commands;
 mod database;
+mod memory;
 mod parsing;
 mod service;
 

@@ -5,15 +5,17 @@ use std::sync::{Mutex, PoisonError};
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::intern;
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyDict, PyList, PyTuple};
+use pyo3::pybacked::PyBackedBytes;
+use pyo3::types::{PyBytes, PyDict, PyList};
 
 use super::clock::Clock;
-use super::commands::{name, Classes, Run, Stop};
+use super::commands::{keys_of, name, writes_strings, Classes, Run, Stop};
 use super::database::{Database, Moment};
+use super::memory::Memory;
 use super::parsing::Pipeline;
 use crate::failure::unless_defect;
 use crate::headroom::Budget;
-use crate::python::{field, try_bytes, Object};
+use crate::python::{field, get, try_bytes, Object};
 use crate::state::leaf::Value;
 use crate::state::msgpack::Reader;
 use crate::state::shape::Address;
@@ -44,8 +46,9 @@ pub struct HotCommands {
     largest_reply: usize,
     /// So many expired keys are removed with each command; and with each operation, in format 1 of the state.
     purged: (usize, usize),
-    /// The budget of an operation, and what a command, an argument and an addition cost: `quorate.redis.engine.work`.
-    work: (u64, u64, u64, u64),
+    /// The budget of an operation, and what a command, an argument, an addition and watching an argument cost:
+    /// `quorate.redis.engine.work`.
+    work: (u64, u64, u64, u64, u64),
     request_budget: Budget,
     classes: Classes,
     /// Pieces of operations and replies that are too long for one message.
@@ -74,7 +77,7 @@ impl HotCommands {
         keyspace: &Bound<'_, PyAny>,
         largest_reply: usize,
         purged: (usize, usize),
-        work: (u64, u64, u64, u64),
+        work: (u64, u64, u64, u64, u64),
         go_on: Py<PyAny>,
     ) -> PyResult<Self> {
         let databases = keyspace.getattr("databases")?.cast_into::<PyList>()?;
@@ -125,11 +128,11 @@ impl HotCommands {
         let begun = match before {
             Some(begun) => Some(begun),
             None if field(context, IS_DISK_FULL)?.is_truthy()? => None,
-            None if !field(context, PREFIXES)?.cast::<PyTuple>()?.is_empty() => None,
             None => {
                 let milliseconds = field(context, TIME)?.extract::<u64>()? / 1000;
                 let state_format = field(context, STATE_FORMAT)?.extract()?;
-                self.try_to_begin(py, operation.cast::<PyBytes>()?.as_bytes(), milliseconds, state_format)?
+                let prefixes: Vec<PyBackedBytes> = field(context, PREFIXES)?.extract()?;
+                self.try_to_begin(py, operation.cast::<PyBytes>()?.as_bytes(), &prefixes, milliseconds, state_format)?
             }
         };
         let Some((replies, done)) = begun else { return Ok(None) };
@@ -148,8 +151,14 @@ impl HotCommands {
     }
 
     /// The answer to an operation that only reads. None: Python has to look at it.
-    fn query<'py>(&self, py: Python<'py>, operation: &[u8]) -> PyResult<Option<Bound<'py, PyBytes>>> {
-        self.answer(py, operation)?.map(|replies| try_bytes(py, &replies)).transpose()
+    #[pyo3(signature = (operation, prefixes = Vec::new()))]
+    fn query<'py>(
+        &self,
+        py: Python<'py>,
+        operation: &[u8],
+        prefixes: Vec<PyBackedBytes>,
+    ) -> PyResult<Option<Bound<'py, PyBytes>>> {
+        self.answer(py, operation, &prefixes)?.map(|replies| try_bytes(py, &replies)).transpose()
     }
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
@@ -170,7 +179,7 @@ impl HotCommands {
         mut done: impl FnMut(&[u8]) -> bool,
     ) -> PyResult<()> {
         for operation in operations {
-            match self.try_to_begin(py, operation, milliseconds, state_format)? {
+            match self.try_to_begin(py, operation, &[], milliseconds, state_format)? {
                 Some((replies, None)) if done(&replies) => {}
                 Some((_, None)) => break,
                 begun => {
@@ -183,11 +192,11 @@ impl HotCommands {
     }
 
     /// The same as `query`.
-    pub fn answer(&self, py: Python<'_>, operation: &[u8]) -> PyResult<Option<Vec<u8>>> {
+    pub fn answer(&self, py: Python<'_>, operation: &[u8], prefixes: &[PyBackedBytes]) -> PyResult<Option<Vec<u8>>> {
         let Some(pipeline) = Pipeline::read(operation) else { return Ok(None) };
         let moment = Moment { milliseconds: None, offset: 0, version: 0, state_format: 0 };
-        let (replies, done) = unless_defect(py, self.run(py, &pipeline, moment))?;
-        Ok((done == pipeline.len()).then_some(replies))
+        let (replies, done) = unless_defect(py, self.run(py, &pipeline, prefixes, moment, None))?;
+        Ok(done.is_none().then_some(replies))
     }
 
     /// Whether something may happen to the state as time goes by: `RedisService.next_deadline` knows when.
@@ -201,24 +210,34 @@ impl HotCommands {
         &self,
         py: Python<'_>,
         operation: &[u8],
+        prefixes: &[PyBackedBytes],
         milliseconds: u64,
         state_format: u64,
     ) -> PyResult<Option<Begun>> {
-        unless_defect(py, self.begin_plain(py, operation, milliseconds, state_format))
+        unless_defect(py, self.begin_plain(py, operation, prefixes, milliseconds, state_format))
     }
 
     fn begin_plain(
         &self,
         py: Python<'_>,
         operation: &[u8],
+        prefixes: &[PyBackedBytes],
         milliseconds: u64,
         state_format: u64,
     ) -> PyResult<Option<Begun>> {
         let Some(pipeline) = Pipeline::read(operation) else { return Ok(None) };
         let mut clock = self.clock.bind(py).borrow_mut();
         let milliseconds = milliseconds + clock.offset;
-        if state_format >= 2 && (clock.is_watching || self.are_changes_tracked(py, milliseconds)) {
+        if state_format >= 2 && self.are_changes_tracked(py, milliseconds) {
             return Ok(None);
+        }
+        let has_to_purge = self.may_have_expired_keys(py, milliseconds)?;
+        let mut memory = None;
+        if state_format >= 2 && clock.is_watching {
+            memory = Memory::of(self.keyspace.bind(py))?;
+            if memory.is_none() || has_to_purge {
+                return Ok(None);
+            }
         }
         clock.milliseconds = milliseconds;
         clock.version += 1;
@@ -226,12 +245,22 @@ impl HotCommands {
         let moment =
             Moment { milliseconds: Some(milliseconds), offset: clock.offset, version: clock.version, state_format };
         drop(clock); // Python may look at it now
-        if self.known.iter().any(|known| !known.deadlines.bind(py).is_empty()) {
+        if has_to_purge {
             let most = if state_format >= 2 { self.purged.0 * pipeline.len() } else { self.purged.1 };
             self.keyspace.call_method1(py, intern!(py, "purge"), (most,))?;
         }
-        let (replies, done) = self.run(py, &pipeline, moment)?;
-        Ok(Some((replies, (done < pipeline.len()).then_some(done))))
+        self.run(py, &pipeline, prefixes, moment, memory).map(Some)
+    }
+
+    /// Whether `Deadlines.purge` may have something to do.
+    fn may_have_expired_keys(&self, py: Python<'_>, milliseconds: u64) -> PyResult<bool> {
+        let deadlines = get!(self.keyspace.bind(py), deadlines);
+        for heap in [get!(deadlines, _heap), get!(deadlines, _old)] {
+            if heap.is_truthy()? && field(&heap.get_item(0)?, 0)?.lt(milliseconds)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// `Changes.are_tracked`.
@@ -254,7 +283,14 @@ impl HotCommands {
     }
 
     /// The replies to the first commands of a pipeline, and how many were executed.
-    fn run(&self, py: Python<'_>, pipeline: &Pipeline<'_>, moment: Moment) -> PyResult<(Vec<u8>, usize)> {
+    fn run<'py>(
+        &self,
+        py: Python<'py>,
+        pipeline: &Pipeline<'_>,
+        prefixes: &[PyBackedBytes],
+        moment: Moment,
+        memory: Option<Memory<'py>>,
+    ) -> PyResult<Begun> {
         let null = if pipeline.protocol == 2 { b"$-1\r\n".as_slice() } else { b"_\r\n" };
         let mut run = Run {
             py,
@@ -264,7 +300,10 @@ impl HotCommands {
             largest_reply: self.largest_reply,
             null,
         };
-        let (budget, a_command, an_argument, an_addition) = self.work;
+        let (budget, a_command, an_argument, an_addition, watching) = self.work;
+        let an_argument = an_argument + if memory.is_some() { watching } else { 0 };
+        run.database.memory = memory;
+        let is_allowed = |key: &[u8]| prefixes.iter().any(|prefix| key.starts_with(prefix));
         let mut spent = 0;
         for (number, arguments) in pipeline.commands().enumerate() {
             let length = run.replies.len();
@@ -273,12 +312,17 @@ impl HotCommands {
                 spent += an_addition;
             }
             if spent + length as u64 > budget {
-                return Ok((run.replies, number)); // Python refuses it, if the format of the state has a budget
+                return Ok((run.replies, Some(number))); // Python refuses it, if the format of the state has a budget
+            }
+            if !prefixes.is_empty() && !keys_of(arguments).all(is_allowed) {
+                return Ok((run.replies, Some(number)));
             }
             let outcome = match run.read(arguments) {
                 // A command that changes something is begun only if there is room for its reply.
                 Err(Stop::Unusual)
-                    if moment.milliseconds.is_some() && length + LONGEST_ANSWER <= self.largest_reply =>
+                    if moment.milliseconds.is_some()
+                        && length + LONGEST_ANSWER <= self.largest_reply
+                        && can_count(&run.database, arguments) =>
                 {
                     run.replies.truncate(length);
                     run.write(arguments)
@@ -290,12 +334,24 @@ impl HotCommands {
                 Err(Stop::Failed(error)) => return Err(error),
                 _ => {
                     run.replies.truncate(length);
-                    return Ok((run.replies, number));
+                    return Ok((run.replies, Some(number)));
                 }
             }
         }
+        if run.database.memory.as_ref().is_some_and(Memory::is_exceeded) {
+            return Ok((run.replies, Some(pipeline.len()))); // Python evicts
+        }
         // An operation that Python finishes is charged there, as a whole.
         self.request_budget.subtract(py, (spent + run.replies.len() as u64).min(budget) as i64);
-        Ok((run.replies, pipeline.len()))
+        Ok((run.replies, None))
     }
+}
+
+/// Whether a write needs no Python for `maxmemory`: there is room, and it concerns only strings.
+fn can_count(database: &Database<'_>, arguments: &[&[u8]]) -> bool {
+    database.memory.as_ref().is_none_or(|memory| {
+        !memory.is_exceeded()
+            && writes_strings(arguments)
+            && keys_of(arguments).all(|key| database.size_of(key).is_some())
+    })
 }

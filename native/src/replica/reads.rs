@@ -119,7 +119,7 @@ impl Replica {
         reply.array(6).natural(READ_REPLY).bytes(read.client).natural(read.nonce).natural(self.state.last_executed);
         reply.array(read.operations.len());
         for operation in &read.operations {
-            let Ok(Some(result)) = commands.answer(py, operation) else { return Ok(None) };
+            let Ok(Some(result)) = commands.answer(py, operation, &[]) else { return Ok(None) };
             if result.len() >= *room {
                 return Ok(None);
             }

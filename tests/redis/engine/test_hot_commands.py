@@ -24,7 +24,18 @@ NOW = 1_700_000_000_000_000
 HOT = [
     *("GET K", "SET K V", "SET K N", "SET K V EX 1", "SET K V px 30", "SET K V NX", "SET K V XX KEEPTTL", "SETNX K V"),
     *("SETEX K 1 V", "PSETEX K 40 V", "MSET K V K N", "MGET K K", "INCR K", "DECR K", "INCRBY K N", "DECRBY K N"),
-    *("EXISTS K K", "DEL K", "UNLINK K K", "EXPIRE K 1", "PEXPIRE K 25", "STRLEN K", "TTL K", "HSET K V V", "get K"),
+    *(
+        "EXISTS K K",
+        "TOUCH K K",
+        "DEL K",
+        "UNLINK K K",
+        "EXPIRE K 1",
+        "PEXPIRE K 25",
+        "STRLEN K",
+        "TTL K",
+        "HSET K V V",
+        "get K",
+    ),
     *(
         "HGET K V",
         "HSET K V V V V",
@@ -58,9 +69,32 @@ def random_words(random: Random) -> list[bytes]:
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_both_give_the_same(seed: int) -> None:
+    compare(seed)
+
+
+@pytest.mark.parametrize(
+    ("seed", "policy"), list(enumerate(["noeviction", "allkeys-lru", "volatile-ttl", "allkeys-lfu"] * 2, 9))
+)
+def test_both_give_the_same_with_maxmemory(seed: int, policy: str) -> None:
+    compare(seed, policy)
+
+
+def test_production_settings_need_no_python(monkeypatch: pytest.MonkeyPatch) -> None:
+    service, context = RedisService(), Context(b"c" * 32, NOW, b"", 1, (), 4)
+    service.execute(encode_operation(Pipeline(0, 2, command("CONFIG", "SET", "maxmemory", "1mb"))), context)
+    monkeypatch.delattr(RedisService, "_call")
+    context = context._replace(prefixes=(b"app:",))
+    writes = command("SET", "app:1", "v", "EX", 5) + command("INCR", "app:2")
+    assert service.execute(encode_operation(Pipeline(0, 2, writes)), context) == b"+OK\r\n:1\r\n"
+    assert service.query(encode_operation(Pipeline(0, 2, command("GET", "app:2"))), context) == b"$1\r\n1\r\n"
+
+
+def compare(seed: int, policy: str = "") -> None:
     random = Random(seed)
     state_format = 1 + seed % 3 // 2 if seed < 6 else 2 + seed % 4 // 2 if seed < 10 else 3 + seed // 12
     limits = Limits(largest_reply=random.choice([600, 100_000]), work=random.choice([3000, 9000, 80_000, 10**9]))
+    if policy:
+        limits = limits._replace(work=max(limits.work, 15_000))  # enough for CONFIG SET
     both = [RedisService(limits), python_service(limits)]
     assert both[0].compiled is not None
     checkpoint, time = 0, NOW
@@ -69,6 +103,10 @@ def test_both_give_the_same(seed: int) -> None:
         prefixes = random.choice([()] * 9 + [(b"a", b"b")])
         context = Context(b"c" * 32, time, b"%032d" % number, number, prefixes, state_format)
         commands = [random_words(random) for _ in range(random.choice([1, 1, 1, 2, 5]))]
+        if policy and number % 25 < 2:
+            limit = random.choice([1500, 4000, 75_000, 10**9])
+            changes = [f"CONFIG SET maxmemory {limit} maxmemory-policy {policy}"] * 3 + ["SWAPDB 0 1", "FLUSHDB"]
+            commands.insert(random.randrange(2), random.choice(changes).encode().split())
         operation = encode_operation(
             Pipeline(random.choice([0, 0, 1]), random.choice([2, 3]), b"".join(command(*words) for words in commands))
         )
@@ -79,6 +117,7 @@ def test_both_give_the_same(seed: int) -> None:
         results = [service.execute(operation, context) for service in both]
         assert results[0] == results[1], commands
         assert state_format < 3 or both[0].request_budget == both[1].request_budget, commands
+        assert both[0]._keyspace.memory.used == both[1]._keyspace.memory.used, commands
         match random.randrange(40):
             case 0 | 1 | 2:
                 checkpoint += 1
@@ -126,5 +165,5 @@ def test_an_exception_in_the_compiled_commands_is_no_result(
 
     monkeypatch.setattr(Keyspace, "purge", crash)
     with pytest.raises(BaseException) as caught:
-        service.execute(operation, context)
+        service.execute(operation, context._replace(time=NOW + 6_000_000))
     assert caught.typename == raised

@@ -9,7 +9,7 @@ from quorate import native
 from quorate.core.ports import Context
 from quorate.redis.engine.keyspace import Keyspace
 from quorate.redis.engine.limits import EXPIRED_KEYS_A_COMMAND, EXPIRED_KEYS_A_STEP, Limits
-from quorate.redis.engine.work import A_COMMAND, AN_ADDITION, AN_ARGUMENT
+from quorate.redis.engine.work import A_COMMAND, A_WATCHED_ARGUMENT, AN_ADDITION, AN_ARGUMENT
 
 if TYPE_CHECKING:
     from quorate_native import HotCommands
@@ -29,5 +29,6 @@ def new_hot_commands(keyspace: Keyspace, limits: Limits, go_on: GoOn) -> HotComm
         return None
     from quorate_native import HotCommands
 
-    purged, work = (EXPIRED_KEYS_A_COMMAND, EXPIRED_KEYS_A_STEP), (limits.work, A_COMMAND, AN_ARGUMENT, AN_ADDITION)
+    purged = (EXPIRED_KEYS_A_COMMAND, EXPIRED_KEYS_A_STEP)
+    work = (limits.work, A_COMMAND, AN_ARGUMENT, AN_ADDITION, A_WATCHED_ARGUMENT)
     return HotCommands(keyspace, limits.largest_reply, purged, work, go_on)

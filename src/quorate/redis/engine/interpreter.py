@@ -24,7 +24,7 @@ from quorate.redis.engine.memory import OUT_OF_MEMORY
 from quorate.redis.engine.permission import check_command
 from quorate.redis.engine.scripts.lua_prices import prices_in
 from quorate.redis.engine.watcher import discarded_transaction
-from quorate.redis.engine.work import A_COMMAND, AN_ARGUMENT, POSTPONED, OutOfWork, too_much_work
+from quorate.redis.engine.work import A_COMMAND, A_WATCHED_ARGUMENT, AN_ARGUMENT, POSTPONED, OutOfWork, too_much_work
 
 if TYPE_CHECKING:
     from quorate.redis.engine.scripts.lua_script import Sandbox
@@ -34,8 +34,6 @@ _WITHOUT_ROOM: Final = ReplyTooLarge().reply
 _AGGREGATES: Final = b"*%~"
 _A_REFUSED_REPLY: Final = 200_000_000
 """The work of building a reply until it turns out too large."""
-_A_WATCHED_ARGUMENT: Final = 1000
-"""More work for each argument while somebody wants to know what changes."""
 
 
 def run_pipeline(call: Call, commands: list[list[bytes]], may_be_large: bool, done: int = 0) -> bytes:
@@ -123,7 +121,7 @@ def _run_one(call: Call, command: Command, arguments: list[bytes]) -> bytes:
     if not call.is_counted:
         return command.handler(call, arguments) if watcher is None else watcher.run(call, command, arguments)
     before, a_line, owed = COSTS.get(command.name, BY_DEFAULT)
-    an_argument = AN_ARGUMENT if watcher is None else AN_ARGUMENT + _A_WATCHED_ARGUMENT
+    an_argument = AN_ARGUMENT if watcher is None else AN_ARGUMENT + A_WATCHED_ARGUMENT
     work.spend(A_COMMAND + an_argument * len(arguments) + sum(map(len, arguments)))
     if before is not None:
         for amount in before(call, arguments):

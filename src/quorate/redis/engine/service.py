@@ -72,7 +72,7 @@ from quorate.redis.engine.script_access import is_script_access
 from quorate.redis.engine.stream import ZERO, Stream, text_of
 from quorate.redis.engine.turns import answer_turn, take_in_turn
 from quorate.redis.engine.watcher import Watcher
-from quorate.redis.engine.work import A_QUERY, cost_of_compiled
+from quorate.redis.engine.work import A_QUERY, A_WATCHED_ARGUMENT, cost_of_compiled
 from quorate.state import HASHED_A_CALL
 
 _MICROSECONDS = 1000
@@ -210,8 +210,8 @@ class RedisService:
                 return self._transaction(decoded, call, commands)
             if waiting is not None and len(commands) == 1:
                 return take_in_turn(call, waiting, commands[0], lambda: run_pipeline(call, commands, False))
-            if done:
-                call.work.owe(len(replies) + sum(map(cost_of_compiled, commands[:done])))
+            if begun is not None:
+                self._take_over(call, commands[:done], replies)
             return replies + run_pipeline(call, commands[done:], len(decoded.commands) > LONGEST_STRING, done)
         except MalformedMessage as error:
             return CommandError(f"ERR {error}").reply
@@ -221,6 +221,14 @@ class RedisService:
             if call is not None and call.is_counted:
                 call.work.request_budget[0] -= limits.work - max(call.work.left, 0)
             self._keyspace.end(source, context.seed)
+
+    def _take_over(self, call: Call, executed: list[list[bytes]], replies: bytes) -> None:
+        """Continue behind the commands that the compiled part has executed, as if they had run here."""
+        clock = self._keyspace.clock
+        call.work.owe(len(replies) + sum(map(cost_of_compiled, executed)))
+        if clock.is_watching and clock.state_format >= features.INCREMENTAL_EXPIRY:
+            clock.watcher = Watcher(self._keyspace)
+            call.work.owe(A_WATCHED_ARGUMENT * sum(map(len, executed)))
 
     def tick(self, context: Context) -> None:
         """Remove keys that expired."""
@@ -237,11 +245,7 @@ class RedisService:
     def query(self, operation: bytes, context: Context) -> bytes | None:
         """The answer to commands that only read, or to a question of a gateway. None: the operation has to be
         ordered."""
-        if (
-            self.compiled is not None
-            and not context.prefixes
-            and (answer := self.compiled.query(operation)) is not None
-        ):
+        if self.compiled is not None and (answer := self.compiled.query(operation, context.prefixes)) is not None:
             return answer
         if is_part(operation) and context.state_format >= features.PIECES:
             return self._answer_part(operation, context.client)

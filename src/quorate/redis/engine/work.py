@@ -16,6 +16,8 @@ A_MILLISECOND: Final = 1_000_000
 A_COMMAND: Final = 1500
 AN_ARGUMENT: Final = 300
 """What every command costs, besides one unit for each byte of its arguments and of its reply."""
+A_WATCHED_ARGUMENT: Final = 1000
+"""More work for each argument while somebody wants to know what changes."""
 AN_ADDITION: Final = 5000
 """What XADD costs besides that, and ZADD of one member."""
 A_LOOK_AT_A_DEADLINE: Final = 500
