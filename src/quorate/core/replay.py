@@ -55,6 +55,14 @@ def decode_ring(ring: bytes | memoryview) -> dict[int, tuple[bytes, int]]:
     return {number: (seed, checksum) for number, seed, checksum in notes}
 
 
+def repair_ring(ring: memoryview, earlier: bytes) -> None:
+    """Replace the damaged notes in a ring by those of an *earlier* copy."""
+    for start in range(0, len(earlier), _SEALED.size):
+        place = slice(start, start + _SEALED.size)
+        if ring[place] != earlier[place] and not decode_ring(ring[place]):
+            ring[place] = earlier[place]
+
+
 def _checksum(results: Iterable[bytes], checksum: int) -> int:
     for result in results:
         checksum = crc32(result, checksum)

@@ -16,7 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from quorate.core.replay import Replay, ring_bytes
+from quorate.core.replay import Replay, repair_ring, ring_bytes
 from quorate.errors import ConfigurationError
 from quorate.host import system
 from quorate.runtime.crashes import raise_if_failed
@@ -54,11 +54,12 @@ class ResultsFile:
         self.replay: Final = Replay(memoryview(self._map), self._explain, raise_if_failed, stored)
 
     async def keep_on_disk(self) -> None:
-        """Periodically sync new checksums to disk, until cancelled."""
+        """Periodically sync new checksums to disk and repair damaged ones, until cancelled."""
         synced = b""
         while True:
             await asyncio.sleep(SYNC_SECONDS)
             if self._map[:] != synced or not await asyncio.to_thread(os.path.exists, self._path):
+                repair_ring(memoryview(self._map), synced)  # the map shows any damage to the file
                 synced = self._map[:]
                 await asyncio.to_thread(self.sync)
 
