@@ -11,13 +11,15 @@ from pathlib import Path
 
 from quorate.auth.keyfile import PassphraseSource
 from quorate.config import ClusterConfiguration
+from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder, load_replica
 from quorate.host import system
 from quorate.monitor.disks import is_nearly_full
 from quorate.monitor.doctor import Finding, HangingDisk
 from quorate.monitor.processes import why_stuck
-from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
+from quorate.runtime.disk.durability import STORAGE_FOLDER, check_settings, owner_of, storage_of
+from quorate.runtime.disk.results_file import highest_noted
 from quorate.runtime.divergence.slow_call import SlowCall, read_slow_call
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.lifetime import LOCK_FILE, has_started
@@ -54,16 +56,24 @@ def stuck_calls(directory: Path, configuration: ClusterConfiguration, replicas: 
         with suppress(OSError, ConfigurationError):
             if (pid := _holder(path)) is not None and (call := read_slow_call(path, configuration, pid)) is not None:
                 pids.setdefault(call, {})[replica] = pid
-    return [_describe_stuck(call, own, shlex.quote(str(directory))) for call, own in pids.items()]
+    return [_describe_stuck(call, own, directory, configuration) for call, own in pids.items()]
 
 
-def _describe_stuck(call: SlowCall, pids: dict[int, int], directory: str) -> str:
+def _describe_stuck(call: SlowCall, pids: dict[int, int], directory: Path, configuration: ClusterConfiguration) -> str:
     title, number = call
-    where, skip = (f" (sequence number {number})", f"`quorate skip {directory} {number}`, ") if number else ("", "")
-    return (
-        f"{title}{where} has not returned at {name_replicas(list(pids))}. If it never does: {skip}"
-        f"`kill -9 {' '.join(map(str, pids.values()))}`, correct the code, and start again"
-    )
+    where, kill = f" (sequence number {number})" if number else "", f"`kill -9 {' '.join(map(str, pids.values()))}`"
+    said = f"{title}{where} has not returned at {name_replicas(list(pids))}"
+    if number and _was_executed(number, pids, directory, configuration):
+        return f"{said}. Its batch was executed before, so do not skip it: wait, or {kill} and start again"
+    skip = f"`quorate skip {shlex.quote(str(directory))} {number}`, " if number else ""
+    return f"{said}. If it never does: {skip}{kill}, correct the code, and start again"
+
+
+def _was_executed(number: int, stuck: Iterable[int], directory: Path, configuration: ClusterConfiguration) -> bool:
+    """Whether clients may know a batch's results: a *stuck* replica only replays it, or a quorum has finished it."""
+    folders = (directory / configuration.name_of(replica) for replica in range(configuration.replica_count))
+    finished = [highest_noted(folder / STORAGE_FOLDER / configuration.incarnation) >= number for folder in folders]
+    return all(finished[replica] for replica in stuck) or sum(finished) >= quorums_of(len(finished)).quorum
 
 
 def _why_silent(path: Path, pid: int) -> Finding:
