@@ -3,6 +3,7 @@
 import re
 import shlex
 import subprocess
+from unittest.mock import AsyncMock
 
 import pytest
 from click.testing import CliRunner
@@ -80,3 +81,10 @@ def test_an_interrupted_repair_is_finished_by_the_printed_command(shop, monkeypa
     remedy = shlex.split(re.search("`quorate (restore .* --adopt)`", refusal.output)[1])
     assert (refusal.exit_code, CliRunner().invoke(cli, remedy).exit_code) == (2, 0)
     assert not (shop.path / restore.UNFINISHED_FILE).exists()
+
+
+@pytest.mark.parametrize("options", [(), ("--from", "0")])
+def test_the_owner_of_a_single_folder_is_told_the_joint_procedure(shop, monkeypatch, options):
+    monkeypatch.setattr("quorate.cli.repair._compare_running", AsyncMock(return_value=None))
+    result = CliRunner().invoke(cli, ["repair", str(shop.client()), *options])
+    assert (result.exit_code, "found --backup --adopt" in result.output) == (2, True)

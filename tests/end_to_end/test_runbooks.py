@@ -316,7 +316,7 @@ def test_a_version_that_only_the_batches_name(operator: Operator, tmp_path: Path
     skip = f"--skip {re.findall(r'batch ([0-9]+)', refused)[0]}"
     assert "--adopt" in operator.run(f"{restore} new {skip}", code=2)
     printed = operator.run(f"{restore} changed {skip} --adopt", code=7)
-    assert ("other results than" in printed, "complete" in printed) == (True, False)
+    assert ("for an upgrade of the classes" in printed, "complete" in printed) == (True, False)
 
     operator.run("cp -a bank.versions desk/")
     printed = operator.run(f"{restore} new")

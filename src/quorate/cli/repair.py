@@ -33,6 +33,10 @@ from quorate.wording import printable
 
 DIVERGED: Final = 1
 _STOP: Final = "stop the cluster (Ctrl-C or SIGTERM, so that each replica saves its state)"
+_JOINT: Final = (
+    "Members who keep their own keys stop their replicas, exchange copies of the folders, and run `quorate backup`, "
+    "`found --backup --adopt`, `endorse` and `restore --cluster` (docs/reference/divergence.md)"
+)
 
 
 @click.command(cls=ClusterCommand)
@@ -64,8 +68,11 @@ def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -
     clients were told.
     """
     load_client(directory, ask_passphrase)
+    is_client = client_folder_of(directory) == directory
     refuse_unfinished(directory)
     live = asyncio.run(_compare_running(directory, timeout))
+    if is_client and (live is None or source is not None):
+        raise ConfigurationError(f"{directory} is a client's folder: name one with all replicas' folders. {_JOINT}")
     found = _compare_stopped(directory) if live is None else live
     if not as_json:
         _print_differences(found)
@@ -78,10 +85,11 @@ def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -
         condition = "To repair it" if found else "If `status` or the log says that states or results differ"
         steps = "correct the code" if live is None else f"correct the code, {_STOP}"
         say(f"{condition}: {steps}, and choose the replica whose state is kept:")
-        is_client = client_folder_of(directory) == directory
         folder = "DIR" if is_client else shlex.quote(str(directory))
         remark = "    # DIR has the folders of all replicas" * is_client
         say(f"  {own_name()} repair {folder} --from {found[0].groups[0][0] if found else 0}{remark}")
+        if is_client:
+            say(_JOINT)
     if repaired is not None:
         exit_if_different(repaired.restored.different, as_json)
     sys.exit(DIVERGED if found and repaired is None else 0)

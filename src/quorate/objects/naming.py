@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from quorate.objects.calls import WITH_TYPES, Returned, decode_answer, decode_calls
+from quorate.objects.classes import SWITCH
 from quorate.objects.containers.log import _MARK
 from quorate.objects.rows import encode, read_entry
 from quorate.objects.stored import _prefix_of, _read_fields, _read_row, has_types
@@ -35,6 +36,8 @@ class Target(NamedTuple):
 
     def title(self, shows_data: bool) -> str:
         """For example: `Event.hold` on `concert`."""
+        if self.method == SWITCH:
+            return "an upgrade of the classes"
         return f"`{self.kind.rpartition(':')[2]}.{self.method}`" + (f" on `{self.name}`" if shows_data else "")
 
 
