@@ -8,7 +8,7 @@ copies may share cost one look at a set.
 from __future__ import annotations
 
 from array import array
-from collections import Counter, deque
+from collections import Counter, OrderedDict, deque
 from collections.abc import Callable
 from copy import copy
 from enum import Enum
@@ -57,7 +57,7 @@ class _Copiers(dict[type, _Treatment]):
         if issubclass(kind, tuple | Enum) or (issubclass(kind, Struct) and kind.__struct_config__.frozen):
             _shared.add(kind)  # tuples here hold only values that never change
             return lambda value: value
-        if kind is dict or kind is Counter:
+        if kind in (dict, Counter, OrderedDict):
             return _copy_dict
         if kind in (list, set, deque, array):
             return copy
@@ -124,7 +124,7 @@ class _Valuers(dict[type, _Treatment]):
         if issubclass(kind, tuple | Enum):
             _stated.add(kind)
             return lambda value: value
-        if kind is dict:
+        if kind in (dict, OrderedDict):
             return _value_of_dict
         if kind is set:
             return frozenset
