@@ -53,3 +53,8 @@ def test_damage_is_told() -> None:
     assert str(Damage("votes.log", ROT, ((4, 1), (9, 2)))) == "votes.log: bytes rot at 4, 9"
     assert str(Damage("votes.log", CUT_OFF, length=77)) == "votes.log: cut off at 77"
     assert str(Damage("votes.log", GONE)) == "votes.log: gone"
+
+
+def test_a_mapped_file_is_never_truncated():
+    kinds = {draw_damage({"store.mdb": 4096}, Random(seed), is_mapped=True).kind for seed in range(50)}
+    assert kinds == {ROT, GONE}

@@ -30,12 +30,14 @@ class Damage(Struct, frozen=True):
         return f"{self.name}: cut off at {self.length}" if self.kind == CUT_OFF else f"{self.name}: gone"
 
 
-def draw_damage(used: Mapping[str, int], random: Random) -> Damage | None:
-    """Draw the damage to one of these files, of which so many bytes are used. None: there are no files yet."""
+def draw_damage(used: Mapping[str, int], random: Random, is_mapped: bool = False) -> Damage | None:
+    """Draw the damage to one of these files, of which so many bytes are used. None: there are no files yet.
+
+    A file that *is_mapped* is not truncated: the kernel would kill its process with SIGBUS."""
     if not used:
         return None
     name = random.choice(sorted(used))
-    kind = random.choice((ROT, ROT, CUT_OFF, GONE))
+    kind = random.choice((ROT, ROT, ROT if is_mapped else CUT_OFF, GONE))
     length = max(1, used[name])
     if kind == ROT:
         count = random.randint(1, _BYTES_MAX)

@@ -242,7 +242,7 @@ class Driver:
         random = Random(step.chance + replica)
         is_running = random.random() < 0.5
         if is_running:
-            self._do_damage(step, replica, pattern, random)
+            self._do_damage(step, replica, pattern, random, is_mapped=pattern == STORE_FILE)
             await asyncio.sleep(step.seconds)
         async with self._down[replica]:
             await self._machines.kill(replica)
@@ -261,10 +261,10 @@ class Driver:
             await self._machines.start(replica)
             self.done[KILLED_IN_RECOVERY] += 1
 
-    def _do_damage(self, step: Step, replica: int, pattern: str, random: Random) -> None:
+    def _do_damage(self, step: Step, replica: int, pattern: str, random: Random, is_mapped: bool = False) -> None:
         folder = self._machines.storage(replica)
         try:
-            damage = draw_damage(used_bytes(folder, pattern), random)
+            damage = draw_damage(used_bytes(folder, pattern), random, is_mapped)
             if damage is not None:
                 do_damage(folder, damage)
         except FileNotFoundError as error:  # a running replica has just replaced it
