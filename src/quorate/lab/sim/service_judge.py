@@ -36,10 +36,13 @@ class ServiceJudge(Judge):
         correct_replicas: set[int],
         correct_clients: set[bytes],
         faults: int,
+        calls_hooks: bool = False,
     ) -> None:
         super().__init__(correct_replicas, correct_clients, faults)
         self._name = name
         self._make = make
+        self._calls_hooks = calls_hooks
+        """Whether hooks such as `fit_to_disks` may change the state. Then only the restore can repeat the history."""
         self._asked_times: Counter[tuple[bytes, bytes]] = Counter()
         self._executed_times: Counter[tuple[bytes, bytes]] = Counter()
         self._answered: list[Answered] = []
@@ -65,7 +68,8 @@ class ServiceJudge(Judge):
         """Check the agreed order as a whole."""
         for promise in self.promised():
             self.accuse("reply without execution", promise)
-        self._check_alone()
+        if not self._calls_hooks:
+            self._check_alone()
         for answered in self._answered:
             self._check_answer(answered)
         self._check_real_time()
