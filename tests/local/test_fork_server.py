@@ -66,11 +66,6 @@ def test_other_conditions_get_a_real_start():
     assert not forks()
 
 
-@pytest.mark.xfail(
-    "MAKELEVEL" in os.environ,
-    reason="under make, signal 33 is ignored until the first thread starts, so later replicas get a real start",
-    strict=False,
-)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
 def test_up_forks_its_replicas_and_nothing_outlives_it(tmp_path, number):
     cluster = RunningCluster(tmp_path / "cluster")

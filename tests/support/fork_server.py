@@ -35,7 +35,9 @@ READ_AT_RUN_TIME = {
 }
 """The only variables in which a fork may differ from the server. Any other may affect the interpreter or an import."""
 INJECT_CODE = {"PYTHONPATH", "LD_PRELOAD"}
-INHERITED = ("Umask", "Uid", "Gid", "Groups", "SigBlk", "SigIgn", "CapEff", "Cpus_allowed")
+INHERITED = ("Umask", "Uid", "Gid", "Groups", "SigBlk", "CapEff", "Cpus_allowed")
+LIBC_SIGNALS = 0b11 << 31
+"""Signals 32 and 33. A child of make ignores them only until glibc starts its first thread."""
 PIPES = ("p2cread", "p2cwrite", "c2pread", "c2pwrite", "errread", "errwrite")
 USUAL_OPTIONS = {"shell": False, "close_fds": True, "pass_fds": (), "umask": -1, "process_group": -1}
 USUAL_OPTIONS |= dict.fromkeys(("executable", "preexec_fn", "uid", "gid", "gids"))
@@ -48,9 +50,11 @@ execute_child = subprocess.Popen._execute_child
 def start_conditions(environment):
     """What a child of this thread would inherit, and a fork takes from the server instead."""
     thread = Path("/proc/thread-self")
+    status = dict(line.split(":", 1) for line in (thread / "status").read_text().splitlines())
     return (
         {name: value for name, value in environment.items() if name not in READ_AT_RUN_TIME},
-        [line for line in (thread / "status").read_text().splitlines() if line.startswith(INHERITED)],
+        [status[name] for name in INHERITED],
+        int(status["SigIgn"], 16) & ~LIBC_SIGNALS,
         (thread / "limits").read_text(),
         [os.readlink(thread / "ns" / name) for name in ("mnt", "net", "user")],
         os.getpid(),
