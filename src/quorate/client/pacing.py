@@ -1,4 +1,4 @@
-"""When a client sends a request again, and which requests it sends to all replicas. Pure.
+"""A client's retransmission timeouts, and its choice of requests to multicast. Pure.
 
 LINK-6  A client measures how long its answers take (`core.estimates`). It sends a request again after a quarter of a
         timeout, plus the time for two such round trips and for the request's bytes.
@@ -9,7 +9,7 @@ LINK-8  While a link is carrying a large frame, that may be the request or its r
 
 A *sample* is a request that goes to all replicas at once. By these the backups see how fast the primary proposes
 (TIMER-5). A sample costs more than another request. If there were one in each 100 ms, then clients that wait longer
-would send a larger share of samples, and wait longer still. So samples are frequent only while there is news.
+would send a larger share of samples, and wait longer still. So samples are frequent only just after a change.
 """
 
 from __future__ import annotations
@@ -21,41 +21,41 @@ from quorate.config import ClusterConfiguration
 from quorate.core.estimates import BANDWIDTH_LASTS, NEAR, SAMPLE_BYTES, Estimator
 
 SAMPLE_MICROSECONDS: Final = 100_000
-"""So much time lies between two samples at least."""
+"""Minimum interval between samples (requests multicast so that backups can time the primary)."""
 EAGER_SAMPLES: Final = 32
-"""So many samples follow one another that closely in a new view, and when answers begin to take twice as long. Backups
-need 13 to judge a primary, and some more to agree on that."""
+"""Number of samples sent at the minimum interval after a view change, or after latency doubles. Backups need 13 to
+judge a primary, and some more to agree on that."""
 ONE_IN: Final = 16
-"""After these, one of so many requests is a sample."""
+"""After the eager samples, one request in this many is a sample."""
 USUAL_LASTS: Final = 512
-"""Quicker answers become the usual ones only once in so many requests. On a busy machine answers are slow and quick in
-turn, which would be news all the time."""
+"""Number of requests between reductions of the baseline latency. On a busy machine latency fluctuates, which would
+otherwise trigger eager samples all the time."""
 FAR: Final = 30_000
-"""If even the quickest of the last answers took so many microseconds, a client saves round trips rather than work."""
+"""Shortest recent round trip, in microseconds, from which a client saves round trips rather than work."""
 MAKING_SHARE: Final = 16
-"""Replicas need time to make large results before any byte comes: the time for those bytes, divided by this."""
+"""The transfer time of large results, divided by this, is allowed for replicas to compute them."""
 _MICROSECONDS_A_BYTE: Final = 1
-"""The most time that results are given. That is 8 Mbit/s, so two sessions can share a link of 20 Mbit/s."""
+"""Maximum transfer time allowed per result byte. That is 8 Mbit/s, so two sessions can share a link of 20 Mbit/s."""
 _MILLISECOND: Final = 1000
 _RETRANSMISSIONS_PER_VIEW_CHANGE: Final = 4
-"""A request is sent again so many times sooner than a backup suspects the primary."""
+"""Ratio of the view-change timeout to the retransmission timeout."""
 
 
 def first_interval_of(configuration: ClusterConfiguration) -> int:
-    """How long a client waits before it sends again, in microseconds, beyond the network's time."""
+    """Return the base retransmission timeout in microseconds, excluding network time."""
     timeout = configuration.settings.view_change_timeout_ms * _MILLISECOND
     return max(1, timeout // _RETRANSMISSIONS_PER_VIEW_CHANGE)
 
 
 class FixedPacing:
-    """Fixed times, as in the paper, for whoever measures nothing. Times are monotonic microseconds."""
+    """Fixed retransmission timeouts, as in the paper. Times are monotonic microseconds."""
 
     def __init__(self, configuration: ClusterConfiguration) -> None:
         self.follow(configuration)
         self._next_sample = 0
         self.links_opened = 0
         self.progress: Callable[[], Sequence[int]] = tuple
-        """By replica, a number that changes while its link carries a large frame, and is 0 otherwise."""
+        """Returns a counter per replica, which changes while its link carries a large frame and is 0 otherwise."""
 
     def follow(self, configuration: ClusterConfiguration) -> None:
         """Use the settings of this configuration."""
@@ -69,22 +69,22 @@ class FixedPacing:
         return False
 
     def answered(self, began: int, size: int, now: int, results: int = 0) -> None:
-        """A request of so many bytes has its answer, with so many bytes of *results*."""
+        """Record a completed request. *size* and *results* are in bytes."""
 
     def results_time(self, now: int, *, of_any_size: bool = False) -> int:
-        """For how long a request may wait because a large frame is on its way."""
+        """Return how long a large incoming frame may postpone a retransmission."""
         return 0
 
     def interval(self, size: int = 0) -> int:
-        """How long to wait for the answer to so many bytes."""
+        """Return the retransmission timeout for a request of *size* bytes."""
         return self._first_interval
 
     def link_opened(self) -> None:
-        """There is a new link to a replica."""
+        """Count a new connection to a replica."""
         self.links_opened += 1
 
     def samples(self, view: int, now: int) -> bool:
-        """Whether the request that is sent now is a sample."""
+        """Decide whether to multicast the next request, so that backups can time the primary."""
         if not self._has_samples or now < self._next_sample:
             return False
         self._next_sample = now + SAMPLE_MICROSECONDS
@@ -92,7 +92,7 @@ class FixedPacing:
 
 
 class Pacing(FixedPacing):
-    """Times that follow the answers. All sessions of a client share one."""
+    """Adaptive retransmission timeouts, shared by all sessions of a client."""
 
     def __init__(self, configuration: ClusterConfiguration, progress: Callable[[], Sequence[int]] = tuple) -> None:
         super().__init__(configuration)
@@ -100,13 +100,13 @@ class Pacing(FixedPacing):
         self._estimator = Estimator(configuration.settings.view_change_timeout_ms * _MILLISECOND)
         self._view = 0
         self._usual = 0
-        """The round trip that answers have to double to be news."""
+        """The baseline round-trip time. Eager sampling restarts when latency doubles."""
         self._requests = 0
         self._eager = EAGER_SAMPLES
         self._unsampled = 0
         """The requests since the last sample."""
         self._largest = self._largest_until = 0
-        """The bytes of the largest results that have come lately, and until when such are expected."""
+        """Size of the largest recent results, and when that record expires."""
 
     @property
     def is_far(self) -> bool:
@@ -114,15 +114,15 @@ class Pacing(FixedPacing):
         return self._estimator.shortest >= FAR
 
     def answered(self, began: int, size: int, now: int, results: int = 0) -> None:
-        """A request of so many bytes has its answer. Repetitions do not matter: the caller waited that long."""
+        """Record a request's latency, including retransmissions: the caller waited that long."""
         self._estimator.note(now - began, size + results, now)
         if results >= SAMPLE_BYTES:
             self._largest = max(results, self._largest if now <= self._largest_until else 0)
             self._largest_until = now + BANDWIDTH_LASTS
 
     def results_time(self, now: int, *, of_any_size: bool = False) -> int:
-        """For how long a request may wait because a large frame is on its way (LINK-8)."""
-        if of_any_size:  # a narrow link that is short looks like any other until it has carried something large
+        """Return how long a large incoming frame may postpone a retransmission (LINK-8)."""
+        if of_any_size:  # low bandwidth on a low-latency link shows only after a large transfer
             return self._reply_bytes_max * _MICROSECONDS_A_BYTE
         size = self._largest if now <= self._largest_until else 0
         estimate = self._estimator.estimate
@@ -130,12 +130,12 @@ class Pacing(FixedPacing):
         return estimate._replace(carrying_max=longest).carrying(size) if size else 0
 
     def interval(self, size: int = 0) -> int:
-        """How long to wait for the answer to so many bytes (LINK-6)."""
+        """Return the retransmission timeout for a request of *size* bytes (LINK-6)."""
         estimate = self._estimator.estimate
         return self._first_interval + estimate.round_trip + estimate.answering(size)
 
     def samples(self, view: int, now: int) -> bool:
-        """Whether the request that is sent now is a sample."""
+        """Decide whether to multicast the next request, so that backups can time the primary."""
         round_trip = self._estimator.shortest
         if view != self._view or round_trip > 2 * self._usual + NEAR:
             self._view, self._usual, self._eager = view, round_trip, EAGER_SAMPLES

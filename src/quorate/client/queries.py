@@ -1,12 +1,10 @@
-"""Operations that only read: many of them travel in one READ, and are not ordered. What the replicas cannot answer
-so is ordered.
+"""Batches read-only operations into READs, and falls back to ordering if no quorum agrees.
 
-Used inside one event loop. A few READs are in progress at once, and what is submitted meanwhile goes into the next
-one. An operation waits for a timer only if no quorum answers it.
+Runs in one event loop. A few READs are in flight at once, and operations submitted meanwhile join the next one. An
+operation waits for a timer only if no quorum answers it.
 
-Some operations are ordered at once. While this client has an operation ordered that may change something, its reads
-travel along: more operations cost next to nothing, and replicas that are just executing seldom answer alike. For a
-while the same is done after reads that the replicas did not answer alike.
+While this client has a write in flight, its reads are ordered too: extra operations in a request cost almost nothing,
+and replicas that are executing seldom agree. Reads are also ordered for a while after replicas have disagreed.
 """
 
 from __future__ import annotations
@@ -41,8 +39,7 @@ if TYPE_CHECKING:
     from quorate_native import Mailbox
 
 READS_MAX: Final = 4
-"""So many READs are in progress at once. There is more than one, so that a READ that waits for a commit does not
-hold up the others."""
+"""Maximum number of READs in flight. Above 1, so that a READ waiting for a commit does not block the others."""
 
 
 Ask = Callable[[int, Sequence[Waiting]], None]
@@ -50,27 +47,26 @@ Ask = Callable[[int, Sequence[Waiting]], None]
 
 
 class _Carried:
-    """The callers whose operations a READ carries."""
+    """A READ in flight, and the callers waiting for it."""
 
     __slots__ = ("is_lent", "ordered", "sent", "waiting")
 
     def __init__(self, waiting: Sequence[Waiting], sent: int, is_lent: bool) -> None:
         self.waiting = waiting
         self.is_lent = is_lent
-        """Whether the mailbox has sent the READ, and tells the callers their results."""
+        """Whether the native mailbox sent the READ and will deliver its results."""
         self.sent = sent
         """When it was sent, in monotonic microseconds."""
         self.ordered = 0
         """How many of its operations had to be ordered, or were given up."""
 
     def is_deserted(self) -> bool:
-        """Whether nobody waits for any of them any more."""
+        """Whether all callers have stopped waiting."""
         return all(waiting.future.done() for waiting in self.waiting)
 
 
 class Queries:
-    """Turns operations that only read into READs, and their answers into results. What is left goes to the
-    *coalescer*."""
+    """Sends read-only operations as READs and delivers the results. Those that need ordering go to *coalescer*."""
 
     def __init__(
         self,
@@ -85,7 +81,7 @@ class Queries:
         self._reads = reads
         self._mailbox = mailbox
         self.ask: Ask | None = None
-        """Has the mailbox send a READ and tell the callers their results; None: that is done here."""
+        """Native fast path that sends a READ and delivers its results, or None to do so in Python."""
         self._reach = reach
         """Says which replicas are connected, for the text of a timeout."""
         self._send = send
@@ -94,15 +90,15 @@ class Queries:
         self._loop = asyncio.get_running_loop()
         self._queue = queue_of(configuration, limits, READ_OPERATIONS_MAX)
         self.put = self._queue.put
-        """Takes an operation that only reads, if others were submitted in the same turn of the event loop. Returns
-        False if it is for `submit`."""
+        """Fast path: enqueue a read behind others from the same event loop iteration. If it returns False, use
+        `submit`."""
         self._carried: dict[int, _Carried] = {}
-        """By nonce the READs in progress."""
+        """The READs in flight, by nonce."""
         self._gathering = Gathering()
         self._pause = ReadPause()
         self._alarm = Alarm(self._ring)
         self._expiry: int | None = None
-        """The time of no operation is up before this."""
+        """Lower bound on the deadlines of all pending operations."""
         self._dispatch_handle: asyncio.Handle | None = None
         self._is_closed = False
 
@@ -128,7 +124,7 @@ class Queries:
         return len(self._queue)
 
     def close(self) -> None:
-        """Send nothing any more, and tell all who wait."""
+        """Stop sending, and fail all pending operations."""
         self._is_closed = True
         self._queue.shut()
         self._alarm.stop()
@@ -142,7 +138,7 @@ class Queries:
         self._carried.clear()
 
     def awaits(self, reply: ReadReply) -> bool:
-        """Whether an answer, not verified yet, would be of use."""
+        """Whether a reply is still needed, and so worth verifying."""
         return not self._is_closed and self._reads.awaits(reply)
 
     def receive(self, reply: ReadReply) -> None:
@@ -157,7 +153,8 @@ class Queries:
             self._settle()
 
     def receive_advice(self, advice: ReadReply) -> None:
-        """Take in verified advice. The first limit ends a pause, as READs may have failed only for their size."""
+        """Handle verified throttling advice. The first limit ends a read pause, as READs may have failed only because
+        of their size."""
         now = microseconds_now()
         was_free = self._coalescer.advice.limit(now) is None
         self._coalescer.advice.receive(advice, now)
@@ -165,8 +162,7 @@ class Queries:
             self._pause = ReadPause()
 
     def take_in(self, answered: Sequence[int], replies: Sequence[ReadReply]) -> None:
-        """Take in what `Mailbox.take` says: the nonces of READs whose callers have their results, and answers that need
-        the rules here."""
+        """Handle the output of `Mailbox.take`: the nonces of completed READs, and replies left to Python."""
         now = microseconds_now()
         for nonce in answered:
             if nonce in self._carried:
@@ -177,21 +173,21 @@ class Queries:
         self._settle()
 
     def _take_back(self, nonce: int) -> None:
-        """Go on with a READ here, if it was lent."""
+        """Take over a READ from the native mailbox, if the mailbox sent it."""
         carried = self._carried.get(nonce)
         if carried is not None and carried.is_lent:
             carried.is_lent = False
             self._reads.take_back(nonce, len(carried.waiting), carried.sent)
 
     def recall(self, now: int) -> None:
-        """Go on with all READs here, and with the answers that have come."""
+        """Take over all READs from the native mailbox, with the replies received so far."""
         for nonce in self._carried:
             self._take_back(nonce)
         for reply in [] if self._mailbox is None else self._mailbox.release_reads():
             self._reads.receive(reply, now)
 
     def follow(self, configuration: ClusterConfiguration, mailbox: Mailbox | None) -> None:
-        """Go on in a later configuration. `recall` comes before, with the keys of the earlier one."""
+        """Switch to a later configuration. Call `recall` first, while the old keys are in use."""
         self._mailbox = mailbox
         self._queue = moved_to(queue_of(configuration, self._limits, READ_OPERATIONS_MAX), self._queue)
         self.put = self._queue.put
@@ -199,7 +195,7 @@ class Queries:
         self._settle()
 
     def _has_room(self) -> bool:
-        """Whether another READ may leave. A throttled client has one at a time: each replica would work through a
+        """Whether another READ may be sent. A throttled client has one at a time: each replica would work through a
         queue at its own pace, and so answer from another state."""
         if not self._carried:
             return True
@@ -210,7 +206,7 @@ class Queries:
             self._dispatch_handle = self._loop.call_soon(self._dispatch)
 
     def _dispatch(self) -> None:
-        """Send what waits."""
+        """Send queued operations as READs."""
         self._dispatch_handle = None
         if self._gathering.are_more_coming(len(self._queue)):
             self._schedule()
@@ -232,7 +228,7 @@ class Queries:
         self._carried[nonce] = _Carried(taken, now, self.ask is not None)
 
     def _settle(self) -> None:
-        """Do what the rules want done."""
+        """Carry out the effects of `Reads.settle`, and set the alarm."""
         now = microseconds_now()
         for effect in self._reads.settle(now):
             match effect:
@@ -256,7 +252,7 @@ class Queries:
             self._schedule()
 
     def _end(self, nonce: int, now: int) -> None:
-        """Everything that a READ asked has its result, or is ordered."""
+        """Retire a READ whose operations have all been answered or handed over for ordering."""
         done = self._carried.pop(nonce)
         self._gathering.expected = len(done.waiting)
         self._pause.note(len(done.waiting), done.ordered, done.sent, now)
@@ -269,7 +265,7 @@ class Queries:
         return f"{NO_ANSWER}; {explain(self._reach())}"
 
     def _ring(self) -> None:
-        """A deadline may have come: READs are given up, and operations time out."""
+        """Alarm callback: handle overdue READs and time out operations."""
         now = microseconds_now()
         is_late = any(now >= carried.sent + self._reads.patience for carried in self._carried.values())
         is_up = self._expiry is not None and now >= self._expiry
@@ -280,8 +276,7 @@ class Queries:
         self._settle()
 
     def _sweep(self, now: int) -> None:
-        """Time out operations whose time is up, and note when to look again. A READ goes on as long as somebody
-        waits for it."""
+        """Fail expired operations and compute the next expiry. A READ continues while any caller waits for it."""
         in_flight = [waiting for carried in self._carried.values() for waiting in carried.waiting]
         time_out([*in_flight, *self._queue], now, self._why_late)
         self._queue.drop_done()

@@ -1,4 +1,4 @@
-"""The client's rules for operations that only read (OSDI'99 5.1; facts 3.3). All replicas are asked at once. Pure.
+"""Client side of the read-only optimization (OSDI'99 5.1; facts 3.3): READs are multicast to all replicas. Pure.
 
 RO-4  A result is believed if a quorum of replicas gave it alike, for one sequence number.
 RO-7  An operation without such a result in time is ordered like any other. But replicas that are still executing a
@@ -21,17 +21,15 @@ from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reads import Read, ReadReply
 
 NONCE_BITS: Final = 62
-"""The nonces of a process begin with so many random bits, so that two processes that share a key do not use the same
-ones."""
+"""Random bits in a process's first nonce, so that processes sharing a key do not collide."""
 PATIENCE_MIN: Final = 1_000
-"""If a quorum has answered and does not agree, the client waits for the other replicas for at least so many
-microseconds."""
+"""Minimum wait for the remaining replicas after a quorum has answered without agreeing, in microseconds."""
 PROBE_ROUNDS: Final = 2
-"""The first probe can overtake a READ that is queued or throttled."""
+"""Probe rounds before a READ counts as lost. The first probe can overtake a READ that is queued or throttled."""
 
 
 class Answered(NamedTuple):
-    """One operation of a READ, named by its place, has this result."""
+    """Effect: deliver the result of the operation at index *place* of a READ."""
 
     nonce: int
     place: int
@@ -39,7 +37,7 @@ class Answered(NamedTuple):
 
 
 class ToBeOrdered(NamedTuple):
-    """These operations of a READ, named by their places, have to be ordered."""
+    """Effect: resubmit the operations at the indexes *places* of a READ as ordered requests."""
 
     nonce: int
     places: tuple[int, ...]
@@ -49,7 +47,7 @@ ReadEffect = SendRequest | Answered | ToBeOrdered
 
 
 class Certificates:
-    """The answers to one READ: the first of each replica."""
+    """The replies to one READ. Only each replica's first reply counts."""
 
     def __init__(self, quorums: Quorums) -> None:
         self._quorums = quorums
@@ -67,11 +65,12 @@ class Certificates:
         self._replies.setdefault(reply.replica, reply)
 
     def best(self, place: int) -> tuple[int, bytes]:
-        """How many replicas agree most about the operation at this place, and on which result.
+        """Return (votes, result) for the best-supported result of the operation at index *place*.
 
         Replicas agree if their results are equal, and were equal at one sequence number that each of them has
         executed (RO-3, RO-4). Without that, a value that came, went and came back would look like one answer. A
-        later read could then return the value in between."""
+        later read could then return the value in between.
+        """
         answers = [
             (answer.result, answer.since, reply.sequence_number)
             for reply in self._replies.values()
@@ -104,14 +103,14 @@ class _Reading:
     def __init__(self, certificates: Certificates, places: int, sent: int, deadline: int) -> None:
         self.certificates = certificates
         self.open = list(range(places))
-        """The places of the operations that have no result yet."""
+        """Indexes of the operations that have no result yet."""
         self.sent = sent
         self.deadline = deadline
         self.rounds = 0
         self.probe: int | None = None
         """The nonce of the current round of probes."""
         self.responsive: set[int] = set()
-        """The replicas that have answered it."""
+        """The replicas that have answered the current probe."""
 
 
 class Reads:
@@ -142,11 +141,11 @@ class Reads:
 
     @property
     def patience(self) -> int:
-        """So many microseconds the replicas get for an answer (LINK-6)."""
+        """The READ timeout in microseconds (LINK-6)."""
         return self._pacing.interval()
 
     def begin(self, operations: tuple[bytes, ...], now: int) -> int:
-        """Ask all replicas. Returns the nonce of the READ."""
+        """Send a READ to all replicas, and return its nonce."""
         nonce = self.lend()
         self.take_back(nonce, len(operations), now)
         frame = self._authenticator.seal_read(Read(self._authenticator.client_id, nonce, operations))
@@ -154,19 +153,19 @@ class Reads:
         return nonce
 
     def follow(self, configuration: ClusterConfiguration) -> None:
-        """Ask the replicas of a later configuration from now on. What is in progress is ordered."""
+        """Switch to a later configuration. READs in progress fall back to ordering."""
         self._effects += [ToBeOrdered(nonce, tuple(reading.open)) for nonce, reading in self._readings.items()]
         self._readings.clear()
         self._quorums = quorums_of(configuration.replica_count)
         self._everyone = tuple(range(configuration.replica_count))
 
     def lend(self) -> int:
-        """The nonce of a READ that somebody else sends."""
+        """Allocate a nonce without tracking it, as for a READ that the native mailbox sends."""
         self._next_nonce += 1
         return self._next_nonce - 1
 
     def take_back(self, nonce: int, places: int, sent: int) -> None:
-        """Wait here for the answers to a READ of so many operations."""
+        """Start tracking a READ of *places* operations that was sent at time *sent*."""
         self._readings[nonce] = _Reading(Certificates(self._quorums), places, sent, sent + self.patience)
 
     def is_under_way(self, nonce: int) -> bool:
@@ -178,12 +177,12 @@ class Reads:
         return len(self._readings.pop(nonce).open)
 
     def awaits(self, reply: ReadReply) -> bool:
-        """Whether an answer, not verified yet, may be of use."""
+        """Whether a reply is still needed, and so worth verifying."""
         reading = self._readings.get(reply.nonce)
         return reading is not None and not reading.certificates.has(reply.replica)
 
     def receive(self, reply: ReadReply, now: int) -> None:
-        """Take in an authentic answer. `settle` draws the conclusions."""
+        """Record an authenticated reply. `settle` evaluates it."""
         reading = self._readings.get(reply.nonce)
         if reading is None or reading.certificates.has(reply.replica):
             return
@@ -192,7 +191,7 @@ class Reads:
             # A correct replica has finished. The others get as long again.
             reading.probe, reading.deadline = None, reading.sent + max(self.patience, 2 * (now - reading.sent))
         if len(reading.certificates) == self._quorums.quorum:
-            # Who is late may decide it, but gets no more time than all others needed.
+            # A straggler may still complete the certificate, but gets only as long again as the quorum took.
             reading.deadline = min(reading.deadline, now + max(PATIENCE_MIN, now - reading.sent))
 
     def receive_probe(self, inspection: Inspection, now: int) -> None:
@@ -204,11 +203,11 @@ class Reads:
                     reading.deadline = now
 
     def next_deadline(self) -> int | None:
-        """When to call `settle` although nothing came."""
+        """When to call `settle` if no reply arrives first."""
         return min((reading.deadline for reading in self._readings.values()), default=None)
 
     def settle(self, now: int) -> list[ReadEffect]:
-        """Draw the conclusions from the answers and from the time."""
+        """Evaluate replies and deadlines, and return the resulting effects."""
         for nonce, reading in list(self._readings.items()):
             self._conclude(nonce, reading, now)
         effects, self._effects = self._effects, []
@@ -234,7 +233,7 @@ class Reads:
         if is_unanswered and not self._is_lost(reading) and self._may_probe():
             self._probe(reading, now)
         if now < reading.deadline and len(certificates) <= self._quorums.replica_count - self._quorums.quorum:
-            return  # so few decide nothing
+            return  # too few replies to decide anything
         for place in reading.open:
             result = certificates.certified(place)
             if result is None:

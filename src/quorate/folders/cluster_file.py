@@ -13,7 +13,7 @@ from quorate.config import SETTING_COMMENTS, ClusterConfiguration, shared_settin
 
 
 def render_configuration(configuration: ClusterConfiguration) -> str:
-    """The text of `cluster.toml`, with a comment beside whatever is not plain."""
+    """Return the text of `cluster.toml`, with explanatory comments."""
     lines = [
         "# A Quorate cluster: who its members are and how it behaves. This file is equal at every member.",
         tomli_w.dumps({"format": configuration.format}),
@@ -46,7 +46,8 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
 
 
 def _settings_in_file(configuration: ClusterConfiguration) -> Mapping[str, object]:
-    """A default is left out if a version that can open this cluster does not know its setting."""
+    """Return the settings to write. Defaults are omitted if a release that can open this cluster does not know the
+    setting."""
     if configuration.state_format >= features.EARLY_PROPOSALS:
         return msgspec.structs.asdict(configuration.settings)
     is_new = configuration.state_format >= features.ALL_SETTINGS_IN_FILE
@@ -54,7 +55,7 @@ def _settings_in_file(configuration: ClusterConfiguration) -> Mapping[str, objec
 
 
 def _render_state_format(configuration: ClusterConfiguration) -> list[str]:
-    """A file of format 1 has no such line: its cluster begins with state format 1."""
+    """Render the `state_format` line. File format 1 has none, and implies state format 1."""
     if configuration.format == 1:
         return []
     return [

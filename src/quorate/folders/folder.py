@@ -1,4 +1,4 @@
-"""The folders that `quorate init` makes: one a replica, one for a client, each with all that its owner needs.
+"""Creates and loads the self-contained replica and client folders of `quorate init`.
 
 DIR/replica-0/cluster.toml   who the members are and how the cluster behaves; equal at every member
 DIR/replica-0/replica.toml   which of them this is
@@ -57,20 +57,20 @@ AUTHORITY_FOLDER: Final = "authority"
 
 
 class HasLeft(ConfigurationError):
-    """The replica is no member any more."""
+    """The replica has been removed from the cluster."""
 
 
 LEFT: Final = 4
-"""The exit code of such a replica."""
+"""Exit code of a removed replica."""
 
 
 class ReplicaSettings(Struct, frozen=True, forbid_unknown_fields=True):
-    """What `replica.toml` holds: the part of the configuration that differs from replica to replica."""
+    """Per-replica settings, from `replica.toml`."""
 
     replica_id: ReplicaId | None = None
-    """It counts until the first change of members. None: the replica has a `member.toml`."""
+    """The replica's id until the first membership change. None if it has a `member.toml`."""
     listen_host: str | None = None
-    """The address to bind, where it is not the host that the others know this replica by."""
+    """The address to bind, if it differs from the advertised host."""
     format: int = FORMAT
 
 
@@ -80,7 +80,7 @@ class FolderIdentity(NamedTuple):
     state: Literal["absent", "present", "left"]
     is_replica: bool = False
     public_key: str | None = None
-    """None: no readable file has it."""
+    """The owner's public key, or None if no readable file has it."""
     has_private_key: bool = False
 
     @property
@@ -103,24 +103,24 @@ class ReplicaFolder(NamedTuple):
 
     @property
     def replica_id(self) -> int:
-        """Which replica this is; n if it is no member."""
+        """The replica's current id, or n if it is not a member."""
         if self.settings.replica_id is None or self.configuration.format >= NEWEST_FORMAT:
             return self.configuration.id_of(self.key_pair.public_key)
         return self.settings.replica_id
 
     @property
     def is_member(self) -> bool:
-        """Otherwise it is a newcomer, or has left."""
+        """Whether the replica is in the current configuration."""
         return self.replica_id < self.configuration.replica_count
 
     @property
     def has_left(self) -> bool:
-        """Whether it was a member, and is none any more."""
+        """Whether the replica has been removed from the cluster."""
         return not self.is_member and (self.path / LEFT_FILE).exists()
 
     @property
     def has_endorsed(self) -> bool:
-        """Whether it has signed that another cluster takes the place of this incarnation."""
+        """Whether the replica has signed an endorsement of a cluster that replaces this incarnation."""
         path = self.path / ENDORSED_FILE
         return path.exists() and self.configuration.incarnation.encode() in path.read_bytes()
 
@@ -166,17 +166,17 @@ class ClusterFolder(NamedTuple):
         return self.path / CLIENT_FOLDER
 
     def clients(self) -> list[Path]:
-        """That one, and the application's if it is here."""
+        """The administrator's folder, and the application's if present."""
         application = self.path / APPLICATION_FOLDER
         is_listed = any(client.name == APPLICATION_FOLDER for client in self.configuration.clients)
         return [self.client(), application] if is_listed and application.is_dir() else [self.client()]
 
     def authority(self) -> Path:
-        """The folder of what signs certificates. Only a cluster with TLS has one, and it may be kept elsewhere."""
+        """The TLS certificate authority's folder. It may be absent, or kept elsewhere."""
         return self.path / AUTHORITY_FOLDER
 
     def members(self) -> list[tuple[Path, str, str | None]]:
-        """Everyone's folder, name, and host where that is known."""
+        """Return (folder, name, host or None) for each replica and client."""
         hosts = [member.host for member in self.configuration.replicas]
         replicas = [
             (folder, f"replica {number}", host)
@@ -196,7 +196,7 @@ def create_cluster(
     passphrase: str | None = None,
     has_application: bool = False,
 ) -> ClusterFolder:
-    """Make the folders of a new cluster, a replica an address. Nothing is left behind when that fails.
+    """Create the folders of a new cluster, with one replica per address. A failure leaves nothing behind.
 
     *settings* default to `new_settings()`. With a *passphrase* all private keys are encrypted with it.
     """
@@ -236,10 +236,11 @@ def create_client(
     passphrase: str | None = None,
     certify: Callable[[Path, KeyPair], None] | None = None,
 ) -> ClientEntry:
-    """Make the folder of a new client with a new key pair; *entry* with the public key. Of the clients, its
-    `cluster.toml` lists itself alone: who else may use the cluster stands in the replicated access table.
+    """Create a client folder with a new key pair, and return *entry* with the public key filled in.
 
-    With TLS, *certify* puts into a folder what its owner proves itself with."""
+    Its `cluster.toml` lists only this client: the others are in the replicated access table. With TLS, *certify* writes
+    the certificate.
+    """
     key_pair = KeyPair(seed := secrets.token_bytes(SEED_BYTES))
     entry = msgspec.structs.replace(entry, public_key=key_pair.public_key.hex())
     text = render_configuration(msgspec.structs.replace(configuration, clients=(entry,)))
@@ -301,11 +302,11 @@ def _render_replica_settings(replica_id: int) -> str:
 
 
 def renew_incarnation(cluster: ClusterFolder, restored: str | None = None) -> ClusterFolder:
-    """Start a new history: rewrite the incarnation in every member's `cluster.toml` and leave the rest as it is. It
-    starts empty, or is *restored*, an incarnation that the replicas' storage holds a backup for. It begins with
-    the present members, and without the chain that has led to them.
+    """Start a new history by rewriting the incarnation in every member's `cluster.toml`. It keeps the current members
+    and drops the configuration chain. The state is empty, unless *restored* names an incarnation whose backup is in the
+    replicas' storage.
 
-    All replicas have to be stopped. A failure half way leaves files that differ; doing it again mends them.
+    All replicas must be stopped. If a failure leaves the files inconsistent, call it again.
     """
     incarnation = restored or secrets.token_hex(16)
     lines = rf'\g<1>"{incarnation}"' + f"\nrestored = {'true' if restored else 'false'}"
@@ -337,7 +338,7 @@ _Loaded = TypeVar("_Loaded", ClusterConfiguration, ReplicaSettings, Member, Clie
 
 
 def client_folder_of(path: str | os.PathLike[str]) -> Path:
-    """A client's folder: *path*, or `client` in it where it is the cluster's."""
+    """Return *path*, or its `client` subfolder if *path* is a cluster folder."""
     folder = Path(path)
     inside = not (folder / CLUSTER_FILE).exists() and (folder / CLIENT_FOLDER).is_dir()
     return folder / CLIENT_FOLDER if inside else folder
@@ -360,7 +361,7 @@ def load_client(
 
 
 def load_replica(path: str | os.PathLike[str], passphrase_of: PassphraseSource | None = None) -> ReplicaFolder:
-    """The folder of one replica, checked: its key is the one that the others know it by."""
+    """Load a replica's folder, and check its key against the configuration."""
     folder = Path(path)
     if not (folder / CLUSTER_FILE).exists() and (folder / "replica-0").is_dir():
         raise ConfigurationError(
@@ -387,12 +388,12 @@ def load_replica(path: str | os.PathLike[str], passphrase_of: PassphraseSource |
 
 
 def load_replica_settings(folder: Path) -> ReplicaSettings:
-    """What one replica alone has."""
+    """Load `replica.toml`."""
     return _load(folder / REPLICA_FILE, ReplicaSettings, "correct it")
 
 
 def _with_its_key(replica: ReplicaFolder) -> ReplicaFolder:
-    """A replica that is known by its key alone: a member, a newcomer, or one that is leaving."""
+    """Check the key of a replica that has no fixed id: a member, a newcomer, or one that is leaving."""
     has_own_file = any((replica.path / name).exists() for name in (MEMBER_FILE, LEFT_FILE))
     if not (replica.is_member or has_own_file) or replica.member.public_key != replica.key_pair.public_key.hex():
         raise ConfigurationError(
@@ -403,7 +404,7 @@ def _with_its_key(replica: ReplicaFolder) -> ReplicaFolder:
 
 
 def load_member(path: Path) -> Member:
-    """What a replica's public file says. *path* may be its folder."""
+    """Load `member.toml`. *path* is the file or its folder."""
     path = path / MEMBER_FILE if path.is_dir() else path
     if not path.exists():
         raise ConfigurationError(f"{path} does not exist; `quorate member prepare` makes such a file")
@@ -425,8 +426,8 @@ def load_client_file(path: Path) -> ClientEntry:
 def load_cluster(
     path: str | os.PathLike[str], passphrase_of: PassphraseSource | None = None, *, needs_all: bool = True
 ) -> ClusterFolder:
-    """A folder with all members of a cluster in it. Their configurations are equal, but for the incarnation, and for
-    those that have yet to hear of the latest change. Without *needs_all* some replicas may be elsewhere."""
+    """Load a cluster folder, and check that its members' configurations match. They may differ in incarnation, or lag
+    behind the latest change. Without *needs_all*, some replica folders may be missing."""
     directory = Path(path)
     _, configuration = load_client(directory / CLIENT_FOLDER, passphrase_of)
     source, latest = _latest_copy(directory, configuration)
@@ -465,7 +466,7 @@ def replica_folders(directory: Path) -> list[Path]:
 
 
 def latest_configuration(directory: Path, known: ClusterConfiguration) -> ClusterConfiguration:
-    """The latest configuration that a replica in a cluster's folder has written down, from a known one on."""
+    """Return the newest configuration saved by any replica in *directory*, or *known* if none is newer."""
     return _latest_copy(directory, known)[1]
 
 
@@ -473,25 +474,25 @@ def _latest_copy(directory: Path, known: ClusterConfiguration) -> tuple[Path, Cl
     """The folder with the latest configuration, and that configuration. *known* is the one in the client's folder."""
     source = directory / CLIENT_FOLDER
     for folder in replica_folders(directory):
-        with suppress(ConfigurationError):  # whoever needs that folder will say so
+        with suppress(ConfigurationError):  # reported when that folder is loaded
             if is_behind(known, found := load_configuration(folder)):
                 source, known = folder, msgspec.structs.replace(found, clients=known.clients)
     return source, known
 
 
 def _without_history(configuration: ClusterConfiguration) -> ClusterConfiguration:
-    """What all members have alike. A newcomer lists the clients of the file that it was prepared with."""
+    """Strip the fields that may differ between members, such as the clients that a newcomer was prepared with."""
     clients = () if configuration.format >= NEWEST_FORMAT else configuration.clients
     return msgspec.structs.replace(configuration.anew("0" * 32, restored=False), clients=clients)
 
 
 def load_configuration(folder: Path) -> ClusterConfiguration:
-    """What a member's folder says of the cluster, for those who have no key of it."""
+    """Load a folder's `cluster.toml`. No private key is needed."""
     return load_configuration_file(folder / CLUSTER_FILE)
 
 
 def load_configuration_file(path: Path) -> ClusterConfiguration:
-    """The same of a file with any name."""
+    """Load a cluster configuration from a file of any name."""
     return _load(path, ClusterConfiguration, _COPY_REMEDY)
 
 
@@ -500,7 +501,7 @@ def _load(path: Path, kind: type[_Loaded], remedy: str) -> _Loaded:
         content: dict[str, Any] = tomllib.loads(_read_text(path))
     except tomllib.TOMLDecodeError as error:
         raise ConfigurationError(f"{path} is not TOML: {error}; {remedy}") from None
-    except (RecursionError, ValueError) as error:  # lists in lists without end, a number of thousands of digits
+    except (RecursionError, ValueError) as error:  # too deeply nested, or a number with thousands of digits
         raise ConfigurationError(f"{path} cannot be read: {error}; {remedy}") from None
     written = content.get("format")
     if isinstance(written, int) and written > NEWEST_FORMAT:
@@ -521,7 +522,7 @@ def _load(path: Path, kind: type[_Loaded], remedy: str) -> _Loaded:
 
 
 def _describe(error: msgspec.ValidationError) -> str:
-    """msgspec's `what - at `$.field``, the field first, and with the pattern of names in words."""
+    """Reword a msgspec error: put the field first, and explain name patterns in words."""
     what, separator, where = str(error).partition(" - at `$.")
     for pattern in (CLIENT_NAME, MEMBER_NAME):
         what = what.replace(f"Expected `str` matching regex {pattern!r}", NAME_RULE)
@@ -529,15 +530,16 @@ def _describe(error: msgspec.ValidationError) -> str:
 
 
 def load_key(path: Path, passphrase_of: PassphraseSource | None = None) -> KeyPair:
-    """The private key that a file holds; without a source the environment is asked for its passphrase."""
+    """Load a private key. By default its passphrase comes from the environment."""
     return KeyPair(read_seed(path, passphrase_of))
 
 
 def identify(folder: Path, *, decrypt: bool = False) -> FolderIdentity:
-    """Whose folder this is. The private key decides, and the public files if it cannot be read.
+    """Identify a folder's owner by its private key, or by the public files if the key is unreadable.
 
-    Decrypting is slow, so an encrypted key is read only with *decrypt*, with the passphrase of the environment."""
-    with suppress(OSError):  # whoever reads the folder will say what is wrong
+    Decrypting is slow, so an encrypted key is read only with *decrypt*, with the passphrase of the environment.
+    """
+    with suppress(OSError):  # reported when the folder is loaded
         if not folder.exists() or is_empty(folder):
             return FolderIdentity("absent")
     public_key, has_private_key = _public_key(folder, decrypt), (folder / KEY_FILE).exists()
@@ -565,7 +567,7 @@ def _public_key(folder: Path, decrypt: bool) -> str | None:
 
 
 def _remedy_for_missing(path: Path) -> str:
-    """A folder that holds other files of a member has lost one; what holds none is no member's folder."""
+    """Suggest a remedy for a missing file, depending on whether its folder looks like a member's."""
     if path.name == REPLICA_FILE and not path.parent.absolute().name.startswith("replica"):
         return "this is no replica's folder: name one, such as replica-0; or the file is lost: restore it"
     if path.name == REPLICA_FILE:
@@ -581,7 +583,7 @@ def _read_text(path: Path) -> str:
     try:
         return read_text(path, "restore its copy")
     except FileNotFoundError:
-        shown = path if len(path.parts) > 1 else path.absolute()  # of `.` the name alone would say nothing
+        shown = path if len(path.parts) > 1 else path.absolute()  # for `.`, a bare file name would not help
         raise ConfigurationError(f"{shown} does not exist; {_remedy_for_missing(path)}") from None
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror}") from error

@@ -1,4 +1,4 @@
-"""The form of a member's host."""
+"""Syntax check for host names and addresses."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ import socket
 
 
 def is_host(text: str) -> bool:
-    """Whether it has the form of an address or a name. A name is not looked up: only other machines may know it.
+    """Whether *text* is a valid IP address or host name. It is not resolved: only other machines may know it.
 
-    Hosts are printed for approval, and passed to commands such as `ssh`, where none may count as an option."""
+    Hosts are printed for approval, and passed to commands such as `ssh`, where none may count as an option.
+    """
     try:
         if ":" in text:
             return re.fullmatch(r"[\w.-]*", ipaddress.IPv6Address(text).scope_id or "") is not None

@@ -1,5 +1,5 @@
-"""What a change of members does to folders: a newcomer gets one, all write down the new configuration, and one that has
-left destroys its key.
+"""Folder updates for membership changes: create a newcomer's folder, save the new configuration, and destroy a removed
+replica's key.
 
 FOLDER/member.toml   the public part of a replica that was made by itself: its name, address and key
 FOLDER/client.toml   that of a client: its name and key
@@ -42,7 +42,7 @@ from quorate.host import system
 from quorate.host.folder_sync import sync_folder
 
 NO_KEY: Final = "0" * 64
-"""Stands for a public key that is still to be made."""
+"""Placeholder for a public key that is not generated yet."""
 _REPLICA_SETTINGS = (
     f"# What this replica alone has. Its id is its key's place in {CLUSTER_FILE}.\nformat = {NEWEST_FORMAT}\n"
     '# listen_host = "0.0.0.0"  # what to bind, where it is not the host that the others know this replica by\n'
@@ -56,8 +56,8 @@ def create_member(
     passphrase: str | None = None,
     certify: Callable[[Path, KeyPair], None] | None = None,
 ) -> Member:
-    """Make the folder of a replica with a new key pair. Returns *wanted* with the public key. With TLS, *certify* puts
-    into a folder what its owner proves itself with."""
+    """Create a replica folder with a new key pair, and return *wanted* with the public key filled in. With TLS,
+    *certify* writes the certificate."""
     with _with_new_key(folder, passphrase, REPLICA_FILE) as (temporary, key_pair):
         member = msgspec.structs.replace(wanted, public_key=key_pair.public_key.hex())
         write_new(temporary / MEMBER_FILE, _render_member(member), 0o644)
@@ -100,8 +100,8 @@ def _render_member(member: Member) -> str:
 
 
 def save_configuration(folder: Path, configuration: ClusterConfiguration) -> None:
-    """Replace a member's `cluster.toml` by a later configuration. It never goes back, whichever of the processes that
-    share the folder comes last, and a file of another incarnation stays. Raises OSError and ConfigurationError."""
+    """Replace `cluster.toml` if *configuration* is newer and of the same incarnation. A lock keeps concurrent processes
+    from rolling it back. Raises OSError and ConfigurationError."""
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)
@@ -114,7 +114,7 @@ def save_configuration(folder: Path, configuration: ClusterConfiguration) -> Non
 
 
 def enter(folder: ReplicaFolder, configuration: ClusterConfiguration) -> ReplicaFolder:
-    """Write down that a replica goes on in a later configuration. From then on it never runs an earlier one."""
+    """Persist a replica's move to a later configuration. It never runs an earlier one afterwards."""
     entered = folder._replace(configuration=configuration)
     try:
         if must_leave(folder.key_pair.public_key, folder.configuration, configuration):
@@ -144,7 +144,7 @@ def _mend_configuration(folder: ReplicaFolder) -> None:
 
 
 def mark_left(folder: Path, member: Member) -> None:
-    """Write down that a replica is no member any more. Raises OSError."""
+    """Write the `left` marker of a removed replica. Raises OSError."""
     replace_file(folder / LEFT_FILE, _render_member(member), 0o644)
 
 

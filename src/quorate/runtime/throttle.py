@@ -23,17 +23,19 @@ from quorate.runtime.ports import Link
 
 CHARGED: Final = (Request, Read, Await, Attest, FetchEvidence)
 QUANTUM: Final = 2000
-"""Microseconds of heavy work that are let in at once."""
+"""Microseconds of throttled work admitted at a time."""
 SLACK: Final = 1000
-"""No shorter wait is made, as the event loop's timers are late by about as much."""
+"""Minimum wait in microseconds. The event loop's timers are late by about as much."""
 OPERATION_OVERHEAD: Final = 3
 """Microseconds for decoding, authenticating and sending. The meter misses them, and a native GET takes less."""
 FLOOD_FRAMES: Final = 8
 FLOOD_FACTOR: Final = 3
-"""A connection with more held frames ignores the advice. It pays extra for the turns that only queue its frames."""
+"""Cost multiplier for a connection with over `FLOOD_FRAMES` held frames. It ignores the advice, so it pays for the
+turns spent queueing its frames."""
 FRAME_WORK_MIN: Final = 50
 READ_AGE_MAX: Final = 500_000
-"""An older READ is dropped: the other replicas have answered it, or its client has had it ordered."""
+"""Microseconds after which a held READ is dropped: other replicas have answered it, or its client has had it
+ordered."""
 BYTES_PER_KEY_MAX: Final = 64 << 20
 FRAME_OVERHEAD: Final = 256
 
@@ -43,11 +45,11 @@ class _Held(NamedTuple):
     since: int
     is_read: bool = False
     digest: bytes = b""
-    """Of a request."""
+    """The request digest. Empty for other messages."""
 
 
 class Throttle:
-    """The accounts of one replica, and the frames that wait for them."""
+    """Tracks the work that each client causes at a replica, and queues the frames of heavy clients."""
 
     def __init__(
         self,
@@ -67,19 +69,19 @@ class Throttle:
         self._requests: dict[bytes, tuple[Link, _Held]] = {}
         self._bytes: Counter[bytes] = Counter()
         self._busy_until = 0
-        """When the requests and READs that were let in last should be done. They may be charged turns later."""
+        """Estimated completion time of the last admitted requests and READs. They may be charged turns later."""
         self._advise_at = 0
         self.held_messages = 0
         """How many messages have had to wait."""
 
     def admit(self, arrived: list[tuple[Link, bytes]], now: int) -> list[tuple[Link, bytes]]:
-        """The frames for this turn, of those that have just arrived and those that were held."""
+        """Return the frames to process this turn, from new arrivals and held frames."""
         if not self.accounts.throttled and not self._queues:
             return arrived
         return [(link, frame) for link, frame in arrived if not self._hold(link, frame, now)] + self._release(now)
 
     def _hold(self, link: Link, frame: bytes, now: int) -> bool:
-        """Queue a frame, or drop it if its key has no room. False: it does not have to wait."""
+        """Queue a frame, or drop it if its client's queue is full. Return False if it need not wait."""
         if link not in self._queues and not self.accounts.is_heavy(link.peer.public_key, link):
             return False
         try:
@@ -100,8 +102,8 @@ class Throttle:
         return True
 
     def _release(self, now: int) -> list[tuple[Link, bytes]]:
-        """The requests that a proposal waits for, and about a quantum of work if it is time.
-        The connections that have had least come first."""
+        """Release the requests that a proposal is waiting for, and about one quantum of work if due. The least-served
+        connections go first."""
         released = [self._take(link, held, now) for link, held in self._needed()]
         if not self._queues or now < self._resume_at():
             return released
@@ -124,13 +126,13 @@ class Throttle:
         return released
 
     def next_release(self, now: int) -> int | None:
-        """When to call `admit` although nothing has arrived; None: nothing is held."""
+        """When to call `admit` if nothing arrives first, or None if nothing is held."""
         if not self._queues:
             return None
         return now if self._needed() else self._resume_at()
 
     def settle(self, now: int) -> None:
-        """Book what the core has measured, and advise heavy connections."""
+        """Charge the work measured by the core to client accounts, and advise heavy connections of a batch size."""
         accounts, charges = self.accounts, self.meter.charges
         if accounts.review(now):
             self.meter.throttled = accounts.throttled
@@ -148,7 +150,7 @@ class Throttle:
         self.meter.is_contended = accounts.is_contended(now)
 
     def charge_reception(self, link: Link, began: int, now: int) -> None:
-        """A client's frame was checked and queued, or refused, since *began* by the meter's clock."""
+        """Charge a client for the time spent receiving its frame, since *began* on the meter's clock."""
         self.accounts.charge(link.peer.public_key, link, self.meter.now() - began, now)
 
     def discard(self, link: Link) -> None:

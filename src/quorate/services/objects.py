@@ -1,4 +1,4 @@
-"""The service that runs the methods of replicated objects (`quorate.replicated`), with the version that is in force."""
+"""The service that executes calls on replicated objects (`quorate.replicated`), using the active code version."""
 
 from __future__ import annotations
 
@@ -63,16 +63,16 @@ from quorate.services.table import TableService
 DESCRIPTION: Final = Description(service="quorate.batteries")
 """The built-in service `objects`: the classes that come with Quorate, and no others."""
 _TRAVELS: Final = (str, bytes, int, float, bool, type(None))
-"""Arguments of exceptions that a caller without types gets as they are."""
+"""Types of exception arguments that are passed unchanged to untyped callers."""
 _DRAWS: Final = b"\0random"
-"""The key under which the draws are counted. No object has it."""
+"""Table key of the random draw counter. It cannot collide with an object's key."""
 VERSION_KEY: Final = b"\0version"
-"""The key of the version that is in force."""
+"""Table key of the active code version."""
 _TOKENS: Final = b"\0tokens"
-"""The key of the number that all new fencing tokens lie above. Only a restore writes it."""
+"""Table key of the lower bound for new fencing tokens. Only a restore writes it."""
 _TIMERS_A_TICK: Final = 100
 _SWEPT_A_TICK: Final = 2000
-"""A tick does some milliseconds of work. Requests are executed before the next one."""
+"""Maximum garbage entries deleted per tick. This keeps a tick to milliseconds, and requests run between ticks."""
 
 
 class ObjectsService(TableService, format_2.NoLaterFeatures):
@@ -82,18 +82,18 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self._kinds = kinds
         self._versions = versions
         self._version = None if versions is None else versions.present
-        """That of the present classes."""
+        """The version of the loaded classes."""
         self.first_version = self._version
-        """The version that is in force while the state names none. A replica sets the one that it began with, so that
-        its log is executed again by the code that answered it."""
+        """The version to use while the state names none. A replica sets its initial version here, so that its log is
+        replayed by the code that first executed it."""
         self.version_trouble: str | None = None
-        """Why the version in force could not be loaded; None: it could."""
+        """Why the active version failed to load, or None."""
         self._format_in_force = 0
-        """The state format under which the state is known to say that they are in force; 0: none."""
+        """The state format under which the loaded classes were confirmed as active, or 0 if unconfirmed."""
         self._served: tuple[bytes, Served] | None = None
-        """The classes as they were last served, with their catalogue."""
+        """Cache of the encoded catalogue and the classes served under it."""
         self.stored_checksums = array("I", [0])
-        """The sum of the checksums of what operations have written. A replay has to come to the same (DISK-7)."""
+        """Running checksum of all writes. A replay must reproduce it (DISK-7)."""
         self.reply_bytes_max = Settings().reply_bytes_max
         self.request_budget = new_budget()
         self.objects_opened = 0
@@ -122,8 +122,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return self.go_on(operation, context)
 
     def go_on(self, operation: bytes, context: Context) -> bytes:
-        """Execute an operation that has not been executed directly. Reading and writing values nests calls too, so all
-        of it begins at an equal depth (GUARD-5)."""
+        """Execute an operation without the native fast path. Encoding and decoding also recurse, so all of it starts at
+        a fixed stack depth (GUARD-5)."""
         return call_nested(self._execute, operation, context)
 
     def _execute(self, operation: bytes, context: Context) -> bytes:
@@ -168,7 +168,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return answer
 
     def _write(self, rows: ChangedRows) -> None:
-        """Write changes into the table, and add up their checksums, in which order does not count."""
+        """Apply changes to the table, and add them to the order-independent checksum."""
         self._raise_own_trouble(None)
         checksums = self.stored_checksums[0]
         for key, row in rows.net().items():
@@ -181,9 +181,11 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self.stored_checksums[0] = checksums & 0xFFFF_FFFF
 
     def _raise_own_trouble(self, error: Exception | None) -> None:
-        """This replica's own trouble is no result. But a query that lacks memory says so. No table keeps that answer, a
-        client believes it only from a quorum, and the operation would stop all those replicas if it were ordered
-        (GUARD-2)."""
+        """Re-raise a failure local to this replica, which must not become a result.
+
+        The exception is MemoryError in a query: that answer is not stored, a client accepts it only from a quorum, and
+        ordering the operation would stop all those replicas (GUARD-2).
+        """
         if self._served is not None and (served := self._served[1]).trouble is not None:
             error, served.trouble = served.trouble, None
         if isinstance(error, NotReady) or (isinstance(error, MemoryError) and not self.table.is_asked):
@@ -195,18 +197,20 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return begin_request(self._served[1], context, self.token_floor, self.reply_bytes_max)
 
     def _commit_entries(self, entries: Entries, row_bytes: int) -> bool:
-        """False: they may not fit beside the object's own row, so nothing is written."""
+        """Write a direct call's container entries. If they may not fit on disk with the object's row, write nothing and
+        return False."""
         if outgrows(self.table, entries.rows, self.disk_headroom[0] - row_bytes):
             return False
         self._write(entries.rows)
         return True
 
     def _raised_directly(self, error: Exception, context: Context) -> bytes | None:
-        """None: the method may have caught this error, and `Execution` charges what it did afterwards."""
+        """Encode a direct call's exception. Return None to fall back to `Execution`, if the method may have caught the
+        error: its later work must be charged."""
         return None if is_outdated(error) else call_nested(self._raised, error, 0, True, context.state_format)
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
-        """The result of an operation whose call with this number raised."""
+        """Encode the result of an operation whose call at *index* raised *error*."""
         self._raise_own_trouble(error)
         if is_outdated(error) and (surroundings := current_surroundings()) is not None:
             OUTPUT.write_traceback(surroundings, error)
@@ -222,11 +226,11 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return encode(Raised(index, type(error).__name__, arguments))
 
     def next_deadline(self) -> int | None:
-        """When the first timer is due; at once if there are entries or timers to sweep up."""
+        """When the first timer is due, or 0 if entries or timers await garbage collection."""
         return 0 if GARBAGE in self.table or timers.needs_sweep(self.table) else timers.next_due(self.table)
 
     def tick(self, context: Context) -> None:
-        """Sweep up some entries, and make the calls of some timers. Each is atomic by itself."""
+        """Collect some garbage and fire some due timers. Each timer call is atomic."""
         served = self._prepare(context)
         assert served is not None, "older formats have no deadlines"
         rows = ChangedRows(self.table)
@@ -239,8 +243,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             call_nested(self._fire, served, number, timer, context._replace(client=timer.client))
 
     def skip_tick(self, context: Context) -> None:
-        """GUARD-4: any of the timers of this tick may be deadly. If its method is the user's, all timers of that method
-        wait for a new version, as many more may be due."""
+        """GUARD-4: postpone the timers of a skipped tick, as any of them may crash replicas. For a user's method,
+        suspend all its timers until a new version, as many more may be due."""
         served = self._prepare(context)
         assert served is not None, "older formats have no deadlines"
         for number, timer in self._take_due(context):
@@ -251,7 +255,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             self._put_off(number, timer, context)
 
     def time_set_back(self, microseconds: int) -> None:
-        """Let timers, and so leases, keep their remaining time."""
+        """Adjust for a clock reset, so that timers and leases keep their remaining time."""
         rows = ChangedRows(self.table)
         timers.time_set_back(rows, microseconds)
         self._write(rows)
@@ -310,8 +314,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             self.load_version()
 
     def _prepare(self, context: Context) -> Served | None:
-        """Use the classes that are in force, and let the state say so unless a query is asked. None: the state has
-        format 1 or 2."""
+        """Load the active classes and, except in a query, record them in the state. Return None under state formats 1
+        and 2."""
         if self._format_in_force == context.state_format:
             return (
                 self._served[1] if self._served is not None and context.state_format >= features.TYPED_CLASSES else None
@@ -344,7 +348,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self.version_trouble = None
 
     def _serve(self, rows: ChangedRows, state_format: int) -> Served:
-        """The classes of the version that is in force. *rows* get the catalogue, if that is not up to date."""
+        """Return the active version's classes. If the catalogue is outdated, write the new one to *rows*."""
         row = rows.get(CATALOGUE)
         catalogue = Catalogue(lenient=self._version_of_format_2()) if row is None else read_catalogue(row)
         if self._version is None or catalogue.version != self._version:
@@ -364,7 +368,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return self.version_in_force if has_stored else None
 
     def _note_force(self, state_format: int) -> None:
-        """Only the classes that are in force may be called directly."""
+        """Mark the loaded classes as active under *state_format* (0: unknown). Only active classes may be called
+        directly."""
         self._format_in_force = state_format
         if not state_format:  # other classes may give other answers
             self.table.tracker.change(EVERYTHING)
@@ -373,11 +378,11 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             self._native.learn({} if served is None else plans_of(served, state_format))
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
-        """Answer an operation that only reads at once. None: it has to be ordered."""
+        """Answer a read-only operation, or return None if it must be ordered."""
         return self._asked(operation, context) if self.only_reads_in(operation, context.state_format) else None
 
     def runs_on_full_disk(self, operation: bytes) -> bool:
-        """Always: an operation that turns out to grow the state is rolled back."""
+        """Return True: an operation that turns out to grow the state is rolled back."""
         return True
 
     def only_reads(self, operation: bytes) -> bool:
@@ -385,7 +390,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return self.only_reads_in(operation, STATE_FORMAT)
 
     def only_reads_in(self, operation: bytes, state_format: int) -> bool:
-        """The same as replicas decide it under this state format."""
+        """Whether the operation is read-only under *state_format*."""
         if not self._format_in_force:
             self._follow()
         try:
@@ -402,16 +407,16 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             return True  # the answer is an error, whatever the state is
 
     def sample_operation(self, random: Random) -> bytes:
-        """One call that is made up from the types of the methods. The simulator needs it."""
+        """Generate a random call from the methods' type hints, for the simulator."""
         return sample_call({name: self._kinds[name] for name in self.sampled_kinds}, random)[0]
 
     @property
     def sampled_kinds(self) -> list[str]:
-        """The user's classes; those that come with Quorate where there are none."""
+        """Names of the classes to sample: the user's, or else the built-in ones."""
         return [name for name, kind in self._kinds.items() if not kind.is_built_in] or list(self._kinds)
 
     def _of_service(self, call: Call, context: Context, rows: ChangedRows) -> str | None:
-        """Say which version of the module is in force, or put another one into force."""
+        """Execute a service-level call: return the active code version, or activate another."""
         arguments = OF_SERVICE[call.method].read_arguments(call.arguments)
         if call.method == VERSION:
             return self._version
@@ -440,25 +445,25 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return None
 
     def next_seed(self, context: Context) -> bytes:
-        """Another seed for each operation that draws: those of one batch have the same one in their context."""
+        """Return a distinct random seed per operation. The context's seed is shared by the whole batch."""
         seed, draws = context.seed, self.table.get(_DRAWS) or 0
         self.table.put(_DRAWS, draws + 1)
         return seed + b"%d" % draws
 
     def token_floor(self) -> int:
-        """The number that all new fencing tokens lie above."""
+        """Return the exclusive lower bound for new fencing tokens."""
         return self.table.get(_TOKENS) or 0
 
-    # What a restore looks at and changes, before any replica has the state
+    # Used by a restore, before any replica has the state
 
     def raise_token_floor(self, floor: int) -> None:
-        """Let all fencing tokens from now on lie above *floor*, a time. It counts as monotonic time, because an
-        earlier restore may have used an agreed time that was set back since."""
+        """Raise the lower bound for fencing tokens to the timestamp *floor*. It is converted to monotonic time, because
+        the agreed time may have been set back since an earlier restore."""
         self.table.put(_TOKENS, max(floor + timers.time_offset(self.table), self.token_floor()))
 
     @property
     def version_in_force(self) -> str | None:
-        """The version that the state names."""
+        """The active code version recorded in the state, if any."""
         version: str | None = self.table.get(VERSION_KEY)
         return version
 
@@ -470,7 +475,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return in_force.union(*(history.needed_versions() for history in histories))
 
     def try_version(self, version: str) -> None:
-        """Load a version, and go on with the present one. Raises NotReady if this machine cannot use it."""
+        """Check that a version loads, without activating it. Raises NotReady if this machine cannot use it."""
         if self._versions is not None and self._version is not None:
             try:
                 self._versions.kinds(version)
@@ -478,13 +483,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 self._versions.kinds(self._version)
 
     def adopt(self, version: str) -> None:
-        """Let the state name this version."""
+        """Record *version* in the state as the active one."""
         self.table.put(VERSION_KEY, version)
         self._note_force(0)
 
 
 def _no_calls(error: Exception, context: Context) -> bytes:
-    """The answer to bytes that are no operation. From format 3 on it has no words of a library, which may differ."""
+    """Encode the error for an undecodable operation. From format 3 it omits the library's message, which may differ
+    between replicas."""
     if context.state_format >= features.PORTABLE_DECODE_ERRORS or isinstance(error, RecursionError):
         return encode(Raised(0, "ValueError", ["the operation is no list of calls"]))
     if isinstance(error, UnicodeDecodeError):
@@ -499,8 +505,7 @@ def _log_timer_failure(title: str, error: Exception) -> None:
 
 
 def service_of(module: str, kinds: dict[str, Kind], versions: Versions | None = None) -> Callable[[], ObjectsService]:
-    """Makes the service of a module's replicated classes. What is wrong with them shows here, and not at the first
-    call."""
+    """Return a service factory for a module's replicated classes. They are validated now, not at the first call."""
     if not kinds:
         raise ConfigurationError(f"{module} has no replicated class: write `@quorate.replicated` above one")
     for kind in kinds.values():
