@@ -1,1 +1,1 @@
-"""The command line. One file a subcommand."""
+"""The command line, with one module per subcommand."""

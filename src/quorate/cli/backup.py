@@ -191,7 +191,7 @@ def _report_backup(
 
 
 def _destination(file: Path, directory: Path, keep: int | None) -> AbstractContextManager[tuple[Path, list[Path]]]:
-    """Where the backup goes, and the older ones that it displaces."""
+    """Return a context that yields the backup's path and the old backups that rotation removes."""
     return nullcontext((file, [])) if keep is None else rotating(file, configuration_at(directory).cluster_id, keep)
 
 
@@ -385,7 +385,7 @@ def _restore_own(
 
 
 class _Wishes(NamedTuple):
-    """What the command line says about a new folder."""
+    """Command-line options for restoring into a new folder."""
 
     replicas: int | None
     hosts: tuple[str, ...]
@@ -423,7 +423,7 @@ def _old_authority(anchor: Anchor, named: Path | None) -> Path | None:
     return beside if is_believed(beside, anchor.folder, anchor.configuration) else None
 
 
-# ------------------------------------------------------------------------------------------------- for people
+# Text output
 
 
 def _is_all_certified(summary: Summary) -> bool:
@@ -431,7 +431,7 @@ def _is_all_certified(summary: Summary) -> bool:
 
 
 def _vouchers(summary: Summary) -> str:
-    """Who vouches for which part."""
+    """Describe which replicas signed the checkpoint, and which supplied the later batches."""
     if summary.tail is None or _is_all_certified(summary):
         return f"signed by {_replicas(summary.signers)}"
     folders = f"only the folders of {_replicas(summary.tail.read_from)}"
@@ -450,7 +450,7 @@ def _warn(summary: Summary, lacks_classes: bool) -> None:
 
 
 def _print_summary(summary: Summary, anchor: Anchor, is_all_used: bool) -> None:
-    """*is_all_used*: whether each batch can be, or was, executed as the replicas did."""
+    """Print a backup's summary. *is_all_used* says whether every batch can be, or was, replayed unchanged."""
     configuration = summary.configuration
     say(f"  checked with     {summary.source}")
     if anchor.configuration.incarnation != configuration.incarnation:
@@ -512,7 +512,7 @@ def _size(count: int) -> str:
 
 @contextmanager
 def _steps(visible: bool) -> Iterator[Tell]:
-    """Shows the progress on standard error, if a person reads it."""
+    """Yield a callback that shows progress on standard error, if that is a terminal."""
     console = Console(stderr=True)
     hidden = not (visible and console.is_terminal)
     with Progress(TextColumn("{task.description}"), console=console, disable=hidden, transient=True) as progress:
@@ -525,7 +525,7 @@ def _steps(visible: bool) -> Iterator[Tell]:
         yield tell
 
 
-# ----------------------------------------------------------------------------------------------- for programs
+# JSON output
 
 
 def _summary_as_object(file: Path, summary: Summary) -> dict[str, object]:

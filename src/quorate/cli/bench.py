@@ -1,4 +1,4 @@
-"""`quorate bench`: how many operations a second, and how long each takes."""
+"""`quorate bench`: measure throughput and latency."""
 
 from __future__ import annotations
 
@@ -36,11 +36,11 @@ PERCENTILES: Final = {"p50": 0.5, "p90": 0.9, "p99": 0.99, "p99.9": 0.999}
 _ANSWER_SECONDS: Final = 30.0
 _REDRAW_SECONDS: Final = 0.2
 _PATIENCE_SECONDS: Final = 2.0
-"""If the first operation takes longer, the command says that it waits."""
+"""Seconds to wait for the first operation before printing a notice."""
 
 
 class Load:
-    """Keeps a number of operations in progress, and notes how long each takes. When one ends, the next one begins."""
+    """A closed-loop load generator that records each operation's latency."""
 
     def __init__(self, client: AsyncClient, operations: Iterator[bytes], only_reads: bool = False) -> None:
         self._call = client.query if only_reads else client.invoke
@@ -52,7 +52,7 @@ class Load:
         """The times of the operations that ended during the measurement, in seconds."""
 
     async def await_first(self, say_waiting: Callable[[], None], patience: float = _PATIENCE_SECONDS) -> None:
-        """Have one operation executed. If that takes long, say so."""
+        """Execute one operation, calling *say_waiting* if it takes over *patience* seconds."""
         first = asyncio.ensure_future(self._call(next(self._operations), _ANSWER_SECONDS))
         done, _ = await asyncio.wait([first], timeout=patience)
         if not done:
@@ -188,7 +188,7 @@ def _say_waiting(directory: Path) -> None:
 
 
 def summarise(latencies: Sequence[float], elapsed: float) -> dict[str, float]:
-    """Throughput a second, and percentiles in milliseconds."""
+    """Return operations per second, and latency percentiles in milliseconds."""
     ordered = sorted(latencies)
     summary = {"throughput": len(ordered) / elapsed}
     for name, fraction in PERCENTILES.items():

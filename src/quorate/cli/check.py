@@ -1,4 +1,4 @@
-"""`quorate check`: find what would make the replicas of a service differ."""
+"""`quorate check`: find non-determinism in a service."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def check(context: click.Context, module: str, quick: bool, as_json: bool) -> No
 
 
 def warnings_of(service: str) -> list[str]:
-    """What `quorate up` warns of in the source of a service with replicated classes."""
+    """Return the static-check warnings that `quorate up` prints for a service."""
     if service in BUILT_IN or ":" in service:
         return []
     return [_line_of(finding) for finding in _examine(path_of(service))[1]]
@@ -85,7 +85,7 @@ def _line_of(finding: Finding) -> str:
 
 
 def _examine(path: Path) -> tuple[dict[str, bytes], list[Finding]]:
-    """The files of a version that Python can read, and the problems in its source."""
+    """Return a module's parsable source files, and the static findings."""
     name, files = path_below_root(path), files_of(path)
     errors = syntax_errors(files)
     if (error := errors.get(name)) is not None:
@@ -121,8 +121,8 @@ def _not_served(module: str, path: Path) -> list[Finding]:
 
 
 def _run(module: str) -> tuple[list[str], list[str]]:
-    """The problems that made-up calls show, and the methods of which no call returned."""
-    load_service(module)  # says what is wrong with the module, if anything is
+    """Run generated calls. Return the problems found, and the methods for which no call returned."""
+    load_service(module)  # raises if the module is unusable
     kinds = kinds_in(vars(import_service(module)))
     random = Random(1)
     calls = [sample_call(kinds, random) for _ in range(_CALLS)]
@@ -144,5 +144,5 @@ def _describe_excess(operation: bytes, method: str, limit: str) -> str:
 
 
 def _describe(method: str, difference: Difference) -> str:
-    """A difference, without the bytes of the answers, which nobody can read."""
+    """Describe a difference, omitting the raw reply bytes."""
     return f"{method} {difference.summary}" if difference.summary else f"{method}: {difference.problem}"

@@ -1,4 +1,4 @@
-"""`quorate client`: who may use the cluster (docs/operations/clients.md)."""
+"""`quorate client`: access control (docs/operations/clients.md)."""
 
 from __future__ import annotations
 
@@ -40,16 +40,16 @@ from quorate.messages.access import CLIENT_NAME, NAME_RULE, PREFIXES_MAX, Access
 
 _Answer = TypeVar("_Answer")
 KEY_DIGITS: Final = 16
-"""How many digits of a key are shown. So many are enough to name it."""
+"""Number of hex digits shown of a key, and the minimum needed to select one."""
 
 
 class _ChangedClient(NamedTuple):
-    """A client that was added or revoked, and the lines that tell people so."""
+    """The outcome of adding or revoking a client, with its text output."""
 
     name: str
     public_key: str
     sequence_number: int | None
-    """None for a monitor, which is not in the replicated state."""
+    """The sequence number of the change. None for a monitor, which is not in the replicated state."""
     lines: list[str]
 
     def show(self, as_json: bool, *more_lines: str) -> None:
@@ -247,7 +247,7 @@ def _checked(prefixes: tuple[str, ...]) -> tuple[str, ...]:
     for prefix in prefixes:
         if not 1 <= len(prefix) <= KEY_PREFIX_MAX:
             raise ConfigurationError(f"--prefix {prefix!r}: a prefix has 1 to {KEY_PREFIX_MAX} characters")
-        if any("\ud800" <= letter <= "\udfff" for letter in prefix):  # how Python shows bytes that are no text
+        if any("\ud800" <= letter <= "\udfff" for letter in prefix):  # surrogate escapes of non-UTF-8 bytes
             raise ConfigurationError(f"--prefix {prefix!r}: a prefix is text in UTF-8")
     if len(prefixes) > PREFIXES_MAX:
         raise ConfigurationError(f"--prefix was given {len(prefixes)} times: up to {PREFIXES_MAX} are possible")
@@ -255,7 +255,7 @@ def _checked(prefixes: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def _present(folder: Path, wanted: ClientEntry) -> ClientEntry:
-    """The entry that an earlier command has made in a folder, if it is the wanted one."""
+    """Load the client that an earlier run created in *folder*. Raises ConfigurationError unless it matches *wanted*."""
     key_pair, configuration = load_client(folder, ask_passphrase)
     public_key = key_pair.public_key.hex()
     entry = next(client for client in configuration.clients if client.public_key == public_key)
@@ -318,7 +318,7 @@ def revoke(directory: Path, name_or_key: str, as_json: bool, timeout: float) -> 
 
 
 def find_client(rows: list[AccessRow], name_or_key: str) -> AccessRow:
-    """The client with this name that is not revoked. If there is none, the one whose key begins with it."""
+    """Find an active client by name, or else any client by key prefix."""
     found = [row for row in rows if row.grant.name == name_or_key and not row.revoked_at]
     if not found and len(name_or_key) >= KEY_DIGITS:
         found = [row for row in rows if row.grant.public_key.hex().startswith(name_or_key.lower())]
@@ -330,7 +330,7 @@ def find_client(rows: list[AccessRow], name_or_key: str) -> AccessRow:
 
 
 def describe(row: AccessRow) -> str:
-    """What a client may do, in words."""
+    """Describe a client's permissions."""
     grant = row.grant
     if row.revoked_at:
         return f"nothing: revoked at sequence number {row.revoked_at}"
@@ -343,7 +343,7 @@ def describe(row: AccessRow) -> str:
 
 
 def describe_conflicts(rows: list[AccessRow], keys: Container[bytes], name: str | None = None) -> list[str]:
-    """What an approved change does to the ordinary clients that hold its keys or its name (ACCESS-8)."""
+    """Describe the ordinary clients whose key or name an approved change would take over (ACCESS-8)."""
     return [
         f"this {'reuses the revoked key of' if row.revoked_at else 'replaces'} the client {row.grant.name}, "
         f"key {row.grant.public_key.hex()[:KEY_DIGITS]}…"
@@ -364,7 +364,7 @@ def _as_object(row: AccessRow) -> dict[str, object]:
 
 
 def administer(directory: Path, timeout: float, ask: Callable[[Administration], Awaitable[_Answer]]) -> _Answer:
-    """Send a change as the client of *directory*."""
+    """Connect as the client in *directory*, and run *ask* on its administration API."""
     monitors.load_requester(directory, ask_passphrase)
 
     async def connected() -> _Answer:

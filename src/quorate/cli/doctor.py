@@ -47,9 +47,9 @@ ACT_SOON: Final = 3
 _VERDICTS: Final = {0: "Nothing to do.", ACT_NOW: "Act now.", ACT_SOON: "Act soon."}
 _POLL_SECONDS: Final = 0.01
 _BACKUP_DAYS: Final = 2
-"""A daily backup that is older has failed at least once."""
+"""Age at which a backup is reported as stale: a daily backup has then failed at least once."""
 _TIMEOUTS_TO_ORDER: Final = 4
-"""The empty operation may be the first to find the primary dead, and then has to wait for the next one."""
+"""View-change timeouts allowed for the test operation, which may be the first to find the primary dead."""
 
 
 @click.command(cls=ClusterCommand)
@@ -105,7 +105,7 @@ def doctor(
 
 
 def exit_code(checks: Sequence[Check]) -> int:
-    """How urgent the worst finding is."""
+    """Return the exit code for the most urgent finding."""
     found = {finding.urgency for check in checks for finding in check.findings}
     return ACT_NOW if "now" in found else ACT_SOON if "soon" in found else 0
 
@@ -143,7 +143,8 @@ async def _try_if_possible(directory: Path, report: Health, is_administrator: bo
         return Trial(False, [Finding("note", "not tried, as no quorum is reachable")])
     if not is_administrator:
         return Trial(False, [Finding("note", "not tried: that takes an administrator's folder")])
-    # Backups send no replies by a link that has only asked how they are, so the first client would have to repeat.
+    # Use a new client: backups send no replies over a link that has only carried status queries, so the first client
+    # would have to retransmit.
     async with connect(directory, wait_seconds=0) as client:
         end = time.monotonic() + timeout
         while not set(report.voting) <= set(client.connected) and time.monotonic() < end:

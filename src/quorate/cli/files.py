@@ -75,7 +75,7 @@ def files() -> None:
 
 
 def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the arguments that all have. It is called with the volume first."""
+    """Decorator that adds the common options, connects, and passes the volume as the first argument."""
 
     @directory_argument
     @click.option("--volume", default=DEFAULT_VOLUME.decode(), show_default=True, help="The volume to use.")
@@ -103,7 +103,7 @@ def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
             with signals_as_ctrl_c(), Connection(directory, patience, timeout) as connection:
                 command(Volume(connection, os.fsencode(volume)), **arguments)
         except OSError as error:
-            if error.filename is None:  # it is about the output
+            if error.filename is None:  # an error writing the output
                 raise
             raise ConfigurationError(_explained(error)) from None
 
@@ -272,7 +272,7 @@ def _copy(sources: list[Place], target: Place, as_json: bool) -> None:
 
 @contextmanager
 def _working(progress: Callable[[], str], as_json: bool) -> Iterator[Callable[[OSError], None]]:
-    """Show the progress on standard error, if a person reads it. Yields what reports a failure there."""
+    """Show progress on standard error if that is a terminal. Yields a callback that prints an error."""
     if as_json or sys.stderr is None or not sys.stderr.isatty():
         yield lambda error: click.echo(_explained(error), err=True)
         return
@@ -286,7 +286,7 @@ def _explained(error: OSError) -> str:
 
 
 def _shown(name: bytes) -> str:
-    """A name on one line, with nothing that could control the terminal."""
+    """Decode a file name for display, with control characters escaped."""
     return printable(name.replace(b"\\", b"\\\\").decode(errors="backslashreplace"))
 
 

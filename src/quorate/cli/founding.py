@@ -1,4 +1,4 @@
-"""`quorate found` and `quorate join`: a cluster whose private keys never meet (docs/operations/founding.md)."""
+"""`quorate found` and `quorate join`: cluster setup without a trusted dealer (docs/operations/founding.md)."""
 
 from __future__ import annotations
 
@@ -138,7 +138,7 @@ def _old_cluster(origin: refounding.Origin, service: str | None) -> ClusterConfi
 
 
 def _member(named: str, old: ClusterConfiguration | None) -> Member:
-    """The old replica with this name, or else the one with this public file."""
+    """Resolve an argument as the name of an old replica, or else as the path of a `member.toml`."""
     path, replicas = Path(named), [] if old is None else named_replicas(old)
     former = set() if old is None else {one.public_key for one in old.former_replicas()}
     if (staying := next((one for one in replicas if one.name == named), None)) is not None:
@@ -158,7 +158,7 @@ def _member(named: str, old: ClusterConfiguration | None) -> Member:
 
 
 def show(configuration: ClusterConfiguration, as_json: bool) -> None:
-    """Print all that the assembler of a cluster has chosen, and the fingerprint."""
+    """Print a configuration for review: members, non-default settings and fingerprint."""
     replicas, beginning = named_replicas(configuration), configuration.beginning
     admins = [one for one in configuration.clients if one.administrator and not configuration.chain]
     settings, options = configuration.settings, _restore_options(beginning)
@@ -202,7 +202,7 @@ def _restore_options(beginning: Beginning | None) -> list[str]:
 
 @contextmanager
 def writing(path: Path) -> Iterator[None]:
-    """Turns the system's errors into one that names the place."""
+    """Convert an OSError into a ConfigurationError that names *path*."""
     try:
         yield
     except OSError as error:
@@ -312,8 +312,8 @@ def _join_client(
 
 
 async def _as_its_replicas_say(folder: Path, key_pair: KeyPair, old: ClusterConfiguration) -> ClusterConfiguration:
-    """The latest configuration that a running replica of the old cluster proves. The endorsers may have left since
-    this folder was used, and their keys may be stolen."""
+    """Ask the old cluster's running replicas for the latest configuration that they can prove. The endorsers may have
+    left since this folder was used, and their keys may be stolen."""
     known = [old]
     identity = Identity(key_pair, old, on_chain=lambda chain: known.append(follow(old, chain)))
     with suppress(ConfigurationError):  # `join` also mends a certificate that cannot be used

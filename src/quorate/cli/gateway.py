@@ -50,13 +50,13 @@ REDIS: Final = "redis"
 PASSWORD_FILE: Final = "redis.password"
 """The file in a client's folder with the password for Redis users."""
 _SETTING_SECONDS: Final = 5.0
-"""How long a start may wait for the setting proto-max-bulk-len. Until it is known, its default holds."""
+"""Maximum startup wait for the setting proto-max-bulk-len. Its default applies until then."""
 PASSWORD_SECONDS: Final = 2.0
-"""How often the gateway looks whether a password has changed."""
+"""Polling interval for password and certificate files."""
 
 
 class _Gateways(click.Group):
-    """Has a command for each service with a gateway."""
+    """A command group with one command per gateway."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         """The names of the gateways."""
@@ -167,7 +167,7 @@ def redis(
 
 
 class _Listener(NamedTuple):
-    """Where Redis clients connect, and what they may ask for."""
+    """The Redis gateway's address, limits and other options."""
 
     host: str
     port: int
@@ -243,7 +243,7 @@ def _limits(configuration: ClusterConfiguration, timeout: float) -> GatewayLimit
 
 
 def _user(name: bytes, folder: Path, invoker: AsyncClient) -> User:
-    """A Redis user, and what its client may do. That stands in the client's folder and never changes."""
+    """Build a Redis user from a client's folder, which has its permissions. They never change."""
     key_pair, configuration = load_requester(folder, ask_passphrase)
     public_key = key_pair.public_key.hex()
     entries = [entry.grant() for entry in configuration.clients if entry.public_key == public_key]
@@ -257,8 +257,7 @@ def _facts(configuration: ClusterConfiguration) -> ClusterFacts:
 
 
 async def _serve(listener: _Listener, directory: Path, others: dict[bytes, Path], metrics: Address | None) -> None:
-    """Serve until a signal comes. Then commands in progress still get their replies. The address is opened first, so
-    that a problem with it shows at once."""
+    """Serve until a signal arrives, then finish the commands in progress. Binds first, to fail early."""
     startup = Startup(listener.patience)
     if not await startup.wait_for_addresses(Address(listener.host, listener.port), metrics):
         return
@@ -301,7 +300,7 @@ async def _serve(listener: _Listener, directory: Path, others: dict[bytes, Path]
 
 
 async def follow_passwords(users: Users, folders: dict[bytes, Path], seconds: float = PASSWORD_SECONDS) -> None:
-    """Look every few seconds whether a password file has changed. From then on AUTH needs the new password.
+    """Poll the password files, and apply changes to later AUTH commands.
 
     If the file is gone or cannot be used, nothing changes. Otherwise a mistake would open the gateway to everybody.
     """
@@ -331,8 +330,8 @@ async def follow_passwords(users: Users, folders: dict[bytes, Path], seconds: fl
 async def follow_longest_string(
     client: AsyncClient, limits: ScanLimits, is_known: asyncio.Event, was_set: asyncio.Event
 ) -> None:
-    """Accept strings as long as the cluster's setting proto-max-bulk-len says. Ask when it has changed, and after
-    each CONFIG SET at this gateway. A gateway that polled would count as active, and have heavy clients throttled."""
+    """Keep the string size limit in step with the cluster's proto-max-bulk-len. It is queried after a change, and after
+    each CONFIG SET here. Polling would count as activity, and get heavy clients throttled."""
     question = encode_operation(Pipeline(0, 2, encode_command([b"CONFIG", b"GET", LONGEST])))
     before_pieces = encode_command([LONGEST, b"%d" % limits.argument_bytes])
     while True:
@@ -362,7 +361,7 @@ async def _follow_cluster(client: AsyncClient, server: RespServer) -> None:
 
 
 async def _follow_certificate(certificate: GatewayCertificate) -> None:
-    """Look every few seconds whether the files were replaced."""
+    """Poll the certificate files, and reload them if they change."""
     while True:
         await asyncio.sleep(PASSWORD_SECONDS)
         certificate.look_again()

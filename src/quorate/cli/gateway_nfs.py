@@ -50,11 +50,11 @@ from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import FILES, need_service
 
 _OPERATION_BYTES_MIN: Final = 2 * UNIT_BYTES
-"""Room for the smallest write that is offered, and for the longest symbolic link."""
+"""Minimum operation size for NFS: it fits the smallest advertised write and the longest symbolic link."""
 
 
 class _Listener(NamedTuple):
-    """Where NFS clients connect, and how the user learns of it."""
+    """The NFS gateway's address and output options."""
 
     host: str
     port: int
@@ -64,15 +64,15 @@ class _Listener(NamedTuple):
     mount: LocalMount | None = None
 
     def directions(self, name: str, export: Export) -> Directions:
-        """How to reach the export under this name."""
+        """Return the mount instructions for an export name."""
         return Directions(self.host, self.port, name, bool(export.is_read_only))
 
     def print_json(self, **fields: str) -> None:
-        """Describe the gateway for programs."""
+        """Print the gateway's address and *fields* as JSON."""
         print_json({"protocol": "nfs", "host": self.host, "port": self.port, "pid": os.getpid(), **fields})
 
     def announce(self, headline: str, name: str, export: Export) -> None:
-        """Say how to use an export's name. It is one write, which `quorate up` passes on as a whole."""
+        """Print the mount instructions in a single write, so that `quorate up` relays them whole."""
         directions = self.directions(name, export)
         mount, url = directions.mount_command(sys.platform), directions.url()
         if self.as_json:
@@ -82,7 +82,7 @@ class _Listener(NamedTuple):
         say(f"{headline}\n  sudo {mount} FOLDER\n  {sudo}nfs-ls {shlex.quote(url)}")
 
     def announce_next(self, name: str, export: Export) -> None:
-        """A mount must not fail because nobody reads the output any more."""
+        """Print the next single-use export name. Output errors are ignored, so that they cannot fail a mount."""
         if self.mount is None:  # else the secret would only end up in a system log
             with suppress(OSError):
                 self.announce("The export was mounted. For another mount:", name, export)
@@ -176,7 +176,7 @@ def _write_bytes_max(configuration: ClusterConfiguration) -> int:
 
 
 async def _serve(listener: _Listener, directory: Path, handles: Handles, volume: bytes, patience: float) -> None:
-    """Serve until a signal comes. The address is opened first, so that a problem with it shows at once."""
+    """Serve until a signal arrives. Binds first, to fail early."""
     startup, host, port = Startup(patience), listener.host, listener.port
     if not await startup.wait_for_addresses(Address(host, port), listener.metrics):
         return
@@ -229,7 +229,7 @@ async def _answer_and_count(export: Export, traffic: Traffic, record: bytes) -> 
 
 
 async def _check_export(export: Export, patience: float) -> None:
-    """Tell of a wrong volume at the start. A cluster that is slow to answer is no reason to give up: mounts wait."""
+    """Check at startup that the volume is accessible. A timeout is ignored, since mounts wait for the cluster."""
     try:
         with suppress(TimeoutError):
             async with asyncio.timeout(min(patience, CONNECT_SECONDS)):

@@ -1,4 +1,4 @@
-"""`quorate init`: the folders of a new cluster."""
+"""`quorate init`: create the folders of a new cluster."""
 
 from __future__ import annotations
 
@@ -151,7 +151,7 @@ def init(
 
 
 def _refuse_options(context: click.Context, flag: str, renewed: str, *own: str) -> None:
-    """Refuse options that --renew does not use, since whoever gives them expects something to change."""
+    """Reject options that *flag* would silently ignore."""
     allowed = ("directory", "dir", "passphrase_file", flag.removeprefix("--").replace("-", "_"), *own)
     for option in context.command.params:
         is_given = context.get_parameter_source(option.name or "") is not ParameterSource.DEFAULT

@@ -26,11 +26,11 @@ REFUSED = 1
 
 
 class _Operation(ForwardingCommand):
-    """The words of the operation. Words that begin with a dash have to be behind `--`, so that a mistyped option is
+    """The `invoke` command. Operation words that start with a dash must follow `--`, so that a mistyped option is
     noticed."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Add to click's error what to do."""
+        """Parse the arguments, suggesting `--` after an unknown option."""
         try:
             return super().parse_args(ctx, args)
         except click.NoSuchOption as error:

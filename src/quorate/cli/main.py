@@ -1,4 +1,4 @@
-"""`quorate`: the table of commands, which are imported when they are called, and how errors are shown."""
+"""The `quorate` entry point: lazily imported commands, and error reporting."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ AWAITS_APPROVAL: Final = 5
 
 
 class _Command(NamedTuple):
-    """Where a command is, and its line in the help. Neither needs the imports of the command."""
+    """A command's import path and summary, available without importing it."""
 
     target: str
     help: str
@@ -122,7 +122,7 @@ LISTED: Final = {name: command for group in GROUPS.values() for name, command in
 COMMANDS: Final = LISTED | {
     "lab-replica": _Command("quorate.lab.attack.replica:lab_replica", "Run one replica of a laboratory."),
 }
-"""These too, which only Quorate itself starts."""
+"""All commands, including the internal ones."""
 
 
 class LazyGroup(click.Group):
@@ -150,7 +150,7 @@ class LazyGroup(click.Group):
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """The commands in the help, group by group, with one column for all their lines."""
+        """Write the commands into the help, grouped and aligned."""
         width = max(map(len, LISTED))
         for title, group in GROUPS.items():
             with formatter.section(title):
@@ -200,7 +200,7 @@ def cli() -> None:
 def main() -> None:
     """The entry point of the command `quorate`."""
     end_with_parent()
-    if sys.argv[1:2] in (["restore"], ["found"], ["endorse"]):  # they have to get the results that the replicas had
+    if sys.argv[1:2] in (["restore"], ["found"], ["endorse"]):  # replay must reproduce the replicas' results
         from quorate.runtime.lifetime import use_common_hash_seed
 
         use_common_hash_seed(None)

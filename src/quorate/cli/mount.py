@@ -39,7 +39,7 @@ from quorate.services.registry import FILES, need_service
 
 _ANSWER_SECONDS: Final = 30
 _SAME_SIGNAL_SECONDS: Final = 1
-"""Signals so close together count as one: `sudo` and `timeout` pass on what the mount has got already."""
+"""Signals within this interval count as one: `sudo` and `timeout` forward signals that the mount already got."""
 
 
 @click.command(cls=ClusterCommand)
@@ -128,7 +128,8 @@ def mount(
 
 
 async def _until_signal(work: Coroutine[None, None, None]) -> None:
-    """The first signal unmounts. A later one ends the wait for the cluster."""
+    """Run *work* until a signal cancels it. The first signal unmounts, and a later one stops waiting for the
+    cluster."""
     mounting, last = asyncio.create_task(work), -math.inf
 
     def cancel() -> None:

@@ -17,7 +17,7 @@ _IGNORED: Final = frozenset(
     | {"nosuid", "nodev", "async", "noatime", "nodiratime", "relatime"}  # these change nothing
 )
 _WAIT_SECONDS: Final = 60
-"""Less than the 90 seconds after which systemd kills a mount command, so that the log has the reason."""
+"""Default startup timeout. It is below systemd's 90-second mount timeout, so that the log has the reason."""
 _MOUNT_FAILURE: Final = 32
 
 

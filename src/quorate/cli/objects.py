@@ -186,7 +186,7 @@ def _call(kind: str, name: str, method: str, arguments: dict[str, Any]) -> bytes
 
 
 def _send(directory: Path, timeout: float, as_json: bool, operation: bytes) -> Any:
-    """The result of an operation."""
+    """Execute an operation and return its decoded result."""
     return _result_of(_invoke(directory, timeout, operation), as_json)
 
 

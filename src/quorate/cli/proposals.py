@@ -1,4 +1,4 @@
-"""`quorate proposal` and `quorate audit`: administration by k of m (docs/operations/founding.md)."""
+"""`quorate proposal` and `quorate audit`: k-of-m approval of changes (docs/operations/founding.md)."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ _number = click.argument("number", type=click.IntRange(1, 2**62))
 
 
 class _Describer:
-    """Says what operations would do to a cluster, and who its clients are."""
+    """Formats administrative operations and client names for display."""
 
     def __init__(self, configuration: ClusterConfiguration, settings: Settings, rows: list[AccessRow]) -> None:
         self._configuration, self._settings, self._rows = configuration, settings, rows
@@ -183,7 +183,7 @@ def approve(options: Options, as_json: bool, number: int) -> None:
 
 
 async def _check_change(options: Options, watcher: Watcher, standing: Standing, membership: Membership) -> None:
-    """Check again all that the proposer's command has checked: that may have been days ago."""
+    """Repeat the proposer's safety checks, which may be days old."""
     configuration = standing.configuration
     if membership.previous != configuration.identity():
         raise RequestFailed("nothing was changed: the proposal is overtaken; withdraw it, and propose it again")
@@ -333,7 +333,7 @@ def audit(directory: Path, timeout: float, as_json: bool) -> None:
 
 
 def _memberships_of(configuration: ClusterConfiguration) -> dict[bytes, Membership]:
-    """Those in the chain, by their encoding."""
+    """Return the memberships in the configuration chain, keyed by their encoding."""
     encoded = (decode_members(one, Transition).membership for one in configuration.chain)
     return {one: decode_members(one, Membership) for one in encoded}
 

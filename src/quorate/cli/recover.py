@@ -1,4 +1,4 @@
-"""`quorate recover`: let a replica recover that was perhaps broken into, or whose disk is new."""
+"""`quorate recover`: schedule recovery of a replica that may be compromised or has a new disk."""
 
 from __future__ import annotations
 

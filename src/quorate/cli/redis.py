@@ -55,7 +55,7 @@ redis.add_command(erasing)
 
 
 def _options(command: Callable[..., None]) -> Callable[..., None]:
-    """What both commands have."""
+    """Decorator that adds the options shared by `import` and `export`."""
     for option in (
         passphrase_option,
         click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs."),
@@ -148,7 +148,7 @@ def export(target: str, directory: Path, may_replace: bool, may_skip: bool, as_j
 
 
 class Tell:
-    """Shows how far the command is, on standard error if a person reads it, and remembers it for the end."""
+    """Tracks the progress of a copy, for the progress bar and the final report."""
 
     def __init__(self, progress: Progress) -> None:
         self._progress = progress
@@ -161,7 +161,7 @@ class Tell:
         self.skipped = Omissions()
 
     def begin(self, step: str) -> Callable[[int, float], None]:
-        """Another step begins. The result is to be called with what was done in it."""
+        """Start a step, and return its progress callback."""
         self.step, self.keys = step, 0
         self._progress.reset(self._bar, description=step)
         return self._advance
@@ -183,7 +183,7 @@ def _check(directory: Path) -> None:
 
 
 async def _server(stack: AsyncExitStack, address: str, tls: dict[str, Path | None]) -> ServerPlace | None:
-    """The server at an address. None: it is the name of a file."""
+    """Connect to a Redis URL, or return None if *address* is a file name."""
     if not address.startswith(SCHEMES):
         return None
     files = TlsFiles(tls["tls_ca"], tls["tls_cert"], tls["tls_key"])
@@ -191,7 +191,7 @@ async def _server(stack: AsyncExitStack, address: str, tls: dict[str, Path | Non
 
 
 async def _refuse_data(place: Place, may_replace: bool) -> None:
-    """Raise ConfigurationError if there are data at the target that nobody has agreed to replace."""
+    """Raise ConfigurationError if the target has data, unless *may_replace*."""
     if may_replace:
         return
     keys, libraries = sum((await sizes(place)).values()), len(await libraries_of(place))
@@ -228,7 +228,7 @@ async def _write_and_compare(reading: Reading, target: Place, tell: Tell, may_sk
 
 
 def _run(directory: Path, copy: Copy, as_json: bool) -> None:
-    """Copy, and say what was done, also if it was not finished."""
+    """Run the copy and report the outcome, even if it is incomplete."""
     began = time.monotonic()
     console = Console(stderr=True)
     columns = (TextColumn("{task.description}"), BarColumn(), TimeRemainingColumn())

@@ -1,4 +1,4 @@
-"""`quorate redis scripts` and `quorate redis erasing`: which clients may run Lua scripts, and which may erase all."""
+"""`quorate redis scripts` and `quorate redis erasing`: per-client permission for Lua and for flushing databases."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ def _run(
 async def _change(
     kind: type[ScriptAccess], directory: Path, deny: tuple[str, ...], allow: tuple[str, ...]
 ) -> tuple[list[Grant], list[bytes]]:
-    """The clients that may use the cluster, and the keys of those to which this is denied."""
+    """Apply the permission changes. Return the active clients, and the keys of the denied ones."""
     async with connect(directory) as client:
         rows = await client.access.rows()
         changes = [kind(find_client(rows, name).grant.public_key, name in deny) for name in (*deny, *allow)]

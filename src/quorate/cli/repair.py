@@ -1,4 +1,4 @@
-"""`quorate repair`: the way out when replicas have come to different states."""
+"""`quorate repair`: diagnose and repair diverged replicas."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -
 
 
 async def _compare_running(directory: Path, timeout: float) -> list[Divergence] | None:
-    """None: no replica answers."""
+    """Return the divergences between running replicas, or None if none answers."""
     async with connect(directory, wait_seconds=0) as client:
         answers = await ask_all(client, timeout)
         if not any(isinstance(answer, Answer) for answer in answers):

@@ -1,4 +1,4 @@
-"""`quorate replica`: one replica, until it is told to stop."""
+"""`quorate replica`: run one replica."""
 
 from __future__ import annotations
 
@@ -155,7 +155,7 @@ def _describe(report: Report) -> str:
 
 
 class _Watched(Fittings):
-    """The ordinary parts, in a process that goes on in Python if the native extension fails."""
+    """Production fittings, with health reporting and a fallback to Python if the native extension fails."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -177,12 +177,12 @@ class _Watched(Fittings):
         notify("READY=1")
 
     def disk(self) -> Disk:
-        """What is known of its disk. Any thread may ask."""
+        """Return the replica's disk status. Thread-safe."""
         return Disk() if self._assembly is None else self._assembly.disk()
 
     def hand_over(self) -> None:
-        """Leave the votes and the state to the next process, if they are known and on no disk. If that fails, the next
-        process has lost its votes, and recovers."""
+        """Pass an in-memory replica's votes and state to the next process, unless the votes are lost. If that fails,
+        the next process has to recover."""
         assembly = self._assembly
         if assembly is None or assembly.found.keeper is not None:
             return
@@ -195,7 +195,7 @@ class _Watched(Fittings):
 
 
 def _leave_compiled_parts(replica_id: int, crash: str, error: BaseException | None = None) -> NoReturn:
-    """Start again without the compiled parts."""
+    """Log the crash, and restart without the native extension."""
     fields = {"replica": replica_id, "crash": crash, "remedy": "it continues in Python, slower; please report this"}
     logging.getLogger("quorate").error("compiled-parts-crashed", exc_info=error, extra={"fields": fields})
     go_on_in_python(crash)

@@ -33,14 +33,14 @@ from quorate.wording import printable
 
 STOPPED: Final = 1
 _FIRST_SECONDS: Final = 10.0
-"""A cluster that is not healthy to begin with gets only so long to become so."""
+"""Maximum wait for the cluster to be healthy before the first restart."""
 _STEADY_SECONDS: Final = 1.5
-"""So long the cluster has to stay healthy. A replica that exits soon after its start must not pass."""
+"""How long the cluster must stay healthy, to catch a replica that exits soon after starting."""
 _POLL_SECONDS: Final = 0.25
 
 
 class _Doubt(Exception):
-    """Why no further replica is restarted."""
+    """Aborts a rolling restart. The message gives the reason."""
 
 
 class _MembersChanged(_Doubt):
@@ -149,7 +149,7 @@ class _Restart:
         self._configuration = 0
 
     async def run(self, directory: Path, configuration: ClusterConfiguration) -> None:
-        """Raises _Doubt."""
+        """Restart the remaining replicas one at a time. Raises _Doubt at the first problem."""
         async with connect(directory, wait_seconds=0) as client:
             self._configuration = configuration.number
             report = await self._until_calm(client, lambda now, _: doubt(now), min(self._patience, _FIRST_SECONDS))
@@ -172,8 +172,7 @@ class _Restart:
     async def _until_calm(
         self, client: AsyncClient, judge: Callable[[Health, float], str | None], seconds: float
     ) -> Health:
-        """Wait until *judge*, who gets the status and the time at which it was asked for, has had no doubt for a
-        while."""
+        """Poll until `judge(status, time_asked)` has reported no problem for `_STEADY_SECONDS`."""
         end = time.monotonic() + seconds
         calm_since: float | None = None
         while True:

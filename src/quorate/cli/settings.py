@@ -22,7 +22,7 @@ from quorate.errors import ConfigurationError
 
 class _SettingsCommand(ClusterCommand):
     def names_directory(self, words: Sequence[str], args: Sequence[str]) -> bool:
-        """A word that begins with the name of a setting and `=` is no folder."""
+        """Whether the first word is DIRECTORY, rather than a SETTING=VALUE."""
         return bool(words) and not words[0].startswith(tuple(f"{name}=" for name in Settings.__struct_fields__))
 
 

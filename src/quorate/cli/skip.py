@@ -1,4 +1,4 @@
-"""`quorate skip`: the way out when an operation ends every replica that executes it."""
+"""`quorate skip`: skip a batch that crashes every replica."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _NUMBER_MAX: Final = 2**63 - 1
 
 
 class Place(NamedTuple):
-    """The folder of a replica, and what it says about batches."""
+    """A replica's folder, with its records of failing and skipped batches."""
 
     folder: Path
     configuration: ClusterConfiguration
@@ -34,16 +34,16 @@ class Place(NamedTuple):
     skipped: frozenset[Batch]
 
     def batches(self, number: int) -> set[Batch]:
-        """The batches with this number that make trouble at the replica, or that it skips."""
+        """Return the failing or skipped batches with this sequence number."""
         suspect = self.notes.suspect
         return {batch for batch in (*self.skipped, *([suspect.batch] if suspect else ())) if batch[0] == number}
 
     def has_executed(self, number: int) -> bool:
-        """Whether the replica has executed a batch with this number and still runs."""
+        """Whether the replica has completed, and not skipped, the batch with this sequence number."""
         return self.notes.done >= number and not any(batch.sequence_number == number for batch in self.skipped)
 
     def describe(self) -> str:
-        """The batch that makes trouble at the replica."""
+        """Describe the batch on which the replica fails, if any."""
         suspect = self.notes.suspect
         if suspect is None:
             return f"{self.folder}: no trouble with any batch"
@@ -110,20 +110,19 @@ def find_places(directory: Path) -> list[Place]:
 
 
 def read_place(folder: Path) -> Place:
-    """What the folder of a replica says, whether the replica runs or not."""
+    """Read a replica's records of failing and skipped batches. The replica may be running."""
     configuration = load_configuration(folder)
     incarnation = configuration.incarnation
     return Place(folder, configuration, read_notes(folder, incarnation), read_skipped(folder, incarnation))
 
 
 def count_replicas(places: list[Place]) -> int:
-    """n, in the latest configuration that one of them knows."""
+    """Return the number of replicas in the newest configuration among *places*."""
     return max((place.configuration for place in places), key=lambda one: one.number).replica_count
 
 
 def batches_to_skip(places: list[Place], number: int) -> set[Batch]:
-    """The batches with this number that make trouble. If there are several, at most one of them can have been
-    decided."""
+    """Return the failing batches with this sequence number. If there are several, at most one can have committed."""
     found = {batch for place in places for batch in place.batches(number)}
     if not found:
         known = "; ".join(place.describe() for place in places)
@@ -146,7 +145,7 @@ def is_executing(place: Place, number: int) -> bool:
 
 
 def show(places: list[Place], as_json: bool) -> None:
-    """Print which batches make trouble."""
+    """Print each replica's failing batch."""
     if not as_json:
         for place in places:
             say(place.describe())

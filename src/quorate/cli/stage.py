@@ -1,4 +1,4 @@
-"""`quorate stage`: keep a new version of replicated classes, for `quorate upgrade`."""
+"""`quorate stage`: store a new version of replicated classes for `quorate upgrade`."""
 
 from __future__ import annotations
 

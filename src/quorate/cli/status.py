@@ -1,4 +1,4 @@
-"""`quorate status`: asks each replica how it is."""
+"""`quorate status`: report the health of each replica."""
 
 from __future__ import annotations
 
@@ -58,9 +58,9 @@ _TEXTS: Final = frozenset({"address", "reachable", "role", "status", "core", "st
 _DIGEST_SHOWN: Final = 8
 REMARKS_MAX: Final = 30
 REMARK_LETTERS_MAX: Final = 1000
-"""A replica may lie. So only so many lines of it are shown, and only so many characters of each."""
+"""Maximum length of a remark. Remarks are limited in number and length because a replica may be Byzantine."""
 USUAL_MAX: Final = 100
-"""So many messages may be on their way while a replica gets new keys, and are refused then."""
+"""Maximum number of refusals that can be put down to messages in flight during a key change."""
 
 
 @click.command(cls=ClusterCommand)
@@ -133,7 +133,7 @@ def _how_to_start(directory: Path, configuration: ClusterConfiguration, replicas
 
 
 def own_certificate(directory: Path, key_pair: KeyPair, configuration: ClusterConfiguration) -> list[str]:
-    """What has to be said about this client's certificate, if it has one."""
+    """Return a warning if this client's certificate expires soon."""
     credentials = credentials_of(client_folder_of(directory), key_pair, configuration)
     days = None if credentials is None else days_until(credentials.expires)
     return (
@@ -152,7 +152,7 @@ async def _ask(
 async def _ask_laboratory(
     directory: Path, configuration: ClusterConfiguration, timeout: float
 ) -> list[dict[str, Any]] | None:
-    """What was done to the replicas of a laboratory, from their own sockets. None: it is no laboratory."""
+    """Ask a laboratory's control sockets for the injected faults. Return None for an ordinary cluster."""
     if not is_laboratory(directory):
         return None
     from quorate.lab.attack.control import tell
@@ -219,7 +219,7 @@ def _cell(name: str, replica: Mapping[str, Any]) -> str:
 
 
 def _turns(replica: Mapping[str, Any]) -> list[str]:
-    """What was done to a replica of a laboratory."""
+    """Describe the faults injected into a laboratory replica."""
     turns = []
     if replica["lies"]:
         turns.append(f"is a traitor now: {', '.join(replica['lies'])}")
@@ -241,7 +241,7 @@ def _fetching(transfer: Progress) -> str:
 
 
 def _remarks(replica: Replica, report: Health) -> list[str]:
-    """What else an operator has to know."""
+    """Return the notes on a replica that are printed below the table."""
     remarks = []
     if replica.status == NORMAL and replica.id not in report.voting and may_vote(replica):
         remarks.append(f"is in view {replica.view} without the others: it does not vote with them")
@@ -280,8 +280,8 @@ def _what_was_refused(refusal: Refused) -> str:
 
 
 def _why_usual(refusal: Refused, refuser: Replica, report: Health) -> str:
-    """Why these refusals are no break-in: a replica that recovers has new keys, and messages that were on their way
-    have the old ones."""
+    """Return a note if the refusals are harmless: a recovering replica has new keys, while messages in flight have the
+    old ones."""
     recovered = [f"replica {replica.id}" for replica in report.replicas if replica.epoch]
     is_usual = refuser.code_of(refusal.reason) is Code.WRONG_SESSION_KEY and refusal.count <= USUAL_MAX
     return f" (usual while a replica recovers, as {' and '.join(recovered)} did)" if recovered and is_usual else ""

@@ -62,7 +62,7 @@ Durability = Literal["sync", "async", "memory"]
 
 
 class Wanted(NamedTuple):
-    """What the command line says about the cluster. None: the folder or the default decides."""
+    """Cluster options from the command line. None leaves the choice to the folder or the default."""
 
     replicas: int | None
     service: str | None
@@ -176,7 +176,7 @@ def up(
     _check_classes(replicated, reload)
     gateway = describe(replicated).gateway
     listener = None if no_gateway or gateway is None else _listener(gateway, address)
-    kept = durability or ("memory" if lab else DEFAULT_DURABILITY)  # what a traitor keeps is nothing to begin from
+    kept = durability or ("memory" if lab else DEFAULT_DURABILITY)  # a traitor's storage cannot be reused
     cluster = found or _make_cluster(directory, Wanted(replicas, replicated, kept, lab, tls), emit)
     with hold_folder(directory):
         here = cluster.replicas_here()
@@ -226,7 +226,7 @@ def _find_cluster(directory: Path, wanted: Wanted) -> ClusterFolder | None:
     refuse_unfinished(directory)
     cluster = load_cluster(directory, ask_passphrase, needs_all=False)
     _compare(directory, cluster.configuration, wanted)
-    with hold_folder(directory):  # where it runs already, that says more than a taken port
+    with hold_folder(directory):  # "already running" is a clearer error than "port in use"
         _load_service_of(cluster)
     return cluster
 
@@ -322,8 +322,8 @@ def _start_empty(cluster: ClusterFolder, here: dict[int, Path], why: str, emit: 
 
 
 def _why_empty(cluster: ClusterFolder, here: dict[int, Path]) -> str | None:
-    """Why the cluster cannot go on from what it kept; None: it can. Raises ConfigurationError if a setting was changed
-    on which its storage depends."""
+    """Return why the cluster must start empty, or None if it can resume. Raises ConfigurationError if a setting that
+    its storage depends on has changed."""
     replicas = [load_replica(folder) for folder in here.values()]
     configurations = (cluster.configuration, *(replica.configuration for replica in replicas))
     if len({(one.incarnation, one.restored) for one in configurations}) > 1:
@@ -335,8 +335,8 @@ def _why_empty(cluster: ClusterFolder, here: dict[int, Path]) -> str | None:
 
 
 def _refuse_to_choose_an_incarnation(cluster: ClusterFolder, here: dict[int, Path]) -> None:
-    """The members disagree on it. An interrupted renewal leaves them so, but so does one old or damaged file. So only
-    a cluster that lives in memory is started empty."""
+    """Raise for members that disagree on the incarnation, unless the cluster is in-memory. The cause may be an
+    interrupted renewal, but also one stale or damaged file, so stored data must not be erased."""
     has_storage = any((folder / STORAGE_FOLDER).exists() for folder in cluster.replicas())
     if cluster.configuration.settings.durability == "memory" and not has_storage:
         return

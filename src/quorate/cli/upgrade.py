@@ -112,8 +112,7 @@ def _switch(directory: Path, module: str, timeout: float, as_json: bool) -> None
 
 
 async def _upgrade(directory: Path, timeout: float) -> int | None:
-    """Switch to the newest format of the state. Returns the sequence number from which on it is used. None: it was used
-    before."""
+    """Switch to the newest state format. Return the sequence number of the switch, or None if it is already in use."""
     async with connect(directory) as client:
         answers = await ask_all(client, timeout)
         report = assess(client.configuration, answers)

@@ -66,7 +66,7 @@ def volume() -> None:
 
 
 def _connected(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command DIRECTORY and the common options. It is called with a connection first."""
+    """Decorator that adds DIRECTORY and the common options, and passes a connection as the first argument."""
 
     @wraps(command)
     def run(directory: Path, timeout: float, **arguments: Any) -> None:
@@ -292,7 +292,7 @@ def _leases(cluster: Connection) -> list[LeaseHolder]:
 
 
 def _delegated_volumes(cluster: Connection) -> dict[int, list[str]]:
-    """By lease."""
+    """Return the names of the delegated volumes, by lease number."""
     volumes: dict[int, list[str]] = {}
     for name in map(os.fsdecode, cluster.run(op.ListVolumes()).names):
         with suppress(FileNotFoundError):  # removed meanwhile

@@ -1,4 +1,4 @@
-"""The options and the result of the commands that change members or settings."""
+"""Shared options and output of the reconfiguration commands."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from quorate.config import ClusterConfiguration
 
 
 def change_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command DIRECTORY and the options of a change. It gets `Options` and `as_json` first."""
+    """Decorator that adds DIRECTORY and the reconfiguration options, and passes `Options` and `as_json` first."""
 
     @wraps(command)
     def run(
@@ -42,7 +42,7 @@ def change_options(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def run_change(change: Coroutine[None, None, ClusterConfiguration], as_json: bool) -> None:
-    """Make a change, and print the new configuration."""
+    """Run a reconfiguration, and print the new configuration."""
     configuration = asyncio.run(change)
     if as_json:
         replicas = [{"id": at, **msgspec.to_builtins(one)} for at, one in enumerate(named_replicas(configuration))]

@@ -1,4 +1,4 @@
-"""How every command names its cluster: DIRECTORY or --dir, then QUORATE_DIR, then `quorate-data`."""
+"""Cluster selection for all commands: DIRECTORY or --dir, then QUORATE_DIR, then `quorate-data`."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class DirectoryArgument(click.Argument):
         super().__init__(names, required=False, type=click.Path(path_type=Path), **attributes)
 
     def add_to_parser(self, parser: Any, ctx: click.Context) -> None:
-        """If it is omitted, leave all words to the other arguments."""
+        """Register the argument unless it was omitted, so that the other arguments get all words."""
         if not ctx.meta.get(_IS_OMITTED):
             super().add_to_parser(parser, ctx)
 
@@ -36,7 +36,7 @@ directory_argument: Final = click.argument("directory", cls=DirectoryArgument)
 
 
 def default_directory() -> str:
-    """The cluster of a command that names none."""
+    """Return the default cluster folder."""
     return os.environ.get(VARIABLE) or DEFAULT
 
 
@@ -64,7 +64,7 @@ class ClusterCommand(click.Command):
         return len(words) > sum(one.required for one in self._others)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Parse the options alone to see the positional words, and then all."""
+        """Parse twice: first the options alone, to see whether DIRECTORY was given, and then everything."""
         options: list[click.Parameter] = [one for one in self.get_params(ctx) if isinstance(one, click.Option)]
         parser = click.Command(self.name, params=options, add_help_option=False).make_parser(ctx)
         given, words, _ = parser.parse_args(list(args))

@@ -15,8 +15,8 @@ from quorate.net.tls import credentials_of
 def watch_certificates(
     folders: Iterable[Path], listening: GatewayCertificate | None
 ) -> Callable[[], list[CertificateFacts]]:
-    """A function that tells how the certificates are. Those of the clients' *folders* count as one, since metrics name
-    no clients."""
+    """Return a function that reports certificate status. The client certificates in *folders* are merged into one
+    entry, since metrics name no clients."""
     found = (credentials_of(client_folder_of(each), *load_client(each, ask_passphrase)) for each in folders)
     own = [credentials for credentials in found if credentials is not None]
 

@@ -1,4 +1,4 @@
-"""TLS between Redis clients and the gateway (`rediss://`): which certificate it shows, and whose clients may come."""
+"""TLS between Redis clients and the gateway (`rediss://`): server certificate and client verification."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ class GatewayCertificate:
         self._key: Final = key
         self._seen = self._look()
         self.context: Final = self._make_context()
-        """How connections are made. It stays the same object when the files are replaced."""
+        """The server's SSL context, updated in place on reload."""
         self.expires = self._end()
-        """When the first certificate of the chain in use ends, in seconds since 1970. None: that cannot be read."""
+        """Earliest expiry in the current chain as Unix time, or None if it cannot be parsed."""
         self.refused: str | None = None
-        """Why the files as they are now are not in use."""
+        """Why the last reload failed, or None."""
         if authority is not None:
             try:
                 self.context.load_verify_locations(authority)
@@ -59,7 +59,7 @@ class GatewayCertificate:
         return min(int(certificate.not_valid_after_utc.timestamp()) for certificate in chain)
 
     def _look(self) -> list[tuple[int, int]]:
-        """What shows that a file is another one, or has another mode. A file that is gone is left out."""
+        """Return (ctime, inode) of each existing file, to detect replacements and mode changes."""
         found = [path.stat() for path in (self._certificate, self._key) if path.exists()]
         return [(status.st_ctime_ns, status.st_ino) for status in found]
 
@@ -84,7 +84,7 @@ class GatewayCertificate:
 
 
 def _refuse_to_ask() -> bytes:
-    """OpenSSL would ask for the passphrase on the terminal, and a gateway may have none."""
+    """Passphrase callback that raises. OpenSSL would otherwise prompt, and a gateway may have no terminal."""
     raise ConfigurationError(
         "--tls-key: the key is encrypted, and the gateway cannot ask for its passphrase; write it without one: "
         "openssl pkey -in KEY -out NEW"
@@ -92,7 +92,7 @@ def _refuse_to_ask() -> bytes:
 
 
 def certificate_of(certificate: Path | None, key: Path | None, authority: Path | None) -> GatewayCertificate | None:
-    """The certificate that the options name. None: they name none, so there is no TLS."""
+    """Load the certificate named by the TLS options, or return None if there are none."""
     if certificate is not None and key is not None:
         return GatewayCertificate(certificate, key, authority)
     if certificate is not None or key is not None or authority is not None:

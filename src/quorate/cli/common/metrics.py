@@ -1,4 +1,4 @@
-"""The option `--metrics` of replicas and gateways. Only who gives it waits for the imports of an HTTP server."""
+"""The `--metrics` option of replicas and gateways. The HTTP server is imported only if it is given."""
 
 from __future__ import annotations
 
@@ -60,9 +60,8 @@ def gateway_metrics(
     folders: Iterable[Path],
     listening: GatewayCertificate | None = None,
 ) -> Iterator[None]:
-    """Watch a gateway's links, and serve its metrics if there is an address. Enter this on its event loop. *folders*
-    are those of all clients that it is towards the cluster, and *listening* is the certificate that its own clients
-    see."""
+    """Monitor a gateway's links, and serve its metrics if there is an address. Enter this on its event loop. *folders*
+    are the client identities that it uses, and *listening* is its server certificate."""
     from quorate.monitor.answering import answering
 
     if address is None:

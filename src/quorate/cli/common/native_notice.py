@@ -1,4 +1,4 @@
-"""Tells whoever runs or measures a cluster without the native extension how to install it, once."""
+"""The one-time warning that the native extension is missing, with installation advice."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ import click
 from quorate import native
 
 TOLD: Final = "QUORATE_NATIVE_TOLD"
-"""A variable of the environment. The processes that a command starts inherit it, and do not repeat the notice."""
+"""Environment variable that keeps child processes from repeating the warning."""
 
 
 def tell_if_native_is_missing() -> None:
-    """Say it on standard error."""
+    """Warn once on standard error if the native extension is missing."""
     if _is_due():
         click.echo(
             f"warning: Quorate runs without its native extension, several times slower: {native.why_not}.\n"
@@ -31,7 +31,7 @@ def tell_if_native_is_missing() -> None:
 
 
 def log_if_native_is_missing() -> None:
-    """Say it in the log, for a process whose standard error has nothing but log lines."""
+    """Log the warning instead of printing it, for processes whose standard error is a log."""
     if _is_due():
         fields = {"reason": native.why_not, "effect": "several times slower", "install": install_command(_origin())}
         logging.getLogger("quorate").warning("native-extension-missing", extra={"fields": fields})
@@ -55,7 +55,7 @@ def install_command(origin: str | None) -> str:
 
 
 def _is_due() -> bool:
-    """Whether this process has to say it. It is not due again afterwards."""
+    """Whether the warning is still to be shown. Marks it as shown."""
     if not native.is_missing or TOLD in os.environ:
         return False
     os.environ[TOLD] = "1"

@@ -10,17 +10,17 @@ import click
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 WANTS_JSON: Final = "quorate.wants_json"
-"""The key in the context's `meta` by which `cli.main` knows of `--json` when a command ends with an exception."""
+"""Key in click's `Context.meta` that tells the error handler in `cli.main` that `--json` was given."""
 
 
 class Seconds(click.FloatRange):
-    """A length of time. It is above zero, or at least *least*, and finite."""
+    """A finite duration in seconds: positive, or at least *least*."""
 
     def __init__(self, least: float | None = None) -> None:
         super().__init__(min=least or 0, min_open=least is None)
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """The number. `nan` and `inf` are refused."""
+        """Parse the number, rejecting `nan` and `inf`."""
         seconds: float = super().convert(value, param, ctx)
         if not math.isfinite(seconds):
             self.fail(f"{value!r} is not a number of seconds.", param, ctx)
@@ -52,6 +52,6 @@ subdir_option: Final = click.option(
 def log_level_option(
     text: str = "What is logged on standard error.", default: str = "warning"
 ) -> Callable[[_Command], _Command]:
-    """--log-level, with *text* as its help."""
+    """Return the --log-level option, with *text* as its help."""
     levels = click.Choice(["debug", "info", "warning", "error"])
     return click.option("--log-level", type=levels, default=default, show_default=True, help=text)

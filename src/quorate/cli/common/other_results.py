@@ -21,7 +21,7 @@ def differences_as_json(differences: Sequence[Difference]) -> dict[str, object]:
 
 
 def exit_if_different(differences: Sequence[Difference], as_json: bool) -> None:
-    """End a command that has done its work, but must not report plain success."""
+    """Warn and exit with `OTHER_RESULTS` if replayed results differ from the acknowledged ones."""
     if differences:
         if not as_json:
             say(f"WARNING: {other_results(differences)}")

@@ -1,8 +1,6 @@
-"""Prints everything that commands say. It is readable without colours and without a terminal, and by programs with
-`--json`.
+"""Command output: text and tables that need no colours or terminal, and JSON.
 
-Only tables need `rich`, so it is imported when the first one is printed: each replica and most commands start a fifth
-sooner without it.
+`rich` is imported only for tables, which cuts a fifth off the startup time of replicas and most commands.
 """
 
 from __future__ import annotations
@@ -22,25 +20,25 @@ if TYPE_CHECKING:
     from rich.table import Table
 
 _WIDTH: Final = 132
-"""How wide a table may be if no terminal shows it."""
+"""Maximum table width when the output is not a terminal."""
 _GAP: Final = 2
 """The space between two columns."""
 
 
 def terminal_width() -> int | None:
-    """How many columns the terminal has. None: the output goes somewhere else."""
+    """Return the terminal's width, or None if standard output is not a terminal."""
     return shutil.get_terminal_size().columns if sys.stdout is not None and sys.stdout.isatty() else None
 
 
 def console(width: int | None = None) -> Console:
-    """Standard output, for tables of this width."""
+    """Return a plain `rich` console on standard output."""
     from rich.console import Console
 
     return Console(width=width or _WIDTH, highlight=False, markup=False, emoji=False)
 
 
 def iso_time(microseconds: int) -> str:
-    """An agreed time, in UTC. One that no calendar holds stays a number."""
+    """Format an agreed time as ISO 8601 in UTC, or as a number if it is out of range."""
     try:
         return datetime.fromtimestamp(microseconds / 1_000_000, UTC).isoformat(timespec="seconds")
     except (OverflowError, ValueError, OSError):
@@ -48,12 +46,12 @@ def iso_time(microseconds: int) -> str:
 
 
 def say(line: str = "") -> None:
-    """Print one or more lines for people at once, also into a pipe. Nothing in the text can control the terminal."""
+    """Print and flush text, with control characters escaped."""
     _write("\n".join(map(printable, line.split("\n"))))
 
 
 def print_json(value: object) -> None:
-    """One JSON document for programs. JSON has an escape for every character that is not printable."""
+    """Print one JSON document, with unprintable characters escaped."""
     text = json.dumps(value, indent=2, ensure_ascii=False)
     _write("\n".join(line if line.isprintable() else _escape_json(line) for line in text.split("\n")))
 
@@ -69,8 +67,8 @@ def _write(text: str) -> None:
 
 
 def print_table(columns: list[str], rows: list[list[str]], right: frozenset[str] = frozenset()) -> None:
-    """A table. The columns named in *right* hold numbers. If the terminal is too narrow, there are several tables below
-    each other, each with the first column. So nothing is left out, and no line is broken."""
+    """Print a table, right-aligning the columns in *right*. On a narrow terminal it is split into several tables that
+    repeat the first column, so nothing is cut or wrapped."""
     from rich.cells import cell_len
     from rich.table import Table
     from rich.text import Text
@@ -93,7 +91,7 @@ def print_table(columns: list[str], rows: list[list[str]], right: frozenset[str]
 
 
 def print_trimmed(table: Table, width: int | None) -> None:
-    """A table of this width, without the spaces that fill its last column."""
+    """Print a table without trailing spaces."""
     target = console(width)
     with target.capture() as capture:
         target.print(table)
@@ -101,8 +99,7 @@ def print_trimmed(table: Table, width: int | None) -> None:
 
 
 def split_columns(widths: list[int], room: int | None) -> list[list[int]]:
-    """Which columns belong to which table, so that each fits into *room* if possible. The first column is in all of
-    them."""
+    """Group column indexes into tables no wider than *room*, if possible. The first column is in all of them."""
     tables, taken = [[0]], widths[0]
     for place, width in enumerate(widths[1:], start=1):
         if room is not None and taken + _GAP + width > room and len(tables[-1]) > 1:

@@ -21,7 +21,8 @@ from quorate.errors import ConfigurationError
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 _READ_VARIABLE: Final = "QUORATE_PASSPHRASE_PIPE"
-"""Names a pipe whose passphrase is in the environment. A replica that starts itself again would find the pipe empty."""
+"""Environment variable naming a pipe whose passphrase was already read into the environment. A replica that re-executes
+itself would find the pipe empty."""
 
 
 def passphrase_option(command: _Command) -> _Command:

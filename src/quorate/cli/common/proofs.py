@@ -1,4 +1,4 @@
-"""What the commands for receipts and evidence share."""
+"""Shared options and helpers of the receipt and evidence commands."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _Command = TypeVar("_Command", bound=Callable[..., Any])
 
 
 def trust_options(command: _Command) -> _Command:
-    """--keys and --fingerprint."""
+    """Decorator that adds --keys and --fingerprint."""
     keys = f"The public keys to trust: the cluster's folder, a member's folder, or a cluster.toml.  {DEFAULT_HELP}"
     command = click.option("--fingerprint", metavar="HEX", help="Instead of --keys: the cluster's fingerprint.")(
         command
@@ -31,7 +31,7 @@ def trust_options(command: _Command) -> _Command:
 
 
 def chosen_anchor(keys: Path | None, fingerprint: str | None) -> tuple[Anchor, str]:
-    """What `trust_options` say, and that in words."""
+    """Return the trust anchor selected by `trust_options`, and its description."""
     if keys is None and fingerprint is None and holds_cluster(default_directory()):
         keys = Path(default_directory())
     if (keys is None) == (fingerprint is None):
@@ -40,7 +40,7 @@ def chosen_anchor(keys: Path | None, fingerprint: str | None) -> tuple[Anchor, s
 
 
 def _check_new_file(ctx: click.Context, param: click.Parameter, path: Path | None) -> Path | None:
-    """A receipt cannot be had again. So none is overwritten, and nothing is executed unless one can be written."""
+    """Check before execution that the receipt file is new and writable: a receipt cannot be fetched again."""
     if path == Path("-"):
         raise click.BadParameter("standard output has the result: name a file.")
     if path is not None and os.path.lexists(path):
@@ -60,13 +60,13 @@ receipt_option: Final = click.option(
 
 
 class Answered(NamedTuple):
-    """An operation was executed."""
+    """The result of an executed operation, and whether its receipt is missing."""
 
     result: bytes
     is_receipt_missing: bool = False
 
     def exit_if_receipt_is_missing(self) -> None:
-        """Call it after the result is printed."""
+        """Exit with `NO_RECEIPT` if the receipt is missing. Print the result first."""
         if self.is_receipt_missing:
             sys.exit(NO_RECEIPT)
 

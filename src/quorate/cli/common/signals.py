@@ -14,8 +14,11 @@ _ECHO_SECONDS: Final = 1.0
 
 @contextmanager
 def signals_as_ctrl_c() -> Iterator[None]:
-    """SIGTERM and SIGHUP raise KeyboardInterrupt, so that unfinished files are removed. Under `nohup`, SIGHUP stays
-    ignored. One that follows at once does not end that removal: `timeout` signals a command and then its group."""
+    """Make SIGTERM and SIGHUP raise KeyboardInterrupt, so that unfinished files are removed.
+
+    Under `nohup`, SIGHUP stays ignored. An immediate second signal does not interrupt the cleanup: `timeout` signals a
+    command and then its group.
+    """
     last = -_ECHO_SECONDS
 
     def interrupt(*_: object) -> None:

@@ -1,4 +1,4 @@
-"""How replicas, gateways and mounts start while their network or their cluster is not there yet."""
+"""Waiting for the network and the cluster when a replica, gateway or mount starts."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from quorate.client.aio import AsyncClient
 
 _QUIET_SECONDS: Final = 3.0
-"""An ordinary start connects within this time, and logs nothing."""
+"""Seconds to wait for the cluster before logging. A normal start takes less."""
 _TRANSIENT: Final = frozenset(
     {errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS}
     | {errno.EIO, errno.ESTALE, errno.ETIMEDOUT}  # as from network storage
@@ -41,7 +41,7 @@ wait_option: Final = click.option(
 
 @contextmanager
 def transient_errors_as_failures() -> Iterator[None]:
-    """Exit with code 1 after an error that may pass. Service managers do not restart after code 2."""
+    """Exit with code 1 after a transient error. Service managers do not restart after code 2."""
     try:
         yield
     except ConfigurationError as error:
@@ -54,7 +54,7 @@ def transient_errors_as_failures() -> Iterator[None]:
 
 
 async def wait_for_cluster(client: AsyncClient, seconds: float) -> None:
-    """`AsyncClient.wait_connected`, which meanwhile logs who is missing and why."""
+    """Wait until the client is connected, logging which replicas are missing and why."""
 
     async def report() -> None:
         while client.is_cut_off:
@@ -72,8 +72,8 @@ async def wait_for_cluster(client: AsyncClient, seconds: float) -> None:
 
 
 class Startup:
-    """The waits of a starting process. Each returns False if SIGINT or SIGTERM comes first, and together they take at
-    most *seconds*. Make it on the event loop."""
+    """Interruptible startup waits that share a timeout of *seconds*. Each returns False on SIGINT or SIGTERM. Create it
+    on the event loop."""
 
     def __init__(self, seconds: float = math.inf) -> None:
         self._seconds_left = seconds
@@ -82,7 +82,7 @@ class Startup:
             asyncio.get_running_loop().add_signal_handler(number, self.stopped.set)
 
     async def wait_for_addresses(self, *addresses: Address | None) -> bool:
-        """Wait until these can be listened on."""
+        """Wait until the addresses can be bound."""
         for address in filter(None, addresses):
             if not await self.unless_stopped(wait_for_address(address.host, self._seconds_left)):
                 return False
@@ -93,7 +93,7 @@ class Startup:
         return await self.unless_stopped(wait_for_cluster(client, self._seconds_left))
 
     async def unless_stopped(self, wait: Coroutine[None, None, None]) -> bool:
-        """Wait for any other step of the start."""
+        """Await a startup step. Return False if a signal interrupts it."""
         began = monotonic()
         waiting, stopping = asyncio.create_task(wait), asyncio.create_task(self.stopped.wait())
         try:

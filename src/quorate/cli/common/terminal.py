@@ -16,7 +16,7 @@ from quorate.wording import printable
 
 
 class Terminal(UI):
-    """With *as_json* standard output is kept for the result. *is_confirmed* is `--yes`."""
+    """Terminal prompts and output. *as_json* reserves standard output for the result. *is_confirmed* is `--yes`."""
 
     def __init__(self, as_json: bool = False, is_confirmed: bool = False) -> None:
         self._as_json = as_json
@@ -31,10 +31,10 @@ class Terminal(UI):
         click.echo(printable(f"WARNING: {line}"), err=True)
 
     def confirm(self, question: str) -> bool:
-        """Ask, if there is a terminal and no `--yes`. Returns whether it has. Raises click.Abort for a no."""
+        """Prompt if there is a terminal and no `--yes`, and return whether it prompted. Raises click.Abort on a no."""
         if self._is_confirmed or not sys.stdin.isatty():
             return False
-        handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # that of asyncio waits for the answer
+        handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # asyncio's cannot interrupt a prompt
         try:
             click.confirm(question, err=True, abort=True)
         finally:
@@ -42,7 +42,7 @@ class Terminal(UI):
         return True
 
     def passphrase(self, path: Path) -> str:
-        """From the environment, or typed."""
+        """Return a key's passphrase, from the environment or a prompt."""
         return ask_passphrase(path)
 
     def progress(self, what: str, total: int) -> AbstractContextManager[Callable[..., None]]:

@@ -46,8 +46,7 @@ BAD: Final = 1
 INCOMPLETE: Final = 4
 REPLICAS: Final = 4
 SETTINGS: Final = Settings(checkpoint_interval=32, view_change_timeout_ms=500)
-"""The settings of a cluster that is started for attacks. It makes checkpoints and suspects its primary soon, so that a
-few seconds are enough."""
+"""Settings of the clusters started for attacks. Frequent checkpoints and a short timeout keep each run to seconds."""
 _START_SECONDS: Final = 60.0
 _POLL_SECONDS: Final = 0.05
 _ANSWER_SECONDS: Final = 1.0
@@ -55,7 +54,7 @@ _NAMESPACE_PORT: Final = 7000
 
 
 class Terms(NamedTuple):
-    """The conditions for attacks."""
+    """Run parameters shared by all attacks."""
 
     seconds: float
     seed: int
@@ -216,7 +215,7 @@ async def _run_in_namespaces(attack: Attack, terms: Terms) -> Verdict:
 
 @asynccontextmanager
 async def own_cluster(directory: Path, in_namespaces: bool) -> AsyncIterator[Laboratory]:
-    """A running laboratory, which ends with the block."""
+    """Run a new laboratory cluster for the duration of the block."""
     if in_namespaces:
         addresses = [(namespaces.address_of(replica), _NAMESPACE_PORT) for replica in range(REPLICAS)]
     else:
@@ -226,7 +225,7 @@ async def own_cluster(directory: Path, in_namespaces: bool) -> AsyncIterator[Lab
     ended: asyncio.Future[Child] = asyncio.get_running_loop().create_future()
 
     def note(child: Child) -> None:
-        if not ended.done():  # an attack may kill one later: the verdict says whether it should not have ended
+        if not ended.done():  # an attack may kill a replica later; the verdict judges that
             ended.set_result(child)
 
     try:
@@ -258,7 +257,7 @@ async def _await_start(client_folder: Path, ended: asyncio.Future[Child]) -> Non
 
 
 async def _until_up(client_folder: Path) -> None:
-    """Until every replica answers and is connected to all others."""
+    """Wait until every replica answers and is connected to all others."""
     async with connect(client_folder, wait_seconds=0) as client:
         while True:
             answers = await ask_all(client, _ANSWER_SECONDS)

@@ -1,4 +1,4 @@
-"""`quorate campaign`: very many seeds of the simulator, on all cores or on a Dask cluster, and a report."""
+"""`quorate campaign`: run many simulator seeds on all cores or a Dask cluster, and write a report."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ STRATEGIES: Final = {
     **dict.fromkeys(CLIENT_STRATEGIES, "client"),
 }
 _REPORT_SECONDS: Final = 60.0
-"""How often the report is written anew while seeds are run."""
+"""Interval between report updates during a run."""
 
 
 @click.command()
@@ -132,7 +132,7 @@ def _parse_seeds(text: str) -> Seeds:
 
 
 class _Session:
-    """One call of the command."""
+    """One invocation of `quorate campaign`."""
 
     def __init__(self, record: Record, selection: Selection, wanted: Seeds, as_json: bool) -> None:
         self._record = record
@@ -144,7 +144,7 @@ class _Session:
         self._remark = ""
 
     def check(self, mix: bool) -> None:
-        """Refuse to mix results of different sources, unless --mix is given."""
+        """Refuse to mix results from different code versions, unless --mix is given."""
         others = {summary.sources: summary.version for summary in self._record.summaries}
         others.pop(sources_digest(), None)
         if others and not mix:
@@ -155,7 +155,7 @@ class _Session:
             )
 
     def tally(self) -> Tally:
-        """The results of these sources with this selection: for the wanted seeds, and for other seeds in the file."""
+        """Sum all recorded results of the current code version, including seeds outside the requested range."""
         return self._record.tally(lambda summary: summary.sources == sources_digest())
 
     def run(self, scheduler: str | None, jobs: int, seconds: float | None) -> None:
@@ -261,8 +261,8 @@ def _as_document(tally: Tally, results: Path, report: Path) -> dict[str, object]
 
 @contextmanager
 def _stopped_by_signals() -> Iterator[Event]:
-    """While the block runs, a first SIGINT or SIGTERM lets the seeds in progress come to their end. A second one stops
-    at once."""
+    """Yield an event that the first SIGINT or SIGTERM sets, so that running seeds can finish. A second signal stops at
+    once."""
     stop = Event()
 
     def ask(number: int, frame: FrameType | None) -> None:

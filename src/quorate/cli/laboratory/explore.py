@@ -1,5 +1,4 @@
-"""`quorate explore`: runs every possible course of events in a small world with the real core, not only some of
-them."""
+"""`quorate explore`: bounded model checking of the real core."""
 
 from __future__ import annotations
 
@@ -94,7 +93,7 @@ def explore(
 
 
 class _Finding(NamedTuple):
-    """What was found in one world."""
+    """The report of one exploration, with its counterexample if any."""
 
     report: Report
     story: Story | None
@@ -112,8 +111,8 @@ def _types(text: str | None) -> frozenset[str] | None:
 
 
 def _groups(text: str | None, views: int) -> list[tuple[int, ...]]:
-    """Which replicas lie in each world. All replicas that are never the primary are alike, so one of them stands for
-    the others."""
+    """Return the sets of Byzantine replicas to explore. Replicas that never become primary are symmetric, so one
+    represents them all."""
     if text is None:
         return [(replica,) for replica in range(min(views + 1, REPLICAS))]
     names = text.split(",")

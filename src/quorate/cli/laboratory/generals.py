@@ -70,7 +70,7 @@ Decorator = Callable[[Any], Any]
 
 
 class BadInput(click.ClickException):
-    """The options make no question that the generals can answer."""
+    """The options describe no valid problem."""
 
     exit_code = 2
 
@@ -86,7 +86,7 @@ class _Generals(click.Group):
 
 
 class _Output(NamedTuple):
-    """What is shown of a run."""
+    """Output options of a run."""
 
     with_trace: bool
     as_json: bool
@@ -115,7 +115,7 @@ def _problem(n: int, m: int, traitors: str, choice: str, seed: int, order: str =
 
 
 def _options(parameter: str, build: Callable[..., object], *options: Decorator) -> Decorator:
-    """Give the command one argument that is made of the values of several options."""
+    """Return a decorator that adds *options*, and passes `build(...)` of their values as *parameter*."""
 
     def decorate(command: Callable[..., None]) -> Callable[..., None]:
         @wraps(command)

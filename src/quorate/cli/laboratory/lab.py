@@ -21,7 +21,7 @@ from quorate.lab.page.routes import recording, routes_of
 from quorate.lab.page.server import PageServer, Route
 
 PORT: Final = 4747
-"""The page is here if the port is free. So a link that somebody has sent finds the page."""
+"""The preferred port. It is fixed so that shared links work."""
 STOPPING: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
@@ -106,14 +106,15 @@ def _serve(server: PageServer, place: str, recorder: LiveRecorder | None, opens:
 
 
 def _stop(*_: object) -> NoReturn:
-    """Only the first signal counts. A second one would cut off the recording, whose end takes a few seconds at most."""
+    """Signal handler: stop, and ignore further signals. They would truncate the recording, which needs a few seconds at
+    most to finish."""
     for number in STOPPING:
         signal.signal(number, signal.SIG_IGN)
     raise KeyboardInterrupt
 
 
 def _cluster(source: str | None, values: bool) -> LiveCluster | None:
-    """The laboratory in this folder. None: it is no folder."""
+    """Connect to the laboratory in *source*, or return None if that is not a folder."""
     if source is None or not Path(source).is_dir():
         return None
     cluster = LiveCluster(Path(source), values)
@@ -122,7 +123,7 @@ def _cluster(source: str | None, values: bool) -> LiveCluster | None:
 
 
 def _find(source: str | None) -> tuple[dict[str, str], dict[str, Route], str]:
-    """What is shown, who answers for it, and where the page begins."""
+    """Return the page's metadata, extra routes and start path for *source*."""
     if source is None:
         return {"kind": "sim"}, {}, ""
     _, is_link, place = source.partition("#/")

@@ -1,4 +1,4 @@
-"""`quorate play`: a small cluster on a stage, told line by line."""
+"""`quorate play`: scripted PBFT lessons, narrated message by message."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ def _print_document(stage: Stage, title: str, blocks: Iterator[list[Played]]) ->
 
 
 def _direct(stage: Stage) -> None:
-    """Carry out what the user says, until there is nothing more."""
+    """Run commands from standard input until it ends or the user quits."""
     is_person = sys.stdin.isatty()
     if is_person:
         with suppress(ImportError):
@@ -141,7 +141,7 @@ def _direct(stage: Stage) -> None:
 
 
 def _lines(is_person: bool) -> Iterator[str]:
-    """What the user says, without empty lines."""
+    """Yield the non-empty lines of standard input."""
     while True:
         try:
             line = input(PROMPT if is_person else "").strip()

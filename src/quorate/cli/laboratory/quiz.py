@@ -64,7 +64,7 @@ def _print_answer(found: Answer) -> None:
 
 
 def _story(world: OralRun) -> str:
-    """What happened to the others in a world."""
+    """Describe what the commander ordered in a run, and what the other lieutenants obey."""
     others = [each for each in world.problem.loyal_lieutenants if each != YOU]
     obeys = f"{numbers(others)} obey{'s' if len(others) == 1 else ''} {world.decisions[others[0]]}"
     if world.problem.is_commander_loyal:

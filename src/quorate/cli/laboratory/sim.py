@@ -1,4 +1,4 @@
-"""`quorate sim`: the protocol in simulated, hostile worlds, each made from one seed."""
+"""`quorate sim`: deterministic simulation with faults derived from a seed."""
 
 from __future__ import annotations
 
@@ -152,22 +152,22 @@ def _read_plan(file: str) -> Plan:
 
 
 class _View(NamedTuple):
-    """What is shown of one world."""
+    """Output options for a single simulation."""
 
     has_trace: bool
     number: int | None
     all_of_it: bool
     record: str | None
-    """Where its run file is written."""
+    """Path of the run file to write."""
     as_json: bool
 
     @property
     def is_of_one_world(self) -> bool:
-        """Whether one world is shown or kept, and not many counted."""
+        """Whether the options trace or record a single simulation."""
         return self.has_trace or self.record is not None
 
     def check(self) -> None:
-        """Raise an error for options that say nothing without others."""
+        """Reject --number without --trace, and --all without --number."""
         if self.number is not None and not self.has_trace:
             raise ConfigurationError(f"--number {self.number} says what of a trace is shown: add --trace and --seed N")
         if self.all_of_it and self.number is None:
@@ -175,7 +175,7 @@ class _View(NamedTuple):
 
 
 def _run_one(plan: Plan, view: _View, command: str) -> NoReturn:
-    """Run one world, and print every event if wanted."""
+    """Run one simulation, print its outcome or trace, and exit."""
     outcome = None if view.record is None else _recorded(plan, Path(view.record))
     if view.has_trace and not view.as_json:
         outcome = _traced(plan, view)
@@ -194,7 +194,7 @@ def _run_one(plan: Plan, view: _View, command: str) -> NoReturn:
 
 
 def _recorded(plan: Plan, path: Path) -> Outcome:
-    """Run one world and write its run file."""
+    """Run one simulation and write its run file."""
     try:
         with path.open("wb") as file:
             return record_run(plan, file.write)
@@ -203,7 +203,7 @@ def _recorded(plan: Plan, path: Path) -> Outcome:
 
 
 def _traced(plan: Plan, view: _View) -> Outcome:
-    """Run one world. Say who takes part, and print every event, or those of one sequence number."""
+    """Run one simulation, printing its participants and every event, or those of one sequence number."""
     liars = liars_in(plan)
     for line in introduce(plan):
         say(line)

@@ -1,4 +1,4 @@
-"""`quorate twins`: replicas that run twice under one identity, in every division of the group there is."""
+"""`quorate twins`: run duplicates of replicas under every network partition."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from quorate.lab.twins.world import TwinsWorld, rules_of
 from quorate.messages.codec import decode, decode_envelope
 
 SHOWN_MAX = 10
-"""How many failures are printed."""
+"""Maximum number of failures printed."""
 
 
 @click.command()

@@ -28,7 +28,7 @@ def print_catalogue(as_json: bool) -> None:
 
 
 def summary(verdict: Verdict) -> str:
-    """A verdict in one line, and below it what is wrong."""
+    """Return a one-line verdict, followed by any problems."""
     if verdict.skipped:
         return f"skipped: {verdict.skipped}"
     if verdict.failed:
@@ -49,7 +49,7 @@ def print_matrix(verdicts: Sequence[Verdict]) -> None:
 
 
 def print_matrix_as_markdown(verdicts: Sequence[Verdict]) -> None:
-    """Print the same table for documents."""
+    """Print the table of attacks in Markdown."""
     titles = [column.replace("-\n", "").replace("\n", " ") for column in _COLUMNS]
     lines = ["---:" if column in _NUMBERS else "---" for column in _COLUMNS]
     for cells in (titles, lines, *map(_cells, verdicts)):
@@ -87,7 +87,7 @@ def _cells(verdict: Verdict) -> list[str]:
 
 
 def _noticed(verdict: Verdict) -> str:
-    """What was noticed most often, and how much else there was."""
+    """Describe the most frequent incident, and count the other kinds."""
     if not verdict.noticed:
         return "-"
     what, count = next(iter(verdict.noticed.items()))
