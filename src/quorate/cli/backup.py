@@ -62,7 +62,7 @@ _ONLY_STABLE: Final = (
     "folders, those that they ran from: quorate backup replica-* FILE"
 )
 
-_json = click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
+_json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 _KEYS_HELP: Final = "The public keys to trust: the cluster's folder, a member's folder, or a cluster.toml."
 _fingerprint = click.option(
     "--fingerprint", "wanted", metavar="HEX", help="Instead of --keys: the fingerprint that `quorate backup` printed."
@@ -75,8 +75,7 @@ _fingerprint = click.option(
 @click.option(
     "--stable",
     is_flag=True,
-    help="Take the newest stable checkpoint as it is: this works for a halted cluster; "
-    "the latest operations may be missing.",
+    help="Back up the latest stable checkpoint. Works on a halted cluster, but may miss the latest operations.",
 )
 @click.option("--replace", "may_replace", is_flag=True, help="Overwrite FILE once the new backup is complete.")
 @click.option(
@@ -117,10 +116,10 @@ def backup(
     timeout: float,
     as_json: bool,
 ) -> None:
-    """Write all data of a cluster, with the signatures that vouch for it, to FILE.
+    """Write a signed backup of a cluster to FILE.
 
-    For a running cluster: DIRECTORY is the cluster's folder, or an administrator's. All that was acknowledged before is
-    in the backup. No single replica is trusted: what is fetched is verified against what a quorum signed.
+    For a running cluster: DIRECTORY is the cluster's folder, or an administrator's. The backup has every write
+    acknowledged so far. No single replica is trusted: the data is verified against a quorum's signatures.
 
     For a stopped cluster: name the folders that its replicas ran from, as many as you have. If f + 1 of them are
     intact, all that was acknowledged is in the backup; otherwise it says what may be missing. All but one may be copies
@@ -134,8 +133,8 @@ def backup(
               quorate backup quorate-data/replica-* shop.backup
               quorate backup quorate-data backups --keep 7
 
-    Exit codes: 0 made; 1 it was refused, or timed out; 2 DIRECTORY or FILE is wrong; 7 made for a repair, but calls
-    have other results than clients were told.
+    Exit codes: 0 done; 1 it was refused, or timed out; 2 DIRECTORY or FILE is wrong; 7 made for a repair, but some
+    results differ from the acknowledged ones.
     """
     directory = directories[0]
     is_offline = len(directories) > 1 or is_replicas_folder(directory)
@@ -231,7 +230,7 @@ async def _back_up(directory: Path, out: Any, tell: Tell, timeout: float, stable
 @click.option("--certified", is_flag=True, help="Refuse a backup unless a quorum has signed all of its data.")
 @_json
 def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: bool, as_json: bool) -> None:
-    """Check, without a cluster, that the backup in FILE is intact, and say who vouches for which part of it.
+    """Verify the backup in FILE offline, and show who signed each part.
 
     A quorum certifies the checkpoint. A backup from folders also has the batches after it, for which only the replicas
     of those folders vouch.
@@ -266,7 +265,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
 @click.option("--keys", type=click.Path(path_type=Path), help=_KEYS_HELP)
 @_fingerprint
 @click.option(
-    "--replace", "may_replace", is_flag=True, help="DIRECTORY holds a cluster that has run: replace its state."
+    "--replace", "may_replace", is_flag=True, help="Overwrite the state of the existing cluster in DIRECTORY."
 )
 @click.option(
     "--replicas", type=click.IntRange(1, REPLICAS_MAX), help="Number of replicas, for a new folder.  [as before]"
@@ -285,7 +284,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     type=click.Path(path_type=Path),
     help="Restore the one replica in DIRECTORY, with this endorsed file from `quorate found --backup`.",
 )
-@click.option("--certified", is_flag=True, help="Only what a quorum signed: no batches after the checkpoint.")
+@click.option("--certified", is_flag=True, help="Restore only the quorum-signed checkpoint, without later batches.")
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="Do not execute this batch (`quorate skip`).")
 @click.option("--adopt", is_flag=True, help="Continue with the service's current code, even if results differ.")
 @_json
@@ -303,7 +302,7 @@ def restore(
     as_json: bool,
     **new: Any,
 ) -> None:
-    """Make a cluster whose replicas all begin with the backup in FILE, which is verified first.
+    """Verify the backup in FILE, and restore a cluster from it.
 
     If DIRECTORY does not exist, it is created with new keys, as by `quorate init`. If it holds a stopped cluster, the
     keys, addresses and settings stay, and the data are overwritten; that needs --replace if the cluster has run.
@@ -320,8 +319,8 @@ def restore(
     Example:  quorate restore shop.backup shop --replace
               quorate restore shop.backup new-shop --keys shop/client --port-base 7200
 
-    Exit codes: 0 made; 1 the backup is damaged or not vouched for; 2 a file, a folder or an option is wrong, or the
-    cluster runs; 7 made with --adopt, but calls have other results than clients were told.
+    Exit codes: 0 done; 1 the backup is damaged or not vouched for; 2 a file, a folder or an option is wrong, or the
+    cluster runs; 7 made with --adopt, but some results differ from the acknowledged ones.
     """
     wishes = _Wishes(**new)
     if cluster is not None:

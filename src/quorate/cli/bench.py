@@ -107,11 +107,11 @@ async def _sleep_or_fail(seconds: float, workers: Sequence[asyncio.Task[None]]) 
 @click.option("--seconds", default=5.0, show_default=True, type=Seconds(0.1), help="How long to measure.")
 @click.option(
     "--operation",
-    help="What to repeat.  [default: the service's own load; for redis SET of 32 bytes to 10,000 keys, or with --reads "
-    "GET of them]",
+    help="The operation to repeat. [default: the service's own load; for redis, SET of 32 bytes to 10,000 "
+    "keys, or GET with --reads]",
 )
 @click.option("--reads", "only_reads", is_flag=True, help="The operation only reads: use the read-only path.")
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @passphrase_option
 def bench(
     directory: Path, clients: int, seconds: float, operation: str | None, only_reads: bool, as_json: bool

@@ -36,20 +36,20 @@ _CALLS: Final = 200
 @click.command()
 @click.pass_context
 @click.argument("module")
-@click.option("--quick", is_flag=True, help="Read the source only, and run nothing.")
+@click.option("--quick", is_flag=True, help="Run only the static checks.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def check(context: click.Context, module: str, quick: bool, as_json: bool) -> None:
-    """Find non-determinism in the classes of MODULE: what would make replicas come to different results.
+    """Find non-determinism in the classes of MODULE, which would make replicas diverge.
 
-    First the source is read, with your other modules that it imports: clocks, random numbers, files, the order of
-    sets, and state outside of the fields. Then two processes execute the same calls, made up from the types of the
-    methods, and their answers are compared. A call that needs more than 5 seconds of CPU time or 512 MiB of memory is
+    First MODULE and your modules that it imports are scanned for clocks, random numbers, files, the order of
+    sets, and state outside of the fields. Then two processes execute the same calls, generated from the methods' type
+    hints, and their answers are compared. A call that needs more than 5 seconds of CPU time or 512 MiB of memory is
     printed, and ends the run. Methods that never returned are listed. MODULE may be a package.
 
     \b
     Example:  quorate check bank
 
-    Exit codes: 0 nothing was found; 1 something was; 2 there is no such module, or it has no replicated class.
+    Exit codes: 0 nothing was found; 1 problems were found; 2 there is no such module, or it has no replicated class.
     """
     path = path_of(module)
     name, (files, found) = path_below_root(path), _examine(path)

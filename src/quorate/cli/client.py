@@ -76,11 +76,11 @@ def client() -> None:
 @client.command(cls=ClusterCommand)
 @directory_argument
 @click.argument("name")
-@click.option("--out", type=click.Path(path_type=Path), help="Where the new client's folder is made, with its key.")
+@click.option("--out", type=click.Path(path_type=Path), help="Create the new client's folder and key here.")
 @click.option(
-    "--key", type=click.Path(path_type=Path), help="In place of --out: the client.toml of a client that has its key."
+    "--key", type=click.Path(path_type=Path), help="Instead of --out: the client.toml from `quorate client prepare`."
 )
-@click.option("--read-only", is_flag=True, help="It may only read.")
+@click.option("--read-only", is_flag=True, help="Allow only reads.")
 @click.option(
     "--prefix",
     "prefixes",
@@ -101,7 +101,7 @@ def client() -> None:
 @click.option(
     "--authority",
     type=click.Path(path_type=Path),
-    help="With TLS, the folder of the certificate authority; the cluster's own, if it is beside the client's folder.",
+    help="With TLS: the certificate authority's folder. [default: the one beside the client's folder]",
 )
 @json_option
 @timeout_option
@@ -197,19 +197,19 @@ def _need_name(name: str) -> None:
 @client.command()
 @click.argument("folder", type=click.Path(path_type=Path))
 @click.option("--name", help="The client's name.  [default: the name of FOLDER]")
-@click.option("--encrypt-keys", is_flag=True, help="Encrypt its private key with a passphrase, which is asked for.")
+@click.option("--encrypt-keys", is_flag=True, help="Encrypt the private key. Prompts for a passphrase.")
 @json_option
 @passphrase_option
 def prepare(folder: Path, name: str | None, encrypt_keys: bool, as_json: bool) -> None:
     """Make FOLDER for a new client or administrator, on the machine where it will be used.
 
     Give the public FOLDER/client.toml to an administrator, for `quorate client add --key`, or to whoever runs
-    `quorate found`. Then `quorate join` gives the folder its cluster.
+    `quorate found`. Then install the cluster.toml with `quorate join`.
 
     \b
     Example:  quorate client prepare shop
 
-    Exit codes: 0 made; 2 the name is wrong, or FOLDER exists.
+    Exit codes: 0 done; 2 the name is wrong, or FOLDER exists.
     """
     _need_name(name := name or folder.absolute().name)
     entry = prepare_client(folder, name, choose_passphrase() if encrypt_keys else None)

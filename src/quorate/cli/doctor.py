@@ -69,7 +69,7 @@ _TIMEOUTS_TO_ORDER: Final = 4
     type=click.Path(path_type=Path),
     help="Add the last events of this replica's log to the bundle, without their texts; may be repeated.",
 )
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option(
     "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
 )

@@ -87,7 +87,7 @@ def _find(directory: Path, timeout: float) -> _Findings:
 @json_option
 @passphrase_option
 def list_evidence(directory: Path, timeout: float, as_json: bool) -> None:
-    """Fetch and check the evidence that replicas keep. Observations, which are no proof, are shown apart.
+    """Fetch and verify the replicas' evidence. Unproven observations are listed separately.
 
     The replicas' folders in DIRECTORY are read too, so it also works when the cluster is down.
 
@@ -95,7 +95,7 @@ def list_evidence(directory: Path, timeout: float, as_json: bool) -> None:
     Example:  quorate evidence list shop
 
     Exit codes: 0 nothing was found; 1 nothing was found, but a replica has not answered; 2 DIRECTORY is wrong; 3 there
-    is evidence against a present member, or an observation that one liar cannot have made up.
+    is evidence against a present member, or an observation that one faulty replica cannot have fabricated.
     """
     found = _find(directory, timeout)
     proofs, present = found.gathered.evidence, found.configuration
@@ -158,7 +158,7 @@ def export(directory: Path, folder: Path, timeout: float, as_json: bool) -> None
 @trust_options
 @json_option
 def verify(files: tuple[Path, ...], keys: Path | None, fingerprint: str | None, as_json: bool) -> None:
-    """Check files of evidence, without a cluster, and say which key has signed what.
+    """Verify evidence files offline, and show which key signed what.
 
     Use --keys or --fingerprint to say whose cluster it is.
 

@@ -67,17 +67,17 @@ _path = click.Path(path_type=Path)
     show_default=True,
     help="Number of administrators who must approve a change.",
 )
-@click.option("--out", default=CLUSTER_FILE, show_default=True, type=_path, help="The file that is written.")
+@click.option("--out", default=CLUSTER_FILE, show_default=True, type=_path, help="The output file.")
 @click.option(
     "--service", type=service_named, metavar="TEXT", help="The service; see `quorate init`.  [default: redis]"
 )
-@click.option("--tls", is_flag=True, help="TLS 1.3 between all members. Each makes its own certificate.")
+@click.option("--tls", is_flag=True, help="Use TLS 1.3 between all members. Each creates its own certificate.")
 @click.option("--set", "changes", multiple=True, metavar="NAME=VALUE", help="A setting; the option may be repeated.")
 @click.option("--backup", type=_path, help="Disaster recovery: begin with this backup of the old cluster.")
-@click.option("--keys", type=_path, help="With --backup: a member's folder or cluster.toml, which vouches for it.")
-@click.option("--certified", is_flag=True, help="With --backup: see `quorate restore`.")
-@click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="With --backup: see `quorate restore`.")
-@click.option("--adopt", is_flag=True, help="With --backup: see `quorate restore`.")
+@click.option("--keys", type=_path, help="With --backup: a member's folder or cluster.toml to verify the backup with.")
+@click.option("--certified", is_flag=True, help="With --backup: use only the quorum-signed checkpoint.")
+@click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="With --backup: do not execute this batch.")
+@click.option("--adopt", is_flag=True, help="With --backup: use the current code, even if results differ.")
 @json_option
 def found(
     replicas: tuple[str, ...],
@@ -213,11 +213,11 @@ def writing(path: Path) -> Iterator[None]:
 @click.argument("folder", type=_path)
 @click.argument("file", type=_path)
 @click.option("--fingerprint", "wanted", metavar="HEX", help="Refuse the file unless it has this fingerprint.")
-@click.option("--authority", type=_path, help="In a TLS cluster of `quorate init`: the folder of its authority.")
+@click.option("--authority", type=_path, help="With TLS from `quorate init`: the certificate authority's folder.")
 @json_option
 @passphrase_option
 def join(folder: Path, file: Path, wanted: str | None, authority: Path | None, as_json: bool) -> None:
-    """Give the folder of a replica or a client its cluster.toml, which is FILE, and with TLS a certificate.
+    """Install FILE as the cluster.toml of a replica or client folder. With TLS, also create its certificate.
 
     FOLDER was made by `quorate member prepare` or `quorate client prepare`. A client that already has a cluster.toml
     accepts FILE only if signed reconfigurations lead to it, or enough replicas have endorsed it. A stopped replica
@@ -327,7 +327,7 @@ async def _as_its_replicas_say(folder: Path, key_pair: KeyPair, old: ClusterConf
 @click.argument("file", type=_path)
 @click.option("--backup", required=True, type=_path, help="Your own backup of the old cluster.")
 @click.option("--keys", type=_path, help="For a backup from before an earlier restore: a cluster.toml of that time.")
-@click.option("--accept-loss", is_flag=True, help="Sign although writes that were acknowledged may be lost.")
+@click.option("--accept-loss", is_flag=True, help="Sign even if acknowledged writes may be lost.")
 @click.option("--fingerprint", "wanted", metavar="HEX", help="Refuse the file unless it has this fingerprint.")
 @json_option
 @passphrase_option

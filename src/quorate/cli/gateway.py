@@ -88,7 +88,7 @@ def gateway() -> None:
     "clients",
     multiple=True,
     metavar="NAME=FOLDER",
-    help="After AUTH NAME, commands are those of this client; its password is in FOLDER/redis.password.",
+    help="Act as this cluster client after AUTH NAME. The password is in FOLDER/redis.password.",
 )
 @click.option("--listen", default=f"{LOOPBACK}:6379", show_default=True, help="Where Redis clients connect.")
 @click.option(
@@ -102,7 +102,7 @@ def gateway() -> None:
 @click.option(
     "--tls-cert",
     type=click.Path(path_type=Path),
-    help="Use TLS (rediss://) and present this certificate, in PEM, with those that signed it.",
+    help="Use TLS (rediss://) with this PEM certificate chain.",
 )
 @click.option("--tls-key", type=click.Path(path_type=Path), help="The private key of --tls-cert.")
 @click.option(

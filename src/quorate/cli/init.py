@@ -36,7 +36,7 @@ from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES
     type=click.IntRange(1, REPLICAS_MAX),
     default=4,
     show_default=True,
-    help="How many replicas: 3f+1 tolerate f.",
+    help="Number of replicas: 3f+1 tolerate f faults.",
 )
 @click.option(
     "--host",
@@ -76,8 +76,8 @@ from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES
     show_default=True,
     help="Write to disk before each reply (sync), soon after it (async), or never (memory).",
 )
-@click.option("--tls", is_flag=True, help="TLS 1.3 between all members, each with a certificate that is made now.")
-@click.option("--encrypt-keys", is_flag=True, help="Encrypt every private key with a passphrase, which is asked for.")
+@click.option("--tls", is_flag=True, help="Use TLS 1.3 between all members, and create their certificates.")
+@click.option("--encrypt-keys", is_flag=True, help="Encrypt all private keys. Prompts for a passphrase.")
 @passphrase_option
 @click.option("--renew", is_flag=True, help="Erase all data of the stopped cluster in DIRECTORY.")
 @click.option("--renew-certificates", is_flag=True, help="Renew the TLS certificates of the cluster in DIRECTORY.")
@@ -122,7 +122,7 @@ def init(
     Example:  quorate init shop --replicas 4 --host 10.0.0.1 --host 10.0.0.2 --host 10.0.0.3 --host 10.0.0.4
               quorate init shop --renew
 
-    Exit codes: 0 made; 2 the options are wrong, DIRECTORY exists, or the folder to renew is in use or holds no cluster.
+    Exit codes: 0 done; 2 the options are wrong, DIRECTORY exists, or the folder to renew is in use or holds no cluster.
     """
     if renew:
         _refuse_options(context, "--renew", "the incarnation")

@@ -47,7 +47,7 @@ class _Operation(ForwardingCommand):
     default=10.0,
     show_default=True,
     type=Seconds(),
-    help="Seconds to wait for an answer that can be trusted.",
+    help="Seconds to wait for enough matching replies.",
 )
 @receipt_option
 @passphrase_option

@@ -81,12 +81,12 @@ GROUPS: Final = {
     },
     "Run it with others": {
         "found": _Command("quorate.cli.founding:found", "Assemble a cluster from its members' public files."),
-        "join": _Command("quorate.cli.founding:join", "Give the folder of a replica or a client its cluster."),
+        "join": _Command("quorate.cli.founding:join", "Install cluster.toml in a replica or client folder."),
         "proposal": _Command("quorate.cli.proposals:proposal", "Require approvals; list, approve and withdraw."),
         "audit": _Command("quorate.cli.proposals:audit", "Show which administrators have changed what."),
         "receipt": _Command("quorate.cli.receipt:receipt", "Check the receipt of an operation, without a cluster."),
         "evidence": _Command("quorate.cli.evidence:evidence", "Gather and check evidence that a replica has lied."),
-        "endorse": _Command("quorate.cli.founding:endorse", "Sign for the successor of a cluster that is lost."),
+        "endorse": _Command("quorate.cli.founding:endorse", "Endorse the successor of a lost cluster."),
     },
     "Back it up": {
         "backup": _Command("quorate.cli.backup:backup", "Write a signed backup of a cluster to a file."),
@@ -95,9 +95,7 @@ GROUPS: Final = {
     },
     "Test the protocol": {
         "sim": _Command("quorate.cli.laboratory.sim:sim", "Run deterministic simulations with faults."),
-        "campaign": _Command(
-            "quorate.cli.laboratory.campaign:campaign", "Run very many simulations, and make a report."
-        ),
+        "campaign": _Command("quorate.cli.laboratory.campaign:campaign", "Run many simulations, and write a report."),
         "explore": _Command(
             "quorate.cli.laboratory.explore:explore", "Model checking: explore small clusters exhaustively."
         ),

@@ -108,7 +108,7 @@ def add(options: Options, as_json: bool, files: tuple[Path, ...], count: int | N
     """Add replicas. They catch up before they vote.
 
     FILES are the member.toml of running replicas that `quorate member prepare` has made. Without them the new replicas
-    get folders in DIRECTORY, and `quorate up` starts them. Four replicas tolerate one liar, and so do five and six: to
+    get folders in DIRECTORY, and `quorate up` starts them. Four replicas tolerate one fault, and so do five and six: to
     tolerate two, add three at once.
 
     \b
@@ -216,9 +216,11 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
     help="The cluster.toml of a running cluster, or a folder with it. Without it the replica is for `quorate found`.",
 )
 @click.option(
-    "--authority", type=click.Path(path_type=Path), help="In a TLS cluster of `quorate init`: its authority's folder."
+    "--authority",
+    type=click.Path(path_type=Path),
+    help="With TLS from `quorate init`: the certificate authority's folder.",
 )
-@click.option("--encrypt-keys", is_flag=True, help="Encrypt its private key with a passphrase, which is asked for.")
+@click.option("--encrypt-keys", is_flag=True, help="Encrypt the private key. Prompts for a passphrase.")
 @json_option
 @passphrase_option
 def prepare(
@@ -238,7 +240,7 @@ def prepare(
     \b
     Example:  quorate member prepare oslo --address 10.0.0.5:7100 --cluster cluster.toml
 
-    Exit codes: 0 made; 2 an option is wrong, or FOLDER exists.
+    Exit codes: 0 done; 2 an option is wrong, or FOLDER exists.
     """
     (host, port), name = address_of(address, "--address"), name or folder.absolute().name
     check_name(name)

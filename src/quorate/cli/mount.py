@@ -49,7 +49,7 @@ _SAME_SIGNAL_SECONDS: Final = 1
 @subdir_option
 @click.option("--read-only", is_flag=True, help="Refuse all changes through this mount.")
 @click.option("--noexec", is_flag=True, help="Refuse to run programs from this mount.")
-@click.option("--source", metavar="NAME", help="What `df` and `mount` call it.  [default: quorate:VOLUME]")
+@click.option("--source", metavar="NAME", help="The name shown by `df` and `mount`. [default: quorate:VOLUME]")
 @click.option(
     "--allow-other",
     is_flag=True,

@@ -52,7 +52,7 @@ def objects() -> None:
 @directory_argument
 @click.argument("kind", metavar="[CLASS]", required=False)
 @click.option("--after", metavar="NAME", help="Continue after this object.")
-@click.option("--limit", default=PAGE_MAX, show_default=True, type=_LIMIT, help="Number of names.")
+@click.option("--limit", default=PAGE_MAX, show_default=True, type=_LIMIT, help="Maximum number of names.")
 @_timeout_option
 @json_option
 @passphrase_option
@@ -98,7 +98,9 @@ def _print_classes(classes: list[dict[str, Any]], as_json: bool) -> None:
 @click.argument("name")
 @click.option("--field", help="Show only this field.")
 @click.option("--cursor", help="Continue the Map or Log of --field where an earlier page ended.")
-@click.option("--limit", default=PAGE_DEFAULT, show_default=True, type=_LIMIT, help="Entries or timers on a page.")
+@click.option(
+    "--limit", default=PAGE_DEFAULT, show_default=True, type=_LIMIT, help="Maximum entries or timers per page."
+)
 @_timeout_option
 @json_option
 @passphrase_option

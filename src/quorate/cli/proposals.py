@@ -161,7 +161,7 @@ def list_proposals(directory: Path, timeout: float, as_json: bool) -> None:
 @change_options
 @_number
 def approve(options: Options, as_json: bool, number: int) -> None:
-    """Show a proposal, and approve it. With the last approval it is carried out, and the command waits for that.
+    """Show a proposal and approve it. If this is the last approval needed, wait until the change is applied.
 
     \b
     Example:  quorate proposal approve admin 1

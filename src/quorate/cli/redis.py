@@ -58,13 +58,13 @@ def _options(command: Callable[..., None]) -> Callable[..., None]:
     """Decorator that adds the options shared by `import` and `export`."""
     for option in (
         passphrase_option,
-        click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs."),
+        click.option("--json", "as_json", is_flag=True, help="Print JSON."),
         click.option("--tls-key", type=click.Path(path_type=Path), help="The private key of --tls-cert."),
         click.option("--tls-cert", type=click.Path(path_type=Path), help="Client certificate for the server."),
         click.option(
             "--tls-ca", type=click.Path(path_type=Path), help="The server's certificate authority.  [the system's]"
         ),
-        click.option("--skip-unsupported", "may_skip", is_flag=True, help="Skip what cannot be kept, and name it."),
+        click.option("--skip-unsupported", "may_skip", is_flag=True, help="Skip and list unsupported data."),
         click.option("--replace", "may_replace", is_flag=True, help="Overwrite existing data."),
         directory_argument,
     ):

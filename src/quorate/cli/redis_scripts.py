@@ -35,7 +35,7 @@ def _options(what: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
                 "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for the answers."
             ),
             click.option("--json", "as_json", is_flag=True, help="Print JSON."),
-            click.option("--allow", metavar="CLIENT", multiple=True, help="This client may run them again."),
+            click.option("--allow", metavar="CLIENT", multiple=True, help="Allow them again for this client."),
             click.option("--deny", metavar="CLIENT", multiple=True, help=f"This client may no longer run {what}."),
             directory_argument,
         ):

@@ -44,7 +44,7 @@ _JOINT: Final = (
 @click.option(
     "--from", "source", type=click.IntRange(min=0), metavar="ID", help="Give all replicas the state of this one."
 )
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option(
     "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
 )
@@ -56,7 +56,7 @@ def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -
     be running or stopped.
 
     With --from, the cluster has to be stopped, with the folders of all replicas in DIRECTORY. They get the state of the
-    chosen replica, and the corrected code is put into force: run the command in the folder of the service's module. The
+    chosen replica, and the corrected code is activated: run the command in the folder of the service's module. The
     old folders are kept in DIRECTORY/before-repair-N. As after a restore, clients need the new cluster.toml.
 
     \b
@@ -64,8 +64,8 @@ def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -
               quorate repair quorate-data --from 0
 
     Exit codes: 0 repaired, or no call differs; 1 calls differ, or the chosen state is damaged or too old; 2 DIRECTORY
-    or an option is wrong, the new code is refused, or the cluster runs; 7 repaired, but calls have other results than
-    clients were told.
+    or an option is wrong, the new code is refused, or the cluster runs; 7 repaired, but some results differ from the
+    acknowledged ones.
     """
     load_client(directory, ask_passphrase)
     is_client = client_folder_of(directory) == directory

@@ -52,9 +52,9 @@ DEFECT = 3
     type=click.Choice(["text", "json"]),
     default="text",
     show_default=True,
-    help="Lines of key=value, or of JSON, on standard error.",
+    help="Format of the log on standard error: key=value or JSON lines.",
 )
-@log_level_option("What is logged; debug logs every step of the protocol.", default="info")
+@log_level_option("Log level; debug logs every step of the protocol.", default="info")
 @metrics_option
 @click.option(
     "--idle-after-leaving",

@@ -64,7 +64,7 @@ class _MembersChanged(_Doubt):
 @click.option(
     "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
 )
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON document at the end, for programs.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON at the end.")
 @passphrase_option
 def rolling(
     directory: Path, command: tuple[str, ...], chosen: tuple[int, ...], patience: float, timeout: float, as_json: bool

@@ -68,7 +68,7 @@ def skip(directory: Path, number: int | None, as_json: bool) -> None:
     DIRECTORY is the folder of a whole cluster, or of one replica. Where each replica has a machine of its own, do this
     at every machine. A replica that refuses the batch continues within a minute; restart one that still executes it. If
     that replica finishes the batch after all, the batch is rolled back and skipped. Without NUMBER nothing is changed,
-    and the batches with which the replicas have trouble are listed.
+    and the failing batches are listed.
 
     A batch that enough replicas have executed is not skipped: clients may know its results. If only one replica fails
     on a batch, that replica fetches the state of the others.

@@ -37,7 +37,7 @@ def stage(module: str, replica: Path | None, as_json: bool) -> None:
     Example:  quorate stage bank
               quorate upgrade shop bank
 
-    Exit codes: 0 the version is kept; 2 there is no such module, or its classes cannot be used.
+    Exit codes: 0 staged; 2 there is no such module, or its classes cannot be used.
     """
     if replica is not None and not (replica / REPLICA_FILE).is_file():
         raise ConfigurationError(f"{replica} has no {REPLICA_FILE}: give --replica the folder of a replica")

@@ -65,7 +65,7 @@ USUAL_MAX: Final = 100
 
 @click.command(cls=ClusterCommand)
 @directory_argument
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option(
     "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
 )

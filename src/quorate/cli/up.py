@@ -113,10 +113,10 @@ class Wanted(NamedTuple):
 @click.option(
     "--lab",
     is_flag=True,
-    help="A laboratory: its replicas can be turned into traitors, on the lab page and by `quorate attack`.",
+    help="Start a laboratory: a cluster whose replicas `quorate lab` and `quorate attack` can make Byzantine.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON event per line.")
-@log_level_option("What the replicas and the gateway log on standard error.")
+@log_level_option("Log level of the replicas and the gateway.")
 def up(
     replicas: int | None,
     directory: Path,

@@ -227,7 +227,7 @@ def remove(cluster: Connection, name: str, yes: bool, as_json: bool) -> None:
 @volume.command(cls=ClusterCommand)
 @_connected
 @click.argument("name")
-@click.option("--on/--off", "is_enabled", default=None, help="Turn them on or off.  [default: unchanged]")
+@click.option("--on/--off", "is_enabled", default=None, help="Turn delegations on or off. [default: unchanged]")
 def delegations(cluster: Connection, name: str, is_enabled: bool | None, as_json: bool) -> None:
     """Show or set whether mounts may cache a volume while nobody else writes to it.
 

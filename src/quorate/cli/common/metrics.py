@@ -23,7 +23,7 @@ metrics_option: Final = click.option(
     "--metrics",
     metavar="HOST:PORT",
     callback=lambda context, option, text: None if text is None else Address.parse(text, "--metrics"),
-    help="Serve /metrics for Prometheus, /livez and /readyz there, over HTTP without authentication.",
+    help="Serve /metrics (Prometheus), /livez and /readyz at this address, over HTTP without authentication.",
 )
 
 

@@ -50,7 +50,7 @@ subdir_option: Final = click.option(
 
 
 def log_level_option(
-    text: str = "What is logged on standard error.", default: str = "warning"
+    text: str = "Level of the log on standard error.", default: str = "warning"
 ) -> Callable[[_Command], _Command]:
     """Return the --log-level option, with *text* as its help."""
     levels = click.Choice(["debug", "info", "warning", "error"])

@@ -71,12 +71,12 @@ class Terms(NamedTuple):
     multiple=True,
     help="The replica that attacks; by default a suitable one.",
 )
-@click.option("--all", "whole_matrix", is_flag=True, help="Every attack, or those named, each on a cluster of its own.")
+@click.option("--all", "whole_matrix", is_flag=True, help="Run all attacks, or those named, each on a new cluster.")
 @click.option("--list", "lists", is_flag=True, help="List the attacks, and what to expect of each.")
-@click.option("--seconds", type=Seconds(0.1), default=3.0, show_default=True, help="How long an attack lasts.")
+@click.option("--seconds", type=Seconds(0.1), default=3.0, show_default=True, help="Duration of each attack.")
 @click.option("--seed", type=int, default=1, show_default=True, help="Random seed of the attackers.")
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
-@click.option("--markdown", is_flag=True, help="With --all: print the table in Markdown, for documents.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@click.option("--markdown", is_flag=True, help="With --all: print the table in Markdown.")
 @click.option("--inside-namespaces", is_flag=True, hidden=True)
 def attack(
     what: tuple[str, ...],

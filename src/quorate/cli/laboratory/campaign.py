@@ -46,10 +46,17 @@ _REPORT_SECONDS: Final = 60.0
 
 
 @click.command()
-@click.option("--seeds", default="0:100000", show_default=True, metavar="A:B", help="From A up to, not including, B.")
-@click.option("--profile", default=MIXED, show_default=True, help=f"All in turn, or one of {', '.join(PROFILES)}.")
-@click.option("--replicas", default="4,7,10", show_default=True, metavar="N,...", help="Sizes of clusters, in turn.")
-@click.option("--strategies", default="", metavar="NAME,...", help="How every traitor lies.  [default: by the seed]")
+@click.option("--seeds", default="0:100000", show_default=True, metavar="A:B", help="Seed range, excluding B.")
+@click.option(
+    "--profile", default=MIXED, show_default=True, help=f"Fault profile: all in turn, or one of {', '.join(PROFILES)}."
+)
+@click.option("--replicas", default="4,7,10", show_default=True, metavar="N,...", help="Cluster sizes, used in turn.")
+@click.option(
+    "--strategies",
+    default="",
+    metavar="NAME,...",
+    help="Strategies of the Byzantine replicas. [default: chosen by the seed]",
+)
 @click.option(
     "--service",
     type=service_named,
@@ -57,10 +64,10 @@ _REPORT_SECONDS: Final = 60.0
     default="",
     help=f"{', '.join(SHORT_NAMES)}, or your own: module or module:Class.  [default: registers]",
 )
-@click.option("--without", default="", metavar="NAME,...", help=f"Switches that are off: {', '.join(OFF)}.")
+@click.option("--without", default="", metavar="NAME,...", help=f"Features to turn off: {', '.join(OFF)}.")
 @click.option("--scheduler", metavar="ADDRESS", help="A Dask scheduler.  [default: one on this machine]")
 @click.option("--rules", type=click.Choice(RULES), metavar="NAME", default="python", help=RULES_HELP)
-@click.option("--jobs", type=click.IntRange(min=1), help="Workers on this machine.  [default: one a core]")
+@click.option("--jobs", type=click.IntRange(min=1), help="Number of local workers. [default: one per core]")
 @click.option("--seconds", type=click.FloatRange(min=0, min_open=True), help="Stop after this many seconds.")
 @click.option(
     "--output",
@@ -73,7 +80,7 @@ _REPORT_SECONDS: Final = 60.0
     "--resume", type=click.Path(exists=True, dir_okay=False, path_type=Path), help="A results file to resume."
 )
 @click.option("--mix", is_flag=True, help="Add to results of other code versions, and rerun their seeds.")
-@click.option("--json", "as_json", is_flag=True, help="One JSON document instead of text.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def campaign(
     seeds: str,
     profile: str,
@@ -90,7 +97,7 @@ def campaign(
     mix: bool,
     as_json: bool,
 ) -> None:
-    """Run very many simulated worlds, spread over cores or machines, and make a report of them.
+    """Run many simulations across cores or machines, and write a report.
 
     Progress is saved: after Ctrl-C, --seconds or a power failure, repeat the command to resume.
 
@@ -98,7 +105,7 @@ def campaign(
     Example:  quorate campaign --seeds 0:20000
               quorate campaign --seeds 0:1000000 --scheduler tcp://10.0.0.1:8786
 
-    Exit codes: 0 every rule held; 1 one was broken, and the seeds are named; 2 the command line is wrong.
+    Exit codes: 0 no violation; 1 a violation was found, and its seeds are printed; 2 the command line is wrong.
     """
     if scheduler is not None and jobs is not None:
         raise ConfigurationError("--jobs is for this machine: a --scheduler has its own workers")

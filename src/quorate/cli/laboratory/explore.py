@@ -22,20 +22,26 @@ from quorate.lab.small_worlds.weakened import WEAKENED
 
 
 @click.command()
-@click.option("--requests", default=1, show_default=True, help="Requests, and sequence numbers: 1 or 2.")
-@click.option("--views", default=2, show_default=True, help="Views 0 up to, not including, this one.")
+@click.option("--requests", default=1, show_default=True, help="Number of requests and sequence numbers: 1 or 2.")
+@click.option("--views", default=2, show_default=True, help="Number of views to explore.")
 @click.option(
     "--depth", type=click.IntRange(min=1), help="Stop after this many steps.  [default: when no state is left]"
 )
 @click.option("--states", type=click.IntRange(min=1), help="Stop after this many states.")
-@click.option("--traitors", metavar="I[,J]", help="Who lies.  [default: each primary, and one backup, in turn]")
 @click.option(
-    "--powers", metavar="TYPE,...", help=f"What the traitors may send, of {', '.join(POWERS)}.  [default: all]"
+    "--traitors",
+    metavar="I[,J]",
+    help="Ids of the Byzantine replicas. [default: each primary, and one backup, in turn]",
 )
-@click.option("--early-proposals", is_flag=True, help="A proposal is no vote, as in new clusters.")
-@click.option("--power-cuts", is_flag=True, help="Correct replicas may lose their power at any time, also all at once.")
-@click.option("--weaken", type=click.Choice(list(WEAKENED)), help="Make a rule weaker, to see what it is needed for.")
-@click.option("--json", "as_json", is_flag=True, help="One JSON document instead of text.")
+@click.option(
+    "--powers", metavar="TYPE,...", help=f"Message types that traitors may send: {', '.join(POWERS)}. [default: all]"
+)
+@click.option(
+    "--early-proposals", is_flag=True, help="Do not count a PRE-PREPARE as the primary's vote, as in new clusters."
+)
+@click.option("--power-cuts", is_flag=True, help="Let any or all correct replicas lose power at any time.")
+@click.option("--weaken", type=click.Choice(list(WEAKENED)), help="Weaken a protocol rule, to show why it is needed.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def explore(
     requests: int,
     views: int,
@@ -48,14 +54,14 @@ def explore(
     weaken: str | None,
     as_json: bool,
 ) -> None:
-    """Model checking of small worlds: four replicas of the real core, one of them a traitor.
+    """Model-check four replicas of the real core, one of them Byzantine (the traitor).
 
     Within the bounds every message may be late, lost or repeated, every timer may expire at any time, and the traitor
     may send anything that its keys allow. 'No state is left' means that no interleaving breaks safety there.
     Two requests make too many states: give a --depth. See docs/internals/small-worlds.md.
 
-    With --weaken a rule of the protocol is weaker than it has to be. The traitor is then the one who needs the fewest
-    steps to make use of it, unless --traitors names another.
+    With --weaken, the traitor is the replica that can exploit the weakened rule in the fewest steps, unless --traitors
+    names another.
 
     \b
     Example:  quorate explore --requests 1 --views 2
@@ -63,7 +69,7 @@ def explore(
               quorate explore --traitors 0,3 --powers PRE-PREPARE,PREPARE,COMMIT
               quorate explore --weaken f+1-commits
 
-    Exit codes: 0 every rule held; 1 one was broken, and the steps to it are printed; 2 the command line is wrong.
+    Exit codes: 0 no violation; 1 a violation was found, and its steps are printed; 2 the command line is wrong.
     """
     weakened = None if weaken is None else WEAKENED[weaken]
     groups = [(weakened.traitor,)] if weakened is not None and traitors is None else _groups(traitors, views)

@@ -131,8 +131,8 @@ def _options(parameter: str, build: Callable[..., object], *options: Decorator) 
     return decorate
 
 
-_N = click.option("--n", type=int, default=4, show_default=True, help="How many generals there are.")
-_M = click.option("--m", type=int, default=1, show_default=True, help="How many traitors to withstand.")
+_N = click.option("--n", type=int, default=4, show_default=True, help="Number of generals.")
+_M = click.option("--m", type=int, default=1, show_default=True, help="Number of traitors to tolerate.")
 _CHOICE = click.option(
     "--choice",
     type=click.Choice(list(CHOICES)),
@@ -142,14 +142,14 @@ _CHOICE = click.option(
 )
 _SEED = click.option("--seed", type=int, default=0, show_default=True, help="Seed of the random choices and the keys.")
 _TRAITORS = click.option("--traitors", default="", help="The traitors' numbers, for example 0,3.")
-_ORDER = click.option("--order", default="attack", show_default=True, help="What the commander orders.")
+_ORDER = click.option("--order", default="attack", show_default=True, help="The commander's order.")
 _COMMANDER = click.option("--commander", type=int, default=0, show_default=True, help="The commander's number.")
 _TRACE = click.option("--trace", "with_trace", is_flag=True, help="Show every message.")
-_JSON = click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
+_JSON = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 _SVG = click.option(
-    "--svg", type=click.Path(dir_okay=False, path_type=Path), help="Draw the message tree, for a slide."
+    "--svg", type=click.Path(dir_okay=False, path_type=Path), help="Write the message tree to this SVG file."
 )
-_GRAPH = click.option("--graph", "graph_text", help=f"Who can reach whom: {GRAPH_FORMS}.")
+_GRAPH = click.option("--graph", "graph_text", help=f"Communication graph: {GRAPH_FORMS}.")
 
 _with_size = _options("size", _size, _N, _M, _CHOICE, _SEED)
 _with_problem = _options("problem", _problem, _N, _M, _TRAITORS, _ORDER, _COMMANDER, _CHOICE, _SEED)
@@ -158,7 +158,7 @@ _with_output = _options("output", _Output, _TRACE, _JSON, _SVG)
 
 def _with_strategy(names: Iterable[str]) -> Decorator:
     return click.option(
-        "--strategy", type=click.Choice(list(names)), default="split", show_default=True, help="What the traitors do."
+        "--strategy", type=click.Choice(list(names)), default="split", show_default=True, help="The traitors' strategy."
     )
 
 
@@ -169,7 +169,7 @@ def generals() -> None:
     \b
     Example:  quorate generals om --n 7 --m 2 --traitors 0,3 --strategy split --trace
 
-    Exit codes: 0 the generals were run, whatever became of them; 1 IC1 or IC2 is broken where a theorem promises them;
+    Exit codes: 0 the run finished; 1 IC1 or IC2 is broken where a theorem promises them;
     2 the command line is wrong.
     """
 
@@ -178,8 +178,8 @@ def generals() -> None:
 @_with_problem
 @_with_strategy(ORAL_STRATEGIES)
 @_GRAPH
-@click.option("--p", type=int, help="With --graph: how many neighbours a commander tells; 3m unless given.")
-@click.option("--explain", "lieutenant", type=int, help="What this lieutenant makes of each word that he hears.")
+@click.option("--p", type=int, help="With --graph: number of neighbours that a commander sends to. [default: 3m]")
+@click.option("--explain", "lieutenant", type=int, help="Show how this lieutenant reaches his decision.")
 @_with_output
 def om(
     problem: Problem,
@@ -218,7 +218,7 @@ def om(
 @_with_problem
 @_with_strategy(SIGNED_STRATEGIES)
 @_GRAPH
-@click.option("--depth", type=int, help="Run SM(depth): m unless given, with --graph m+d-1.")
+@click.option("--depth", type=int, help="Run SM(depth). [default: m; with --graph: m+d-1]")
 @_with_output
 def sm(problem: Problem, strategy: str, graph_text: str | None, depth: int | None, output: _Output) -> None:
     """SM(m), signed messages: withstands m traitors among any number of generals.
@@ -265,15 +265,21 @@ def vector(problem: Problem, strategy: str, orders: str, algorithm: str, as_json
 
 @generals.command(short_help="The worst that traitors can do.")
 @_with_size
-@click.option("--algorithm", type=click.Choice(["om", "sm"]), default="om", show_default=True, help="What to attack.")
-@click.option("--traitor-count", type=click.IntRange(min=0), help="How many traitors there may be; m unless given.")
-@click.option("--runs", type=click.IntRange(min=1), help=f"How many to try: {RUNS_MAX:,} unless given, fewer if large.")
+@click.option(
+    "--algorithm", type=click.Choice(["om", "sm"]), default="om", show_default=True, help="The algorithm to attack."
+)
+@click.option("--traitor-count", type=click.IntRange(min=0), help="Maximum number of traitors. [default: m]")
+@click.option(
+    "--runs",
+    type=click.IntRange(min=1),
+    help=f"Maximum number of runs. [default: {RUNS_MAX:,}, or fewer for large problems]",
+)
 @_TRACE
 @_JSON
 def search(
     size: _Size, algorithm: str, traitor_count: int | None, runs: int | None, with_trace: bool, as_json: bool
 ) -> None:
-    """Search for the worst that traitors can do: a run that breaks IC1 or IC2, or what was tried.
+    """Search for a run in which traitors break IC1 or IC2. If none is found, report what was tried.
 
     \b
     Example:  quorate generals search --n 6 --m 2 --trace
@@ -293,10 +299,12 @@ def search(
 
 
 @generals.command(short_help="Why 3m generals are too few.")
-@click.option("--m", type=click.IntRange(min=1), default=1, show_default=True, help="How many traitors; n is 3m.")
+@click.option("--m", type=click.IntRange(min=1), default=1, show_default=True, help="Number of traitors; n is 3m.")
 @_CHOICE
 @_JSON
-@click.option("--svg", type=click.Path(dir_okay=False, path_type=Path), help="Draw the three worlds, for a slide.")
+@click.option(
+    "--svg", type=click.Path(dir_okay=False, path_type=Path), help="Write the three scenarios to this SVG file."
+)
 def impossibility(m: int, choice: str, as_json: bool, svg: Path | None) -> None:
     """Why 3m generals are too few for m traitors: three worlds that the loyal cannot tell apart.
 
@@ -331,7 +339,7 @@ generals.add_command(quiz)
 @_CHOICE
 @_JSON
 def table(n_max: int, m_max: int, choice: str, as_json: bool) -> None:
-    """What each n and m costs, and whether the traitors that a search came up with broke it.
+    """Tabulate the cost for each n and m, and whether a search found a violation.
 
     \b
     Example:  quorate generals table --n-max 7 --m-max 2

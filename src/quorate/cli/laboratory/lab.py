@@ -47,7 +47,7 @@ def lab(
     no_browser: bool,
     export: Path | None,
 ) -> None:
-    """Watch the protocol run in a page of your browser, and break it.
+    """Watch the protocol run in your browser, and break it.
 
     Without SOURCE it shows a tour and a simulated cluster. SOURCE is the folder of a laboratory that runs (`quorate up
     --lab`), a run file of `quorate sim --record`, or a link that somebody copied from the page. Only this machine can

@@ -25,15 +25,15 @@ ENDS: Final = ("quit", "exit")
 
 @click.command()
 @click.argument("play_name", metavar="[NAME|FILE]", required=False)
-@click.option("--list", "lists", is_flag=True, help="Name the plays that come with Quorate.")
+@click.option("--list", "lists", is_flag=True, help="List the built-in plays.")
 @click.option("--textbook", is_flag=True, help="As in the paper's figures: no tentative execution, no read-only path.")
-@click.option("--svg", type=click.Path(dir_okay=False, path_type=Path), help="Draw it too, for a slide.")
-@click.option("--json", "as_json", is_flag=True, help="One JSON document instead of text.")
+@click.option("--svg", type=click.Path(dir_okay=False, path_type=Path), help="Also write a diagram to this SVG file.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def play(play_name: str | None, lists: bool, textbook: bool, svg: Path | None, as_json: bool) -> None:
     """Play a lesson on PBFT with real replicas: who says what to whom, millisecond by millisecond.
 
-    Without a name you direct the play yourself: `help` lists what you can say. FILE is a script with the same commands,
-    one a line.
+    Without a name you direct the play yourself: `help` lists the commands. FILE is a script with the same commands, one
+    per line.
 
     \b
     Example:  quorate play --list

@@ -16,10 +16,10 @@ COUNTS: Final = ("no", "one", "two", "three", "four", "five", "six", "seven", "e
 
 
 @click.command(short_help="You are a lieutenant, and one of the others lies.")
-@click.option("--n", type=int, default=4, show_default=True, help="How many generals there are.")
-@click.option("--seed", type=int, default=0, show_default=True, help="Which riddle: each number is another one.")
-@click.option("--answer", "is_answered", is_flag=True, help="Tell what to obey, and who may be the traitor.")
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
+@click.option("--n", type=int, default=4, show_default=True, help="Number of generals.")
+@click.option("--seed", type=int, default=0, show_default=True, help="Seed that selects the question.")
+@click.option("--answer", "is_answered", is_flag=True, help="Show the order to obey, and who may be the traitor.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def quiz(n: int, seed: int, is_answered: bool, as_json: bool) -> None:
     """You are lieutenant 1, and one of the others is a traitor: what do you obey?
 

@@ -32,11 +32,16 @@ from quorate.wording import counted
 
 
 @click.command()
-@click.option("--seeds", metavar="A:B", help="The seeds from A up to, not including, B.  [default: 0:100]")
-@click.option("--seed", type=int, help="One seed.")
-@click.option("--replicas", default=4, show_default=True, help="How many replicas.")
-@click.option("--profile", default=MIXED, show_default=True, help=f"One of {', '.join([MIXED, *PROFILES])}.")
-@click.option("--strategies", default="", metavar="NAME,...", help="How every traitor lies.  [default: by the seed]")
+@click.option("--seeds", metavar="A:B", help="Seed range, excluding B. [default: 0:100]")
+@click.option("--seed", type=int, help="Run only this seed.")
+@click.option("--replicas", default=4, show_default=True, help="Number of replicas.")
+@click.option("--profile", default=MIXED, show_default=True, help=f"Fault profile: {', '.join([MIXED, *PROFILES])}.")
+@click.option(
+    "--strategies",
+    default="",
+    metavar="NAME,...",
+    help="Strategies of the Byzantine replicas. [default: chosen by the seed]",
+)
 @click.option(
     "--service",
     type=service_named,
@@ -44,24 +49,32 @@ from quorate.wording import counted
     default="",
     help=f"{', '.join(SHORT_NAMES)}, or your own: module or module:Class.  [default: registers]",
 )
-@click.option("--without", default="", metavar="NAME,...", help=f"Switches that are off: {', '.join(OFF)}.")
-@click.option("--reads", type=click.Choice(["on", "off"]), help="The read-only path.  [default: by the seed]")
+@click.option("--without", default="", metavar="NAME,...", help=f"Features to turn off: {', '.join(OFF)}.")
+@click.option(
+    "--reads", type=click.Choice(["on", "off"]), help="Turn the read-only path on or off. [default: chosen by the seed]"
+)
 @click.option(
     "--settings",
     type=click.Choice(["default", "drawn"]),
-    help="The settings that users run, or others with short timeouts and small windows.  [default: by the seed]",
+    help="Use the default settings, or random ones with short timeouts and small windows. [default: chosen by "
+    "the seed]",
 )
 @click.option("--rules", type=click.Choice(RULES), metavar="NAME", default="python", help=RULES_HELP)
-@click.option("--jobs", default=1, show_default=True, help="How many seeds at once, each on a core of its own.")
-@click.option("--trace", is_flag=True, help="Print every message and event of the one seed.")
-@click.option("--number", type=click.IntRange(min=1), help="With --trace: only what concerns this sequence number.")
-@click.option("--all", "all_of_it", is_flag=True, help="With --number: also STATUS, and what is sent again.")
+@click.option("--jobs", default=1, show_default=True, help="Number of seeds to run in parallel.")
+@click.option("--trace", is_flag=True, help="Print every message and event of a single run.")
+@click.option("--number", type=click.IntRange(min=1), help="With --trace: show only this sequence number.")
+@click.option("--all", "all_of_it", is_flag=True, help="With --number: also show STATUS messages and retransmissions.")
 @click.option(
     "--record", type=click.Path(dir_okay=False), help="Write the seed's run file; `quorate lab FILE` shows it."
 )
-@click.option("--shrink", "shrunk_file", type=click.Path(dir_okay=False), help="Write a failing seed's smallest plan.")
+@click.option(
+    "--shrink",
+    "shrunk_file",
+    type=click.Path(dir_okay=False),
+    help="Minimize a failing seed's plan, and write it to this file.",
+)
 @click.option("--replay", type=click.Path(exists=True, dir_okay=False), help="Run the plan in this file.")
-@click.option("--json", "as_json", is_flag=True, help="One JSON document instead of text.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def sim(
     seeds: str | None,
     seed: int | None,
@@ -82,10 +95,10 @@ def sim(
     replay: str | None,
     as_json: bool,
 ) -> None:
-    """Deterministic simulation: run whole clusters in hostile worlds, and check safety and liveness.
+    """Simulate whole clusters deterministically under faults, and check safety and liveness.
 
-    Each seed is a world of its own: network, clocks, crashes, traitors and clients all follow from it. First faults are
-    injected. Then all faults except the traitors end, and every request has to be answered.
+    Each seed determines a whole run: network, clocks, crashes, Byzantine replicas (traitors) and clients. First faults
+    are injected. Then all faults except the traitors end, and every request has to be answered.
 
     \b
     Example:  quorate sim --seeds 0:200 --replicas 7
@@ -93,7 +106,7 @@ def sim(
               quorate sim --seed 17 --profile traitors --trace --number 13
               quorate sim --service mymodule:MyService
 
-    Exit codes: 0 every rule held; 1 one was broken, and the seeds are named; 2 the command line is wrong.
+    Exit codes: 0 no violation; 1 a violation was found, and its seeds are printed; 2 the command line is wrong.
     """
     has_reads = None if reads is None else reads == "on"
     defaults = None if settings is None else settings == "default"

@@ -23,17 +23,20 @@ SHOWN_MAX = 10
 
 
 @click.command()
-@click.option("--replicas", default=4, show_default=True, help="How many replicas; f of them run twice.")
+@click.option("--replicas", default=4, show_default=True, help="Number of replicas; f of them run twice.")
 @click.option(
-    "--phases", default=3, show_default=True, help="Run every way to partition the network in this many phases."
+    "--phases",
+    default=3,
+    show_default=True,
+    help="Number of phases. Every sequence of partitions of this length is run.",
 )
 @click.option("--samples", default=0, metavar="N", help="Instead of all scenarios, run N long ones drawn from seeds.")
-@click.option("--rounds", default=12, show_default=True, help="How many phases a sample has.")
+@click.option("--rounds", default=12, show_default=True, help="Number of phases per sample.")
 @click.option("--seed", default=0, show_default=True, help="The first sample's seed.")
 @click.option("--rules", type=click.Choice(RULES), metavar="NAME", default="python", help=RULES_HELP)
-@click.option("--jobs", default=1, show_default=True, help="How many scenarios at once, each on a core of its own.")
-@click.option("--scenario", metavar="NAME", help="Run the one scenario of this name, and print every message.")
-@click.option("--json", "as_json", is_flag=True, help="One JSON document instead of text.")
+@click.option("--jobs", default=1, show_default=True, help="Number of scenarios to run in parallel.")
+@click.option("--scenario", metavar="NAME", help="Run only this scenario, and print every message.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def twins(
     replicas: int,
     phases: int,
@@ -55,7 +58,7 @@ def twins(
     Example:  quorate twins
               quorate twins --samples 500 --rounds 12
 
-    Exit codes: 0 every rule held; 1 one was broken, and the scenarios are named; 2 the command line is wrong.
+    Exit codes: 0 no violation; 1 a violation was found, and its scenarios are printed; 2 the command line is wrong.
     """
     if scenario is not None:
         _run_one(parse_scenario(scenario), rules, as_json)
