@@ -1,5 +1,4 @@
-"""The configuration of a cluster: who its members are, and how they behave. It is the same at every member, and is
-checked when it is read."""
+"""A cluster's configuration: its members and settings. It is the same at every member, and validated on load."""
 
 from __future__ import annotations
 
@@ -30,19 +29,19 @@ from quorate.messages.protocol import REPLICAS_MAX, WINDOW_MAX, Natural
 FORMAT: Final = 2
 """The version of the configuration file of a new cluster. Format 1 has no `state_format`."""
 NEWEST_FORMAT: Final = 3
-"""That of a cluster without a dealer, and of any from its first change of members or settings on."""
+"""The file format of a cluster that was founded without a dealer, or has been reconfigured."""
 
 KEY_PREFIX_MAX: Final = 128
 KeyPrefix = Annotated[str, Meta(min_length=1, max_length=KEY_PREFIX_MAX)]
 
 
 REFRESH_INTERVALS: Final = 10
-"""Session keys live for at least so many status intervals. If all replicas changed them with every STATUS, the
-receivers would always have given up the keys of that STATUS already."""
+"""Minimum lifetime of session keys, in status intervals. If keys changed with every STATUS, receivers would always have
+discarded the keys needed to verify it."""
 
 
 DEFAULT_DURABILITY: Final = "sync"
-"""For a new cluster, and for a `cluster.toml` that names none."""
+"""Durability of a new cluster, and of a `cluster.toml` that omits the setting."""
 OPERATION_WORK_MS: Final = 1000
 CHECKPOINT_BYTES: Final = 32 << 20
 
@@ -172,20 +171,20 @@ do (`runtime.disk.changed_settings`)."""
 
 
 def stated_settings(settings: Settings) -> dict[str, object]:
-    """The settings as files and fingerprints have them. One that older versions do not know is left out while it has
-    its default, so that they can read the file, and a cluster keeps its fingerprint."""
+    """Return the settings as written to files and fingerprints. Newer settings are omitted at their defaults, so that
+    older releases can read the file and the fingerprint stays the same."""
     newer = {"operation_work_ms": OPERATION_WORK_MS, "checkpoint_bytes": CHECKPOINT_BYTES}
     return {name: value for name, value in shared_settings(settings).items() if newer.get(name) != value}
 
 
 def shared_settings(settings: Settings) -> dict[str, bool | int | str]:
-    """The settings as memberships have them. Versions with state format 3 do not know `early_proposals`, so it is left
-    out while it is off."""
+    """Return the settings as stored in a `Membership`. Versions with state format 3 do not know `early_proposals`, so
+    it is left out while it is off."""
     return {name: value for name, value in structs.asdict(settings).items() if name != "early_proposals" or value}
 
 
 def new_settings(**changes: Any) -> Settings:
-    """The settings that users get for a new cluster, with these changes. Early proposals help only with `sync`."""
+    """Return the default settings of a new cluster, with *changes* applied. Early proposals help only with `sync`."""
     durability = changes.setdefault("durability", DEFAULT_DURABILITY)
     changes.setdefault("early_proposals", durability == "sync")
     return Settings(**changes)
@@ -216,12 +215,12 @@ def recovery_interval_min_ms(settings: Settings, replica_count: int) -> int:
 
 
 NEVER_LIVE: Final = ("durability", "transport")
-"""The settings that a new configuration leaves as they are. They need other files in a member's folder."""
+"""Settings that a live reconfiguration cannot change, because they need other files in each member's folder."""
 
 
 def settings_in(membership: Membership, state_format: int = STATE_FORMAT) -> Settings:
-    """The settings of a configuration. Raises ConfigurationError, with the same words at all replicas that can run this
-    format of the state."""
+    """Decode and validate a membership's settings. Raises ConfigurationError, whose message is the same in every
+    release that supports *state_format*."""
     unknown = ConfigurationError("a setting is unknown, or has a wrong value")
     if "early_proposals" in membership.settings and state_format < features.EARLY_PROPOSALS:
         raise unknown
@@ -234,8 +233,8 @@ def settings_in(membership: Membership, state_format: int = STATE_FORMAT) -> Set
 
 
 class ClientEntry(Struct, frozen=True, forbid_unknown_fields=True):
-    """A client that may use the cluster from the beginning. `messages.access.Grant` says what each field means.
-    Clients that are added later are in the replicated access table only."""
+    """An initial client, as listed in `cluster.toml`. `messages.access.Grant` says what each field means. Clients that
+    are added later are in the replicated access table only."""
 
     name: ClientName
     public_key: HexKey
@@ -244,7 +243,7 @@ class ClientEntry(Struct, frozen=True, forbid_unknown_fields=True):
     prefixes: Annotated[tuple[KeyPrefix, ...], Meta(max_length=PREFIXES_MAX)] = ()
 
     def grant(self) -> Grant:
-        """The client's row in the first access table."""
+        """Return the client's entry for the initial access table."""
         prefixes = tuple(prefix.encode() for prefix in self.prefixes)
         return Grant(bytes.fromhex(self.public_key), self.name, self.administrator, self.read_only, prefixes)
 
@@ -255,7 +254,7 @@ class Beginning(Struct, frozen=True, forbid_unknown_fields=True):
     sequence_number: Annotated[int, Meta(ge=0, lt=2**62)]
     digest: HexKey
     time: Annotated[int, Meta(ge=0, lt=2**62)]
-    """Fencing tokens go on from here. In microseconds since 1970."""
+    """Lower bound for new fencing tokens, in microseconds since 1970."""
     source: HexKey
     """The fingerprint of the backup's cluster."""
     is_certified_only: bool = False
@@ -268,28 +267,28 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
 
     cluster_id: Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\Z")]
     incarnation: Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\Z")]
-    """Changes whenever the cluster starts empty or from a backup. So nothing of one history can be replayed in
-    another."""
+    """Id of the cluster's current history. It changes on each reset or restore, which prevents replay across
+    histories."""
     service: str
     """The service that is replicated: `redis`, `counter`, or `module:Class`."""
     replicas: tuple[Member, ...]
     clients: tuple[ClientEntry, ...]
     settings: Settings = Settings()
     restored: bool = False
-    """Whether the incarnation began with a backup. Then a replica without its storage has lost something, however
-    new it is."""
+    """Whether the incarnation began with a backup. If so, even a new replica without storage has lost state."""
     state_format: Annotated[int, Meta(ge=1)] = STATE_FORMAT
     """The format of the replicated state with which this incarnation begins. An administrator can raise it later."""
     format: int = FORMAT
     chain: tuple[bytes, ...] = ()
-    """The transitions that have led to it, the oldest first. Members hand them to those who know an older one."""
+    """The signed reconfigurations leading to this one, oldest first. Peers with an older configuration catch up from
+    them."""
     approvals: ApprovalCount = 1
-    """So many administrators have to approve a change, until they decide otherwise."""
+    """Initial number of administrators who must approve a change."""
     has_dealer: bool = True
     """Whether `quorate init` made its first keys and its certificate authority. Otherwise `quorate found` wrote it."""
     beginning: Beginning | None = None
     endorsements: dict[HexKey, Annotated[str, Meta(pattern=r"^[0-9a-f]{128}\Z")]] = {}
-    """By their keys the signatures with which replicas of the backup's cluster name this one its successor."""
+    """Signatures, by public key, with which replicas of the backup's cluster endorse this one as its successor."""
     founded_with: bytes = b""
     """After a change: the first replicas and settings, as JSON. Endorsements and the fingerprint that the
     founders compared cover these."""
@@ -335,35 +334,35 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def transition(self) -> Transition | None:
-        """What this configuration began with. None: it is the first of its incarnation."""
+        """The reconfiguration that produced this configuration, or None for the first of an incarnation."""
         return decode_members(self.chain[-1], Transition) if self.chain else None
 
     @property
     def membership(self) -> Membership | None:
-        """This configuration as it was ordered."""
+        """The replicas and settings ordered by the last reconfiguration, or None if there was none."""
         return None if (transition := self.transition) is None else decode_members(transition.membership, Membership)
 
     @property
     def number(self) -> int:
-        """How many changes of members or settings have led to it."""
+        """The configuration number: the count of reconfigurations so far."""
         return _number_after(self.chain[-1]) if self.chain else 0
 
     @property
     def border(self) -> int:
-        """The last sequence number of the configuration before; 0: there is none."""
+        """The last sequence number of the previous configuration, or 0 if there is none."""
         return 0 if (transition := self.transition) is None else transition.border
 
     @property
     def first_checkpoint(self) -> tuple[int, bytes]:
-        """The sequence number and the digest of the checkpoint that needs no certificate, as the configuration itself
-        names it. 0: there is none."""
+        """The initial checkpoint as (sequence number, digest), with 0 for none. It needs no certificate, because the
+        configuration names it."""
         if (transition := self.transition) is not None:
             return transition.border, transition.checkpoint
         beginning = self.beginning
         return (0, b"") if beginning is None else (beginning.sequence_number, bytes.fromhex(beginning.digest))
 
     def anew(self, incarnation: str, restored: bool) -> ClusterConfiguration:
-        """The same members and settings in another history."""
+        """Return a configuration with the same members and settings, a new incarnation and no chain."""
         return structs.replace(
             self,
             incarnation=incarnation,
@@ -376,7 +375,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def first_view(self) -> int:
-        """The view in which it begins."""
+        """The view in which this configuration starts."""
         return 0 if (membership := self.membership) is None else membership.view
 
     def id_of(self, public_key: bytes) -> int:
@@ -384,11 +383,11 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         return [*self._keys(), public_key.hex()].index(public_key.hex())
 
     def has_admitted(self, public_key: bytes) -> bool:
-        """Whether any change in the chain has named this key as a member's."""
+        """Whether the key belongs to a replica in any membership of the chain."""
         return any(public_key in membership.public_keys() for membership in self.memberships())
 
     def memberships(self) -> list[Membership]:
-        """Those in the chain, the oldest first."""
+        """Return the memberships in the chain, oldest first."""
         return [decode_members(decode_members(one, Transition).membership, Membership) for one in self.chain]
 
     def former_replicas(self) -> list[Member]:
@@ -397,7 +396,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         return list(dict.fromkeys(member for group in groups for member in group if member.public_key not in keys))
 
     def first(self) -> ClusterConfiguration | None:
-        """The configuration before the first change, which nothing here proves. None: the file does not have it."""
+        """Return the initial configuration, unverified, or None if the file does not record it."""
         if not self.chain:
             return self
         try:
@@ -434,7 +433,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def replica_count(self) -> int:
-        """n."""
+        """The number of replicas, n."""
         return len(self.replicas)
 
     def grants(self) -> tuple[Grant, ...]:
@@ -446,20 +445,21 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         return frozenset(bytes.fromhex(member.public_key) for member in self.replicas)
 
     def as_json(self) -> bytes:
-        """What a backup holds of it. Fields that older versions lack are left out while they have their defaults."""
+        """Encode the configuration for a backup. Fields that older versions lack are left out while they have their
+        defaults."""
         fields = structs.asdict(self) | {"settings": stated_settings(self.settings)}
         del fields["endorsements"], fields["founded_with"]
         newer = {"chain": (), "approvals": 1, "has_dealer": True, "beginning": None}
         return json.encode({name: value for name, value in fields.items() if (name, value) not in newer.items()})
 
     def domain(self) -> bytes:
-        """The cluster and its incarnation. The signature of a request covers them, so it holds in every
-        configuration."""
+        """Return the domain separator of request signatures: cluster id and incarnation. It is the same in every
+        configuration, so requests stay valid."""
         return bytes.fromhex(self.cluster_id) + bytes.fromhex(self.incarnation)
 
     def voting_domain(self) -> bytes:
-        """MEMBER-5: what session keys and the signatures of replicas cover. Nothing of one configuration counts in
-        another, and nobody can sign for one before the state is known with which it begins."""
+        """MEMBER-5: return the domain separator of session keys and replica signatures. It differs per configuration,
+        so votes do not carry over, and nobody can sign for a configuration before its initial state is known."""
         return self.domain() + (b"" if (transition := self.transition) is None else transition.digest())
 
     def identity(self) -> bytes:
@@ -470,5 +470,6 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
 
 @lru_cache(maxsize=16)
 def _number_after(transition: bytes) -> int:
-    """Cached, because the simulator asks for each message."""
+    """Return the configuration number in an encoded transition. Cached, because the simulator needs it for each
+    message."""
     return decode_members(decode_members(transition, Transition).membership, Membership).number

@@ -1,4 +1,4 @@
-"""Modules that have moved, under the names that they had in earlier releases.
+"""Import aliases for modules that have moved since an earlier release.
 
 Programs that import the old names get the same modules:
 
@@ -139,7 +139,7 @@ PLACES: Final = {
         "inspection readiness lookout hearing agreement disk_probe first_start monitors",
     ),
 }
-"""The present name of each module and package that has moved. What is in a package has moved with it."""
+"""Maps old module and package names to new ones. Submodules move with their package."""
 
 
 def present_name(name: str) -> str | None:
@@ -154,29 +154,29 @@ def present_name(name: str) -> str | None:
 
 
 class FormerPlaces(MetaPathFinder, Loader):
-    """Answers an import of an old name with the module in its new place."""
+    """An import hook that resolves an old module name to the moved module."""
 
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """Whether the name is one of those."""
+        """Return a spec for an old module name, or None for any other."""
         if not fullname.startswith("quorate.") or present_name(fullname) is None:
             return None
         return ModuleSpec(fullname, self)
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
-        """The module itself, so that its classes exist once."""
+        """Return the moved module itself, so that its classes are not duplicated."""
         module = import_module(present_name(spec.name) or spec.name)
         spec.loader_state = module.__spec__
         return module
 
     def exec_module(self, module: ModuleType) -> None:
-        """It has run already. Importing gave it the old name's specification, so put its own back."""
+        """Restore the module's own `__spec__`, which the import overwrote. Its code has already run."""
         assert module.__spec__ is not None
         module.__spec__ = module.__spec__.loader_state
 
 
 def forward() -> None:
-    """From now on, let the old names be imported. This comes first: Python would find a module in the folder of its
-    package, and make a second copy of it."""
+    """Install the import hook. It goes first, or Python would find a submodule in its package's folder and load a
+    second copy."""
     sys.meta_path.insert(0, FormerPlaces())

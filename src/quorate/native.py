@@ -17,11 +17,11 @@ import sys
 from typing import Final
 
 INTERFACE: Final = 64
-"""What this version of Quorate expects of the extension. One that was built for it has the same number."""
+"""Interface version that the extension must match."""
 
 
 CRASH: Final = "QUORATE_NATIVE_CRASH"
-"""The environment variable that describes an earlier process's crash in the extension. If set, it is not used."""
+"""Environment variable that describes an earlier crash in the extension. Setting it disables the extension."""
 
 
 def _why_not() -> str | None:

@@ -16,17 +16,18 @@ _is_importing = False
 
 
 class _ProgramBegins(BaseException):
-    """The module would connect to a cluster. It is no `Exception`, so that the module does not catch it."""
+    """Stops the import of a service module where it connects to a cluster. It is not an `Exception`, so that the module
+    does not catch it."""
 
 
 def connecting() -> None:
-    """A client is about to connect. This ends the import of a service's module."""
+    """Hook called before a client connects. If a service module is being imported, end that import."""
     if _is_importing:
         raise _ProgramBegins
 
 
 def search_current_folder() -> None:
-    """From now on modules of the current folder can be imported, as in a program that `python` starts there."""
+    """Add the current folder to `sys.path`."""
     if os.getcwd() not in sys.path:
         sys.path.insert(0, os.getcwd())
 
@@ -47,7 +48,7 @@ def import_service(name: str) -> ModuleType:
 
 
 def _run(name: str, spec: ModuleSpec | None) -> ModuleType:
-    """Make the module, and run its source."""
+    """Create a module and execute it, up to its first connection to a cluster."""
     global _is_importing  # noqa: PLW0603 - `connecting` is called from the module's own code
     if spec is None or spec.loader is None:
         raise ModuleNotFoundError(f"No module named {name!r}", name=name)

@@ -125,7 +125,7 @@ class _Replica:
         self.time = time
         self.state_format = STATE_FORMAT
         self.waiting: Final[set[asyncio.Event]] = set()
-        """Each is set when the state may have changed."""
+        """Events of waiting tasks, set whenever the state may have changed."""
         self._seed: Final = seed
         self.sequence_number = 0
         self.steps: Final[list[Step]] = []
@@ -271,19 +271,20 @@ class LocalCluster:
         return other
 
     def open(self, cls: type[_Class], name: str, *, timeout: float | None = INVOKE_SECONDS) -> _Class:
-        """As `Client.open`. Raises ConfigurationError if replicas would refuse the class."""
+        """Return a proxy for the object *name*, like `Client.open`. Raises ConfigurationError if replicas would refuse
+        the class."""
         self.clock.service.learn(get_origin(cls) or cls)
         return open_object(cls, name, self if timeout is INVOKE_SECONDS else WithDefault(self, timeout))
 
     def names(
         self, cls: type[Any], after: str | None = None, count: int = 1000, *, timeout: float | None = INVOKE_SECONDS
     ) -> list[str]:
-        """As `Client.names`."""
+        """List the stored objects of a class, like `Client.names`."""
         self.clock.service.learn(get_origin(cls) or cls)
         return self.together(call_of_all(cls, self, "", NAMES, (after, count)))[0]  # type: ignore[no-any-return]
 
     def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:
-        """As `Client.delete`."""
+        """Delete an object, like `Client.delete`."""
         return self.together(deletion(opened))[0]  # type: ignore[no-any-return]
 
     def show(
@@ -306,7 +307,7 @@ class LocalCluster:
         return self.clock.service.find_differences(self.clock.steps)
 
     def together(self, *calls: Pending[Any], timeout: float | None = INVOKE_SECONDS) -> list[Any]:
-        """As `Client.together`."""
+        """Execute several calls atomically, like `Client.together`."""
         return perform(calls, self.ask)
 
     @overload
@@ -346,7 +347,7 @@ class LocalCluster:
 
 
 class LocalWatch(Generic[_Result]):
-    """What `LocalCluster.watch` returns."""
+    """A sync and async iterator over a watched result, returned by `LocalCluster.watch`."""
 
     def __init__(self, cluster: LocalCluster, call: Pending[_Result], timeout: float | None) -> None:
         checked(timeout)

@@ -1,16 +1,16 @@
-"""Numbers and untrusted text in messages for people."""
+"""Formatting of counts and untrusted text for messages."""
 
 
 def counted(count: int, noun: str) -> str:
-    """`1 seed`, `2 seeds`."""
+    """Format a count with its noun: `1 seed`, `2 seeds`."""
     return f"{count:,} {noun}" if count == 1 else f"{count:,} {noun}s"
 
 
 def printable(text: str) -> str:
-    """A text that others chose, fit to be shown on one line: whatever is not printable is escaped.
+    """Escape the unprintable characters of untrusted text, for display on one line.
 
-    A replica that lies, or a client with an odd prefix, could else move the cursor, colour the terminal or write lines
-    that look like ours. For example, the two characters ESC and `[` become `\\x1b[`.
+    Otherwise a faulty replica or client could move the cursor, change colours or forge lines of output. For example,
+    ESC and `[` become `\\x1b[`.
     """
     if text.isprintable():
         return text
