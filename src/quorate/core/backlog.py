@@ -18,7 +18,7 @@ ENTRY_BYTES: Final = 400
 
 
 class Lease(NamedTuple):
-    """A peer needs the batches above the sequence number *after*. They are kept up to the time *until*."""
+    """A peer's claim on the batches above sequence number *after*. It expires at time *until*."""
 
     after: int
     until: int
@@ -32,7 +32,7 @@ class Backlog:
         self.digests: OrderedDict[int, bytes] = OrderedDict()
         """Decided digests by sequence number, in ascending order."""
         self.bodies: dict[bytes, tuple[bytes, int]] = {}
-        """By digest the batch and its highest sequence number: a batch may be decided more than once."""
+        """Maps a digest to its batch and highest sequence number: a batch may be decided more than once."""
         self.size = 0
 
     def extend(self, log: MessageLog, stable: int) -> None:

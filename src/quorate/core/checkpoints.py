@@ -15,20 +15,19 @@ from quorate.messages.protocol import Checkpoint
 from quorate.messages.records import CheckpointRecord, Forget, StableRecord
 
 STUCK_ROUNDS_MAX: Final = 5
-"""So often a replica asks for what it lacks, without getting any further, before it fetches a whole checkpoint."""
+"""Maximum number of STATUS rounds without progress before a replica starts a state transfer."""
 CATCH_UP_ROUNDS_MAX: Final = 30
-"""The same while it catches up from the log (ST-9). Its STATUS may wait for the fetched state to reach the disk."""
+"""`STUCK_ROUNDS_MAX` while catching up from the log (ST-9), when STATUS may wait for the fetched state's write."""
 DIVERGED: Final = "others vouch for another state than the own; what differs is fetched"
 PACE_MAX: Final = 8
-"""At most so many steps of hashing in one turn, of a millisecond each. They are done while nothing can be executed
-before the last checkpoint is hashed."""
+"""Maximum number of one-millisecond hashing steps per turn. Used while hashing a checkpoint blocks execution."""
 LINGER_TIME: Final = 1_000_000
-"""Microseconds: the longest round trip of a newcomer for which checkpoints linger."""
+"""Extra time for which old checkpoints are kept for newcomers, in microseconds: their longest round trip."""
 LINGERING_MAX: Final = 32
 
 
 def hold(core: Core, sequence_number: int, tables: TablesSnapshot) -> HeldCheckpoint:
-    """Freeze the present state under a sequence number, and hash it at once. The core has begun with these tables."""
+    """Checkpoint the current state and hash it synchronously. *tables* are those that the core started with."""
     service_digest = core.service.checkpoint(sequence_number)
     while service_digest is None:
         service_digest = core.service.digest(sequence_number)
@@ -45,7 +44,7 @@ def keep(core: Core, sequence_number: int, frozen: Frozen, service_digest: bytes
 
 
 def newest(core: Core) -> tuple[int, TablesSnapshot]:
-    """The checkpoint that was taken last, hashed or not. The service goes back to it when something is undone."""
+    """Return the latest checkpoint's number and tables, hashed or not. A rollback returns the service to it."""
     if core.checkpoints.hashing is not None:
         sequence_number, frozen = core.checkpoints.hashing
         return sequence_number, frozen.tables
@@ -88,15 +87,15 @@ def is_taken(core: Core) -> bool:
 
 
 def has_to_wait(core: Core, sequence_number: int) -> bool:
-    """Whether a batch that ends in the next checkpoint comes too early: the last checkpoint is still being hashed, or
-    written to a slow disk. What is decided waits, and messages are handled meanwhile."""
+    """Whether this batch must wait because it ends a checkpoint interval while the previous checkpoint is still being
+    hashed, or written to a slow disk. Messages are still handled meanwhile."""
     waits = core.checkpoints.hashing is not None and sequence_number % core.settings.checkpoint_interval == 0
     core.checkpoints.is_late = core.checkpoints.is_late or waits
     return waits
 
 
 def hash_some(core: Core) -> bool:
-    """Do a little of the hashing. Returns whether that was the last of it."""
+    """Hash part of the pending checkpoint. Return whether it is finished."""
     if core.checkpoints.hashing is None or guard.checkpoint_has_to_rest(core):
         return False
     sequence_number = core.checkpoints.hashing[0]
@@ -135,7 +134,7 @@ def set_pace(core: Core) -> None:
 
 
 def vouch(core: Core, service_digest: bytes) -> None:
-    """CP-1: the digest of the frozen state is known. Keep the checkpoint, and tell the others with CHECKPOINT."""
+    """CP-1: store a checkpoint whose digest is now known, and broadcast its CHECKPOINT."""
     assert core.checkpoints.hashing is not None
     sequence_number, frozen = core.checkpoints.hashing
     core.checkpoints.hashing = core.guard.checkpoint = None
@@ -161,7 +160,7 @@ def say(core: Core, sequence_number: int, digest: bytes) -> tuple[Checkpoint, by
 
 
 def take_back(core: Core) -> None:
-    """The state was replaced. Do not repeat CHECKPOINTs of the state before, which may have been damaged."""
+    """Drop our own CHECKPOINTs after the state was replaced: the old state may have been corrupt."""
     for votes in core.checkpoints.votes.values():
         votes.pop(core.replica_id, None)
     core.checkpoints.vouchers.forget(core.replica_id)
@@ -179,11 +178,11 @@ def on_checkpoint(core: Core, opened: Opened) -> None:
 
 
 def record(core: Core, message: Checkpoint, frame: bytes) -> None:
-    """Note a vote, and see whether a checkpoint is stable now.
+    """Record a CHECKPOINT vote, and check whether the checkpoint is now stable.
 
-    The first vote of a sender for a number counts. If the sender signed several, the one counts that agrees with the
-    state here. Otherwise a liar that tells each replica something else could keep a checkpoint from being stable here
-    that its peers can prove."""
+    A sender's first vote for a number counts, unless a later one matches the local state. Otherwise an equivocating
+    replica could keep a checkpoint from becoming stable here although peers can prove it.
+    """
     core.checkpoints.vouchers.add(message, frame)
     if not core.log.in_window(message.sequence_number):
         stabilise_passed(core)
@@ -236,7 +235,7 @@ def stabilise_passed(core: Core) -> None:
 
 
 def stabilise(core: Core, sequence_number: int, certificate: tuple[bytes, ...]) -> None:
-    """CP-4: the low watermark h moves to this checkpoint, which is held here. Forget everything at and below it."""
+    """CP-4: move the low watermark h to this locally held checkpoint, and discard the log up to it."""
     digest = core.checkpoints.held[sequence_number].digest
     let_linger(core)
     core.backlog.extend(core.log, sequence_number)
@@ -264,7 +263,7 @@ def let_linger(core: Core) -> None:
 
 
 def stable_records(core: Core) -> tuple[CheckpointRecord, StableRecord] | None:
-    """The records from which a restart knows the stable checkpoint; None: there is none yet."""
+    """Return the records that persist the stable checkpoint, or None if there is none yet."""
     number = core.log.low_watermark
     if not number:
         return None
@@ -291,7 +290,7 @@ def is_catching_up(core: Core) -> bool:
 
 
 def state_is_needed(core: Core) -> bool:
-    """ST-0: whether this replica can go on only with another replica's state. That is so in three cases:
+    """ST-0: whether this replica needs a state transfer. It does in three cases:
 
     - f + 1 others vouch for another state than this replica's.
     - f + 1 others have forgotten the next batch, as it lies below their history.

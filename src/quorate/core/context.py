@@ -1,4 +1,4 @@
-"""One replica: everything that its rules know and change, and the outbox that they fill. There are no rules here.
+"""A replica's protocol state and its outbox of effects. The rules are in other modules.
 
 Every rule takes the `Core` as its first argument. One owner drives it, and nothing here locks or waits.
 """
@@ -62,11 +62,11 @@ if TYPE_CHECKING:
 MILLISECOND: Final = 1000
 """All times inside the core are whole microseconds."""
 DOUBTED_MAX: Final = 1024
-"""So many clients are doubted at most. Beyond that, the one that was doubted first is believed again."""
+"""Maximum number of clients that must sign their requests. Beyond it, the oldest entry is dropped."""
 
 
 class Core:
-    """Everything that the rules of one replica know and change."""
+    """The protocol state of one replica, which all rules read and modify."""
 
     def __init__(
         self,
@@ -78,7 +78,7 @@ class Core:
         entropy: Entropy | None = None,
     ) -> None:
         self.replica_id: Final = replica_id
-        """That of a newcomer is n."""
+        """This replica's id, or n for a newcomer."""
         self.configuration: Final = configuration
         members = Members(configuration)
         self.replica_count: Final = len(members.keys)
@@ -88,7 +88,8 @@ class Core:
         self.keeps_claimed_nulls: Final = configuration.format == 1
         """See `new_view.compute_new_view`."""
         self.configured_format: Final = configuration.state_format
-        """No version that lacks this format reads the cluster's configuration. A restored state may be older."""
+        """The state format that every release able to read this configuration supports. A restored state may be
+        older."""
         self.takes_empty_requests: Final = configuration.number > 0
         """Whether a request without operations is accepted (EXEC-3). A client sends one only after a reconfiguration
         has lowered `request_bytes_max`. Until the first one, some replicas may run a release that rejects it."""
@@ -97,7 +98,7 @@ class Core:
         self.auth: Final = authenticator
         self.tracing: Final = tracing
         self.entropy: Final = entropy
-        """Random keys; None: this replica makes none."""
+        """Source of random bytes for session keys, or None if this replica generates no keys."""
         access = AccessTable(configuration.grants(), frozenset(members.keys))
         recoveries = Recoveries(members.keys, self.settings.recovery_pause_ms * MILLISECOND, members.number)
         sessions, needed = self.settings.sessions_per_client, configuration.approvals
@@ -133,62 +134,62 @@ class Core:
         self.last_executed = 0
         """Every batch up to this number is executed and committed."""
         self.tentative: Tentative | None = None
-        """The batch after it, if it is executed tentatively (TENT-1)."""
+        """The tentatively executed batch after `last_executed`, if any (TENT-1)."""
         self.held_commits: list[Commit] = []
         """The COMMITs of this view that are not sent yet (COM-3)."""
         self.commits_due: int | None = None
-        """When they are sent at the latest."""
+        """Deadline for sending `held_commits`."""
         self.next_sequence_number = 1
         """The number that the primary gives to its next batch."""
         self.interval = Interval()
         self.checkpoint_bytes = self.settings.checkpoint_bytes
-        """The setting, or less if the disk is too small for it (SPACE-4)."""
+        """The effective `checkpoint_bytes`: less than the setting if the disk is too small (SPACE-4)."""
         self.checkpoint_seen_at = 0
         """While space is short: when a checkpoint was last in progress."""
         self.touched: set[int] = set()
-        """The slots that something was learned about since the last `settle`."""
+        """Sequence numbers of the slots that changed since the last `settle`."""
         self.parked: set[int] = set()
         """The slots whose PRE-PREPARE is parked."""
         self.diverged_at: int | None = None
-        """A checkpoint for which f + 1 others vouch with another digest than this replica's."""
+        """Sequence number of a checkpoint at which f + 1 peers agree on a digest other than ours."""
         self.missing: dict[bytes, int] = {}
-        """The digests of batches that are needed and not here, and how often each was asked for."""
+        """Number of fetch attempts for each missing batch, by digest."""
         self.transfer: Transfer | None = None
         """The checkpoint that is being fetched. Nothing is executed meanwhile."""
         self.transfer_turn = 0
         self.scrub = Scrub()
         self.pins: dict[int, tuple[int, int, int]] = {}
-        """By peer the checkpoint that is kept for it, as it is fetching it: sequence number, since when, until when."""
+        """Checkpoints pinned for state transfers, by peer: (sequence number, start time, expiry time)."""
         self.backlog = Backlog()
         self.log_sources: dict[int, int] = {}
         """The peers that keep the batches after the checkpoint that this replica fetches, with its number (ST-9)."""
         self.parted: dict[int, Parted] = {}
-        """By peer the large node that it is getting in parts."""
+        """The large state node that each peer is fetching in parts."""
         self.backup: tuple[bytes, int] | None = None
         """The client and the nonce of the backup that is being made (BACKUP-2), as long as its checkpoint is kept."""
         self.peer_marks: dict[int, tuple[int, int]] = {}
-        """By peer the last executed number and the low watermark that it stated last."""
+        """The (last executed number, low watermark) that each peer last reported."""
         self.answered_status: dict[int, int] = {}
-        """By peer when its STATUS was answered last (B21)."""
+        """When each peer's STATUS was last answered (B21)."""
         self.repeated_until: dict[bytes, int] = {}
-        """By client until when no replies are repeated to it (`allowance.may_repeat`)."""
+        """Earliest time at which replies may be resent to each client (`allowance.may_repeat`)."""
         self.answered_bytes: dict[int, tuple[int, int]] = {}
-        """By peer since when it was sent how many bytes that it had asked for (B21)."""
+        """Rate limit on answers to each peer's fetches: (start of the period, bytes sent) (B21)."""
         self.unreached: dict[bytes, int] = {}
         """Clients whose large requests a backup had to fetch, and how many of their next ones travel with the
         PRE-PREPARE (SEP-1)."""
         self.doubted: dict[bytes, None] = {}
-        """Clients that have to sign their requests (REQ-3), in the order in which they were doubted."""
+        """Suspected clients, which must sign their requests (REQ-3), oldest first."""
         self.incidents: Counter[str] = Counter()
         self.refused_senders: Counter[int] = Counter()
-        """By replica the incidents of messages in its name. Another replica may have passed them on."""
+        """Incident counts by the replica named as sender. Another replica may have relayed the messages."""
         self.outbox: list[Effect] = []
         self.now = 0
         self.wall = 0
 
     @property
     def view(self) -> int:
-        """The view that this replica is in, or moves to."""
+        """The current view, or the target view during a view change."""
         return self.views.view
 
     @property
@@ -198,7 +199,7 @@ class Core:
 
     @property
     def primary(self) -> int:
-        """The primary of that view."""
+        """The id of the primary of `view`."""
         return primary_of(self.views.view, self.replica_count)
 
     @property
@@ -218,14 +219,17 @@ class Core:
 
     @property
     def awaited(self) -> int:
-        """The group goes on at least to this number, with null requests if there is nothing else: to all recovery
-        points (REC-4), and to the checkpoint that a change of members needs."""
+        """The sequence number that the group must reach, with null requests if necessary. It covers all recovery points
+        (REC-4) and the checkpoint that a membership change needs."""
         return max(self.tables.recoveries.awaited(self.settings), self.needed_checkpoint)
 
     @property
     def needed_checkpoint(self) -> int:
-        """MEMBER-4: the border; or the checkpoint from which newcomers learn of their change; or the first one of a new
-        configuration, as only that has a certificate of its replicas."""
+        """MEMBER-4: the sequence number of the checkpoint that a membership change is waiting for.
+
+        This is the border, or the checkpoint from which newcomers learn of the change, or the first checkpoint of a new
+        configuration, as no earlier one is certified by its replicas.
+        """
         change, interval = self.tables.members.change, self.settings.checkpoint_interval
         if change is not None:
             return change.border or change.since + -change.since % interval
@@ -233,7 +237,7 @@ class Core:
 
     @property
     def is_changing_members(self) -> bool:
-        """Whether rules of a change apply. The native core has none of them, and leaves all to Python meanwhile."""
+        """Whether a membership change is in progress. The native core leaves everything to Python meanwhile."""
         return self.log.border is not None or self.needed_checkpoint > self.last_executed
 
     @property
@@ -243,12 +247,12 @@ class Core:
 
     @property
     def status_interval(self) -> int:
-        """How often a replica asks for what it lacks, in microseconds."""
+        """Interval between STATUS messages, in microseconds."""
         return self.settings.status_interval_ms * MILLISECOND
 
     @property
     def network(self) -> Estimate:
-        """The time that the network is given in this view, for the links to the primary and to a quorum (LINK-3)."""
+        """Estimated network delay in this view, for the links to the primary and to a quorum (LINK-3)."""
         return self.links.to(self.primary)
 
     @property
@@ -259,14 +263,16 @@ class Core:
         return self.status_interval // 10 + self.network.round_trip
 
     def ask_soon(self) -> None:
-        """This replica may lag. So it sends a STATUS soon, even if it knows of nothing that it lacks."""
+        """Schedule a STATUS even if nothing is known to be missing, because this replica may be lagging."""
         due = self.now + self.status_interval
         self.timers.status_due = min(self.timers.status_due, due)
         self.timers.status_forced = min(self.timers.status_forced, due)
 
     def doubt(self, client: bytes) -> None:
-        """REQ-3: this client has to sign its requests from now on. A request of it with MACs ended a view, as it was
-        authentic at the primary and not at the others. A signature holds at all replicas or at none.
+        """REQ-3: require this client to sign its requests from now on.
+
+        One of its requests caused a view change, because its MAC was valid at the primary only. A signature is valid at
+        all replicas or at none.
         """
         self.doubted.pop(client, None)
         self.doubted[client] = None
@@ -289,7 +295,7 @@ class Core:
         return frame
 
     def broadcast_frame(self, message: Message, frame: bytes) -> None:
-        """Send a message of this replica that is sealed already."""
+        """Broadcast an already sealed message of this replica."""
         self.outbox.append(Broadcast(message, frame))
 
     def send(self, receiver: int, message: Message, attachments: tuple[bytes, ...] = ()) -> None:
@@ -297,7 +303,7 @@ class Core:
         self.outbox.append(Send(receiver, message, self.auth.seal(message, attachments, receiver)))
 
     def forward(self, receiver: int, message: Message, frame: bytes) -> None:
-        """Send a frame on as it came."""
+        """Forward a frame unchanged."""
         self.outbox.append(Send(receiver, message, frame))
 
     def reply(self, message: Reply | ReadReply | BackupPieces, attachments: tuple[bytes, ...] = ()) -> None:
@@ -313,11 +319,11 @@ class Core:
         self.outbox.append(SendReply(message, frame))
 
     def note(self, event: str, **details: object) -> None:
-        """Report something rare that an operator may want to know."""
+        """Emit a trace event of interest to operators, even if tracing is off."""
         self.outbox.append(Trace(event, details))
 
     def trace(self, event: str, **details: object) -> None:
-        """Report an ordinary step, if somebody watches."""
+        """Emit a routine trace event, if tracing is on."""
         if self.tracing:
             self.outbox.append(Trace(event, details))
 
@@ -329,5 +335,5 @@ class Core:
         self.trace("refused", type=kind, reason=reason, sender=sender)
 
     def pass_over(self, kind: str, reason: str, sender: object) -> None:
-        """Report a message that came too early, too late or twice. That happens in any network, and is no incident."""
+        """Trace an early, late or duplicate message. These occur in any network, so it is not an incident."""
         self.trace("refused", type=kind, reason=reason, sender=sender)

@@ -1,4 +1,4 @@
-"""One replica: the dispatch table, and the order in which conclusions are drawn. There are no rules here."""
+"""A replica's entry points: message dispatch, and the order in which the rules of the other modules run."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ DISPATCH: Final[dict[Mode, dict[type, Handler]]] = {
     },
     Mode.ENDED: {},
 }
-"""By mode and message type the function that handles it. A pair that is not here is ignored on purpose."""
+"""Message handlers by mode and message type. Combinations not listed are deliberately ignored."""
 
 
 class Replica:
@@ -107,7 +107,7 @@ class Replica:
         entropy: Entropy | None = None,
         predecessor: Replica | None = None,
     ) -> None:
-        """It begins with *records*; or with what its *predecessor* has, which ended with the configuration before."""
+        """Restore the state from *records*, or take it over from *predecessor*, of the previous configuration."""
         self._core: Final = Core(replica_id, configuration, service, authenticator, tracing, entropy)
         if predecessor is None:
             restart.restore(self._core, records, lost_votes)
@@ -117,7 +117,7 @@ class Replica:
 
     @property
     def core(self) -> Core:
-        """Everything that this replica remembers."""
+        """This replica's protocol state."""
         return self._core
 
     @property
@@ -131,7 +131,7 @@ class Replica:
         return [digest for parked in proposals if parked is not None for digest in parked.batch.digests]
 
     def receive(self, opened: Opened, now: int, wall: int) -> None:
-        """Take in one authentic message. Call `settle` after one or more of these, to draw the conclusions."""
+        """Handle one authenticated message. Call `settle` after one or more messages to get the effects."""
         core = self._core
         core.now, core.wall = now, wall
         handler = DISPATCH[core.mode].get(type(opened.message))
@@ -144,12 +144,14 @@ class Replica:
             core.refuse(type(opened.message).__name__, reason, getattr(opened.message, "replica", None))
 
     def take(self, frame: bytes, peer: int | None, key: bytes, now: int, wall: int) -> bool:
-        """Check a frame that came by the link of the replica *peer*, or of the client with this key, and take it in, if
-        that is quicker than to open it first. It never is in Python: see `quorate.compiled_replica`."""
+        """Try to authenticate and handle a raw frame from replica *peer*, or client *key*, on the fast path.
+
+        Return whether it was handled. Only `quorate.compiled_replica` has a fast path.
+        """
         return False
 
     def settle(self, now: int, wall: int) -> list[Effect]:
-        """Draw all conclusions, and return what is to be done, in order. Also call it at `next_deadline`."""
+        """Run all enabled rules, and return the effects to perform, in order. Also call this at `next_deadline`."""
         core = self._core
         core.now, core.wall = now, wall
         if core.mode is Mode.LEARNING:
@@ -167,78 +169,81 @@ class Replica:
         return effects
 
     def greet(self, replica: int) -> None:
-        """A link to another replica opened, which has to know this replica's keys to believe anything (KEY-4).
-        The link is measured from now on (LINK-1)."""
+        """Handle a new link to a peer: announce the session keys that it needs to authenticate our messages (KEY-4),
+        and start measuring the link (LINK-1)."""
         if self._core.mode not in (Mode.LEARNING, Mode.ENDED):
             session_keys.greet(self._core, replica)
             pings.opened(self._core, replica)
 
     def move(self, configuration: ClusterConfiguration) -> None:
-        """A later configuration was proved to the caller (MEMBER-7). Call `settle` afterwards."""
+        """End this configuration for a later one that the caller has verified (MEMBER-7). Then call `settle`."""
         reconfiguration.end(self._core, configuration)
 
     def note_received(self, replica: int, total: int) -> None:
-        """So many bytes have come by the link to another replica, also those of an incomplete frame (LINK-9)."""
+        """Record the total bytes received from a peer, including those of an incomplete frame (LINK-9)."""
         pings.note_received(self._core, replica, total)
 
     def introduce(self, replica: int) -> None:
-        """After `greet`, tell that replica if nothing was executed here yet. The next regular STATUS may come after the
-        first requests, and then a new cluster would look used to the very replicas that have executed them."""
+        """After `greet`, send the peer a STATUS if nothing has been executed here yet.
+
+        The next regular STATUS may follow the first requests, and a new cluster would then look used to the very
+        replicas that executed them.
+        """
         core = self._core
         if core.last_executed == 0 and core.mode is Mode.NORMAL:
             core.send(replica, retransmission.own_status(core))
 
     def step_down(self, now: int, wall: int) -> None:
-        """This replica is about to stop (VC-9). Call `settle` afterwards."""
+        """Hand over the primary's role before shutting down (VC-9). Call `settle` afterwards."""
         core = self._core
         core.now, core.wall = now, wall
         hand_over.step_down(core)
 
     def stop(self) -> list[Effect]:
-        """The last turn is over. Returns what is to be written, so that the next start knows that (EARLY-3)."""
+        """Return the writes that record a clean shutdown (EARLY-3). Call this after the last turn."""
         return hand_over.stop_cleanly(self.core)
 
     def refusals_of(self, replica: int) -> int:
-        """How many messages in a replica's name were incidents. Asking does not interrupt the native core."""
+        """Return the number of incidents from messages in a replica's name. Does not interrupt the native core."""
         return self._core.refused_senders[replica]
 
     def look_up(self, question: Attest) -> attestation.Executed | int:
-        """What may be signed for a receipt (PROOF-1). Call `settle` afterwards."""
+        """Look up the executed request to sign a receipt for (PROOF-1). Call `settle` afterwards."""
         return attestation.look_up(self._core, question)
 
     def stands(self, question: Attest, executed: attestation.Executed) -> bool:
-        """Whether what `look_up` has found was not undone since. Only Python undoes, so asking does not interrupt the
-        native core."""
+        """Whether a result of `look_up` is still valid, i.e. not rolled back. Only Python rolls back, so this does not
+        interrupt the native core."""
         return attestation.stands(self._core, question, executed)
 
     def grown_on_disk(self) -> int:
-        """The `Space.grown` of the next measurement. Asking does not interrupt the native core."""
+        """Return the state's growth on disk, for the next `Space.grown`. Does not interrupt the native core."""
         return disk_space.grown_on_disk(self._core)
 
     def usable_room(self, space: Space) -> int:
-        """The room to show to operators. Any thread may ask."""
+        """Return the usable disk space to show to operators. Thread-safe."""
         return disk_space.usable_room(self._core, space)
 
     def must_note_space(self, space: Space) -> bool:
-        """Whether a measurement of the disk is worth a turn. Asking does not interrupt the native core."""
+        """Whether a disk measurement must be passed to `note_space`. Does not interrupt the native core."""
         return disk_space.needs_action(self._core, space, self.last_executed)
 
     def note_space(self, space: Space, now: int, wall: int) -> None:
-        """Take in a measurement of the disk (SPACE-1). Call `settle` afterwards."""
+        """Handle a measurement of free disk space (SPACE-1). Call `settle` afterwards."""
         core = self.core
         core.now, core.wall = now, wall
         disk_space.on_space(core, space)
 
     def worked(self, took: int) -> None:
-        """The last turn took so many microseconds, which `now` leaves out (TIMER-9)."""
+        """Record the duration of the last turn in microseconds, which `now` excludes (TIMER-9)."""
         timers.on_work(self._core, took)
 
     def stood_still(self, delay: int) -> None:
-        """The process did not run for *delay* microseconds before this turn, which `now` leaves out."""
+        """Record that the process stalled for *delay* microseconds before this turn, which `now` excludes."""
         timers.on_delay(self.core, delay)
 
     def next_deadline(self) -> int | None:
-        """When `settle` has to be called at the latest, in microseconds of the monotonic clock; None: never."""
+        """Return the monotonic time in microseconds by which `settle` must be called, or None."""
         core = self._core
         if core.mode in (Mode.LOST_VOTES, Mode.ENDED):
             return None
@@ -259,7 +264,7 @@ class Replica:
         return min(due)
 
     def check_invariants(self) -> None:
-        """Raise InvariantViolation if something does not hold that must always hold."""
+        """Raise InvariantViolation if an invariant of the protocol state is broken."""
         check_invariants(self._core)
 
     def stable_records(self) -> tuple[CheckpointRecord, StableRecord] | None:
@@ -267,17 +272,17 @@ class Replica:
         return checkpoints.stable_records(self._core)
 
     def newest_checkpoint(self) -> tuple[int, TablesSnapshot] | None:
-        """The checkpoint that the present state builds on. None: it is not frozen yet, or another is being fetched."""
+        """Return the latest checkpoint's number and tables, or None if it is not frozen or a transfer is running."""
         core = self.core
         return checkpoints.newest(core) if core.transfer is None and checkpoints.is_taken(core) else None
 
     def report(self) -> ReplicaReport:
-        """A snapshot for people and programs."""
+        """Return a snapshot of this replica's status."""
         return report_of(self._core)
 
 
 def take_part(core: Core) -> None:
-    """The turn of a replica that votes."""
+    """Run the rules of a voting replica for one event loop turn."""
     session_keys.settle(core)
     reconsider_parked(core)
     conclude(core)
@@ -306,7 +311,7 @@ def take_part(core: Core) -> None:
 
 
 def conclude(core: Core) -> None:
-    """Draw conclusions from what was recorded, until nothing more follows."""
+    """Advance view changes, agreement, execution and proposals until no further progress is possible."""
     while True:
         if core.views.view_changes or core.mode is not Mode.NORMAL:
             view_change.conclude(core)
@@ -326,7 +331,7 @@ def conclude(core: Core) -> None:
 
 
 def reconsider_parked(core: Core) -> None:
-    """Look again at parked proposals whose time has come."""
+    """Mark the parked proposals that are due to be checked again."""
     for number in core.parked:
         slot = core.log.slots.get(number)
         due = slot.parked.reconsider_at if slot is not None and slot.parked is not None else None
@@ -335,8 +340,11 @@ def reconsider_parked(core: Core) -> None:
 
 
 def order_tick(core: Core) -> bool:
-    """The primary orders a batch without requests if nothing else is ordered and the service waits for the agreed
-    time (TIME-2), or until the number is reached that a recovery or a change of members waits for (REC-4)."""
+    """Propose an empty batch if this is an idle primary and one is needed. Return whether it did.
+
+    One is needed when a service deadline is due (TIME-2), or to reach the sequence number that a recovery or a
+    membership change waits for (REC-4).
+    """
     if not may_order_tick(core):
         return False
     is_reached = core.tables.time_until(guard.next_deadline(core), core.wall) == 0
@@ -349,6 +357,6 @@ def order_tick(core: Core) -> bool:
 
 
 def may_order_tick(core: Core) -> bool:
-    """Whether this is the primary and everything that was ordered is executed. Until then the tick waits."""
+    """Whether an empty batch may be proposed: this is the primary, and all its proposals are executed."""
     is_idle = core.next_sequence_number == core.last_executed + 1
     return is_idle and core.is_primary and normal_case.has_room(core)
