@@ -1,1 +1,1 @@
-"""The simulator: a whole cluster in one thread, under virtual time, everything from one seed."""
+"""Deterministic simulator: a whole cluster in one thread, on virtual time, driven by one seed."""

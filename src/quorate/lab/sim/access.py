@@ -1,4 +1,4 @@
-"""Worlds in which clients are let in and shut out: the first client is the administrator."""
+"""Adding and revoking clients in a simulation. The first client is the administrator."""
 
 from __future__ import annotations
 
@@ -14,8 +14,7 @@ from quorate.messages.access import AddClient, Grant, RevokeClient, encode_acces
 from quorate.messages.protocol import Request
 
 FIRST_TIMESTAMP: Final = 2**60
-"""Larger than every timestamp that a client's clock gives when it opens a session. Later changes have slightly larger
-ones."""
+"""Timestamp of the administrator's first request. It exceeds any with which a client opens a session."""
 BETWEEN_CHANGES: Final = 2**40
 ASK_AGAIN_EVERY: Final = 200_000
 
@@ -32,7 +31,7 @@ def frame_of(
 
 
 class AccessChanges:
-    """Asks for the changes of a plan, one after the other. Each begins when the last one was executed somewhere."""
+    """Submits a plan's access changes in order, each once some replica has executed the previous one."""
 
     def __init__(self, world: Surroundings, plan: Plan, cluster: Cluster, replicas: Sequence[ReplicaNode]) -> None:
         self._world: Final = world
@@ -42,8 +41,7 @@ class AccessChanges:
         self._replicas: Final = replicas
 
     def ask(self, index: int = 0) -> None:
-        """Ask for the present change, if it is due, until a correct replica has executed it. Then go on with the next
-        one."""
+        """Submit change *index* when it is due, retry until a correct replica executes it, then submit the next."""
         if index < len(self._changes):
             self._world.schedule(max(self._world.now, self._changes[index].at), lambda: self._ask(index))
 

@@ -19,20 +19,20 @@ _ALL_VIEWS: Final = 1 << 20
 
 
 class Accusations:
-    """The evidence of one world."""
+    """Collects the evidence of misbehaviour in one simulation."""
 
     def __init__(self) -> None:
         self.evidence: Final[list[Evidence]] = []
         self._witnesses: dict[int, Witness] = {}
 
     def see(self, configuration: ClusterConfiguration, message: Message, frame: bytes) -> None:
-        """A correct replica has sent or received a signed message."""
+        """Check a signed message that a correct replica sent or received for evidence."""
         if configuration.number not in self._witnesses:
             self._witnesses[configuration.number] = Witness(configuration, _ALL_VIEWS)
         self.evidence.extend(self._witnesses[configuration.number].see(message, frame))
 
     def check(self, judge: Judge, traitors: Collection[str]) -> None:
-        """*traitors* are the keys of the replicas that have ever lied."""
+        """Report evidence against any key outside *traitors*, the replicas that were ever Byzantine."""
         for evidence in self.evidence:
             if evidence.key not in traitors:
                 charge = evidence.charge

@@ -1,4 +1,4 @@
-"""The judge's backups from the folders, as if all machines lost power at a random moment.
+"""Checks offline backups of the simulated disks, as if all machines lost power at a random moment.
 
 The disks are only copied at that moment, so the run is not disturbed. The backups are made and checked at its end,
 when the agreed history is known. One moment is also restored (`lab.sim.restores`).
@@ -36,9 +36,9 @@ from quorate.messages.records import CheckpointRecord
 class _Snapshot(NamedTuple):
     time: int
     answers: int
-    """How many requests were acknowledged by then."""
+    """Number of requests acknowledged before the snapshot."""
     folders: dict[bytes, tuple[ClusterConfiguration, Disk]]
-    """By public key."""
+    """Each replica's configuration and disk, by public key."""
 
     def logs(self) -> dict[bytes, Log]:
         """The logs of the members, without damaged ones."""
@@ -51,7 +51,7 @@ class _Snapshot(NamedTuple):
 
 
 class Backups:
-    """Keeps one random moment of each kind (`Judge.on_milestone`) in each configuration."""
+    """Snapshots the disks at one random `Judge.on_milestone` per kind and configuration, to check backups of them."""
 
     def __init__(
         self,
@@ -68,7 +68,7 @@ class Backups:
         self._snapshots: dict[tuple[str, int], _Snapshot] = {}
 
     def offer(self, kind: str, now: int) -> None:
-        """Reservoir sampling: the n-th moment replaces the chosen one with a probability of 1 / n."""
+        """Maybe snapshot the disks now. Reservoir sampling: the n-th offer is taken with probability 1 / n."""
         key = kind, max(self._configuration_of(node.address).number for node in self._nodes)
         self._offered[key] += 1
         if self._random.randrange(self._offered[key]) == 0:
@@ -80,7 +80,7 @@ class Backups:
             self._snapshots[key] = _Snapshot(now, len(self._judge.acknowledged), folders)
 
     def check(self) -> int:
-        """Back up each moment from all folders, and from fewer and fewer. Returns how many backups were complete."""
+        """Back up each snapshot from all folders, then from ever fewer. Return the number of complete backups."""
         complete = 0
         for snapshot in self._snapshots.values():
             logs = snapshot.logs()
@@ -90,7 +90,7 @@ class Backups:
         return complete
 
     def restore(self, new_service: Callable[[], Service]) -> bool:
-        """Restore a random folder of a random moment. Returns whether one had an intact state."""
+        """Check a restore from a random folder of a random snapshot. Return whether any had an intact state."""
         for snapshot in self._random.sample(list(self._snapshots.values()), len(self._snapshots)):
             logs, disks = snapshot.logs(), {key: disk for key, (_, disk) in snapshot.folders.items()}
             notes = [bytes(disk.results) for disk in disks.values() if disk.results is not None]

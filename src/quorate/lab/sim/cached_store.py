@@ -1,4 +1,4 @@
-"""A service that uses what the contract allows: a store, a cache, deadlines and every optional method."""
+"""A test service that uses the whole service contract: a store, a cache, deadlines and every optional method."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ _DELAY: Final = 5_000
 
 
 class CachedStore(StoreService):
-    """Operations are `VERB KEY VALUE`. Each optional method changes the state, so a missed call changes the digest."""
+    """A cached key-value store with operations `VERB KEY VALUE`. Each optional method changes the state, so a missed
+    call changes the digest."""
 
     def __init__(self) -> None:
         self._written: dict[bytes, bytes] = {}

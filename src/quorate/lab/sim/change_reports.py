@@ -16,7 +16,7 @@ class ChangeReports:
         self._hooks = hooks
         self._accuse = accuse
         self._answers: dict[bytes, tuple[bytes, tuple[int, ...]]] = {}
-        """By operation its last answer, and what that depends on."""
+        """The last answer to each query, and its dependencies."""
         self._recorded: Leaves = {}
         if hooks.record_changes is not None:
             hooks.record_changes(self._recorded)
@@ -39,11 +39,11 @@ class ChangeReports:
         return answer
 
     def forget_answers(self) -> None:
-        """The state was replaced, which wakes every watch."""
+        """Drop the recorded answers after the state was replaced, which wakes every watch."""
         self._answers.clear()
 
     def check_leaves(self, sequence_number: int, leaves: Leaves) -> None:
-        """The recorded changes must add up to the leaves of this checkpoint."""
+        """Check that the recorded changes add up to the leaves of this checkpoint."""
         recorded = {path: data for path, data in self._recorded.items() if data}
         if self._hooks.record_changes is not None and recorded != leaves:
             self._accuse("reported changes", f"the state log would not hold checkpoint {sequence_number}")

@@ -1,4 +1,4 @@
-"""Draws the changes of members and settings in a world (`changing_world`)."""
+"""Generates random membership and settings changes for `changing_world`."""
 
 from __future__ import annotations
 
@@ -18,12 +18,14 @@ GROUP_MIN: Final = 4
 GROUP_MAX: Final = 10
 NEWCOMERS_MAX: Final = 32
 ISOLATION_SHARE: Final = 0.3
-"""In this share of the worlds, traitors aim at a replica that is cut off during their one change."""
+"""Fraction of runs with a single change, during which Byzantine replicas target an isolated replica."""
 
 
 def with_changes(plan: Plan, random: Random, strategies: tuple[str, ...]) -> Plan:
-    """The plan with one to four changes. Most begin while faults may happen. Its windows are short, or a change would
-    be mostly null requests. All traitors have the *strategies*, if there are any."""
+    """Add one to four membership changes to the plan, most of them during the fault phase.
+
+    The window is shortened, or a change would be mostly null requests. All traitors use *strategies*, if given.
+    """
     settings = replace(plan.settings, checkpoint_interval=min(plan.settings.checkpoint_interval, 8))
     dues = sorted(random.randrange(plan.safety // 2) for _ in range(random.randint(1, 4)))
     calm = [_change(at, settings, random) for at in dues]
@@ -35,7 +37,7 @@ def with_changes(plan: Plan, random: Random, strategies: tuple[str, ...]) -> Pla
 
 
 def _in_one_process(strategies: tuple[str, ...]) -> tuple[str, ...]:
-    """A traitor keeps its process, as it takes its state into the next configuration."""
+    """Drop the strategies that replace the process: a traitor carries its state into the next configuration."""
     return tuple(name for name in strategies if name not in PROCESSES) or ("mute",)
 
 
@@ -63,8 +65,8 @@ def _with_lies(change: MemberChange, plan: Plan, random: Random, strategies: tup
 
 
 def _with_isolation(plan: Plan, random: Random) -> Plan:
-    """Faults that seldom meet by chance: one replica is cut off, and the traitors show it the transition. They vote
-    until the border, or there would be no quorum. The second traitor has a recovery ordered, which the victim misses.
+    """Add faults that rarely coincide by chance: one replica is isolated, and the traitors show it the transition. They
+    vote until the border, or there would be no quorum. The second traitor requests a recovery, which the victim misses.
 
     Nothing else delays the change. Nor does another follow, whose newcomers would bring the transition along."""
     victim, *liars = random.sample(range(plan.replicas), 1 + quorums_of(plan.replicas).faults)

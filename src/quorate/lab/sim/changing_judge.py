@@ -1,5 +1,7 @@
-"""The judge of a world whose members change. It knows nodes by their addresses, and judges votes in each configuration
-apart. What is executed is one history across all of them."""
+"""Correctness checker for simulations with membership changes.
+
+Nodes are identified by address. Votes are checked per configuration, and executions as one history across all.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,7 @@ from quorate.messages.records import Record, ViewRecord
 
 
 class Places(Protocol):
-    """Who is who."""
+    """Maps between node addresses and replica ids."""
 
     configurations: dict[int, ClusterConfiguration]
 
@@ -22,23 +24,23 @@ class Places(Protocol):
         """The id of a node in its own configuration."""
 
     def address_in(self, configuration: ClusterConfiguration, replica_id: int) -> int:
-        """The node that has this id there."""
+        """Return the address of the node with this id in *configuration*."""
 
 
 class ChangingJudge(Judge):
-    """It also checks that each sequence number is voted on in one configuration alone (MEMBER-4)."""
+    """A `Judge` that also checks that each sequence number is voted on in only one configuration (MEMBER-4)."""
 
     def __init__(self, places: Places, correct_replicas: set[int], correct_clients: set[bytes]) -> None:
         super().__init__(correct_replicas, correct_clients)
         self._places = places
         self._votes_in: defaultdict[int, Votes] = defaultdict(lambda: Votes(self.accuse))
         self._voted_in: dict[int, int] = {}
-        """By sequence number the configuration in which a correct replica has voted on it."""
+        """The configuration in which a correct replica voted on each sequence number."""
         self._views_written: dict[tuple[int, bytes], int] = {}
-        """By node and frame the configuration in which the record of a view was written."""
+        """The configuration in which each view record was written, by (node, frame)."""
 
     def see_persisted(self, replica: int, record: Record) -> None:
-        """A correct replica has written a record to its disk, or has found it there."""
+        """Track a record that a correct replica wrote to its disk, or read from it at startup."""
         number = self._places.configurations[replica].number
         if (
             not isinstance(record, ViewRecord)
@@ -47,7 +49,7 @@ class ChangingJudge(Judge):
             self._votes_in[number].see_persisted(self._places.id_at(replica), record)
 
     def see_sent(self, replica: int, message: Message) -> None:
-        """A correct replica has sent a message. Messages of others that it passes on do not count."""
+        """Check a message sent by a correct replica. Relayed messages are ignored."""
         number, own = self._places.configurations[replica].number, self._places.id_at(replica)
         if getattr(message, "replica", None) != own:
             return

@@ -1,4 +1,4 @@
-"""Worlds in which the members and the settings change. The first client is the administrator.
+"""Simulations with membership and settings changes. The first client is the administrator.
 
 A node keeps its address, while its id is its place in the configuration that it is in. Newcomers have the addresses
 behind the clients'. Each frame does what a handshake does: the side that is further hands its chain to the other. The
@@ -53,22 +53,22 @@ from quorate.net.framing import FRAME_BYTES_LIMIT
 from quorate.net.handshake import Identity
 
 DEATH_SHARE: Final = 0.15
-"""So often a correct replica dies on each side of the moment in which it writes a configuration down."""
+"""Probability that a correct replica crashes just before persisting a configuration, and again just after."""
 GREET_EVERY: Final = 100_000
 _SIGNED_BYTES_MAX: Final = 160
-"""A NEW-CONFIGURATION has fewer bytes."""
+"""Upper bound on the size of a NEW-CONFIGURATION frame."""
 
 
 class ChangingWorld(World):
-    """A world whose plan has `changes`."""
+    """A simulation with membership or settings changes (`Plan.changes`)."""
 
     def __init__(
         self, plan: Plan, recorder: Recorder | None = None, events_max: int = EVENTS_MAX, rules: Rules | None = None
     ) -> None:
         self.configurations: dict[int, ClusterConfiguration] = {}
-        """By address the `cluster.toml` of each node."""
+        """Each node's current configuration, by address."""
         self.honest: dict[int, Replica] = {}
-        """By address the rules that run there, perhaps inside a traitor."""
+        """Each node's protocol core, by address. A traitor may wrap it."""
         self._keys: dict[int, KeyPair] = {}
         self._opened: dict[int, dict[bytes, object]] = {}
         self._draws = Random(f"{plan.seed} border")
@@ -81,14 +81,14 @@ class ChangingWorld(World):
         self._addresses = {key.public_key: address for address, key in self._keys.items()}
         self._nodes = {node.address: node for node in self.replicas}
         self._leavers: dict[int, Departure] = {}
-        """By address those that have left and still hand out the chain."""
+        """Removed replicas that still serve the configuration chain, by address."""
         self._changes_left = list(plan.changes)
         self._ended_by: dict[int, MemberChange] = {}
-        """By configuration the change that ends it."""
+        """The change that ends each configuration, by its number."""
         self._forgers: dict[int, Forger] = {}
-        """By configuration."""
+        """The traitors' forger of transitions, by configuration number."""
         self._heirs: dict[int, tuple[str, ...]] = {}
-        """By address newcomers that lie from their first vote on."""
+        """Strategies of the newcomers that turn Byzantine once they vote, by address."""
         for node in self.replicas:
             node.when_moved = self._move
 
@@ -98,7 +98,7 @@ class ChangingWorld(World):
         self._next_change()
 
     def close(self) -> None:
-        """Let go of the replicas."""
+        """Release the replicas for garbage collection."""
         super().close()
         self.honest.clear()
 
@@ -113,7 +113,7 @@ class ChangingWorld(World):
         return self.configurations[address].id_of(self._keys[address].public_key)
 
     def address_in(self, configuration: ClusterConfiguration, replica_id: int) -> int:
-        """The node that has this id there."""
+        """Return the address of the node with this id in *configuration*."""
         return self._addresses[bytes.fromhex(configuration.replicas[replica_id].public_key)]
 
     def _members_of(self, configuration: ClusterConfiguration) -> list[int]:
@@ -124,11 +124,11 @@ class ChangingWorld(World):
         return [at for at in range(self.configurations[replica].replica_count) if at != self.id_at(replica)]
 
     def processes_of(self, client: bytes) -> list[int]:
-        """Below zero, so that they are not taken for ids."""
+        """Return the client's address, complemented (`~`) so that it cannot be mistaken for a replica id."""
         return [] if (address := self._addresses.get(client)) is None else [~address]
 
     def connect(self, replica: int) -> None:
-        """These networks have no connections."""
+        """Do nothing: this network does not model connections."""
 
     def transmit(self, sender: int, receiver: int, frame: bytes) -> None:
         """Give a frame to the network. *receiver* is an id in the sender's configuration, or from `processes_of`."""
@@ -166,7 +166,7 @@ class ChangingWorld(World):
         return is_up and address not in self._liars
 
     def _connections(self, sender: int, receiver: int) -> list[int]:
-        """When a handshake that begins now takes place. Empty: it fails."""
+        """Return the arrival times of a handshake started now; empty if it fails."""
         return self.network.arrivals(sender, receiver, self.now)
 
     def _hand_chain(self, sender: int, receiver: int) -> None:
@@ -177,7 +177,7 @@ class ChangingWorld(World):
         self._on_chain(address, later.chain)
 
     def _on_chain(self, address: int, chain: tuple[bytes, ...]) -> bool:
-        """Show a chain to a node. Returns whether it follows."""
+        """Deliver a configuration chain to a node. Return whether it moves to a later configuration."""
         own, node = self.configurations[address], self._nodes.get(address)
         if (node is not None and node.behaviour is None) or (latest := follow(own, chain)) is own:
             return False
@@ -194,7 +194,7 @@ class ChangingWorld(World):
             self.clients[address - self.plan.replicas].follow(configuration)
 
     def _move(self, node: ReplicaNode, effect: Move) -> None:
-        """What the runtime does when a core has ended."""
+        """Move a node to the next configuration, as the runtime does."""
         address, configuration = node.address, effect.configuration
         if self._dies_at_border(node):
             return
@@ -230,7 +230,7 @@ class ChangingWorld(World):
         node.is_correct, node.has_failed = False, True
 
     def _inform(self, leaver: int) -> None:
-        """What the runtime does for a replica that has left."""
+        """Have a removed replica dial the members until it may destroy its key, as the runtime does."""
         departure = self._leavers[leaver]
         if departure.is_complete:
             del self._leavers[leaver]
@@ -276,7 +276,7 @@ class ChangingWorld(World):
         return signs_for == "nobody" or (signs_for == "one" and receiver != chosen)
 
     def _collect_signature(self, sender: int, frame: bytes) -> None:
-        """A correct replica sends its NEW-CONFIGURATION to a traitor."""
+        """Collect a correct replica's NEW-CONFIGURATION for the traitors, who build true and forged chains."""
         configuration = self.configurations[sender]
         forger = self._forger_of(configuration)
         if sender in forger.received or (transition := due_transition(self.honest[sender].core)) is None:
@@ -346,12 +346,12 @@ class ChangingWorld(World):
         return {self._keys[at].public_key.hex() for at in (*self._liars, *self._heirs, *losing_votes(self.plan))}
 
     def _working(self, wish: DesiredChange) -> list[str]:
-        """Faulty replicas that leave count as down, so they leave in the first step, before f falls."""
+        """Return the keys of the live replicas. Faulty leavers count as down, so they leave first, before f falls."""
         down = self._faulty_keys().intersection(wish.leaving)
         return [member.public_key for member in self.latest.replicas if member.public_key not in down]
 
     def _wish(self, change: MemberChange) -> DesiredChange:
-        """Start the newcomers of a change. As many of them will lie as each of its steps tolerates."""
+        """Start a change's newcomers, and return the change to request. As many are Byzantine as each step allows."""
         latest, faulty = self.latest, self._faulty_keys()
         keys = [member.public_key for member in latest.replicas]
         count, leaving = within_bounds(change, len(keys), [at for at, key in enumerate(keys) if key in faulty])
@@ -367,7 +367,7 @@ class ChangingWorld(World):
         return wish
 
     def _ask(self, wish: DesiredChange, asked: tuple[int, bytes] = (-1, b"")) -> None:
-        """Ask for the next step of a wish again and again, until some replica is in its configuration."""
+        """Request each step of a membership change repeatedly, until some replica has entered its configuration."""
         latest = self.latest
         if asked[0] < latest.number:
             working = self._working(wish)
@@ -399,8 +399,8 @@ class ChangingWorld(World):
     # The end
 
     def _clean_up(self, members: set[int]) -> None:
-        """What operators do after a change. A client that knows too few of the *members* gets the new `cluster.toml`,
-        and nobody waits for a replica that was replaced while it was away."""
+        """Act as the operator after a change: give the new `cluster.toml` to clients that know too few *members*, and
+        stop waiting for replicas that were replaced while unreachable."""
         for client in self.clients:
             known = set(self._members_of(self.configurations[client.address]))
             if len(known & members) <= quorums_of(self.latest.replica_count).faults:
@@ -431,5 +431,5 @@ def _is_new_configuration(frame: bytes) -> bool:
 
 
 def world_of(plan: Plan, recorder: Recorder | None = None, events_max: int = EVENTS_MAX) -> World:
-    """The world that runs a plan."""
+    """Create the right kind of `World` for a plan."""
     return (ChangingWorld if plan.changes else World)(plan, recorder, events_max)

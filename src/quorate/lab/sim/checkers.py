@@ -1,4 +1,4 @@
-"""The judge: it looks at everything that correct replicas and clients do, and says which rule was broken.
+"""The judge: a checker that observes correct replicas and clients, and reports violated properties.
 
 It does not know how the rules are implemented. It sees which messages leave, what replicas trace (certificates), what
 the services are told to execute, and what clients learn. A replica that crashes later counts as correct until then.
@@ -31,14 +31,14 @@ from quorate.messages.records import Record
 
 
 class Verdict(NamedTuple):
-    """A rule that was broken, and how."""
+    """A violation: the name of the broken rule, and a description."""
 
     rule: str
     text: str
 
 
 class Execution(NamedTuple):
-    """One operation, as the service of a replica got it."""
+    """One operation as a replica's service executed it, with its context and result."""
 
     client: bytes
     operation: bytes
@@ -52,7 +52,7 @@ class Execution(NamedTuple):
 
     @property
     def is_tick(self) -> bool:
-        """Whether no client asked for it: the service had a deadline."""
+        """Whether this is a tick for a service deadline, rather than a client's operation."""
         return not self.client
 
 
@@ -64,16 +64,16 @@ class Attempt(NamedTuple):
     invoked: int
     operations: tuple[bytes, ...]
     request: tuple[int, int] = (0, 0)
-    """Its session and timestamp, once it is answered. None: no part of it was ordered."""
+    """The request's (session, timestamp) once answered; (0, 0) if no part of it was ordered."""
     ordered: tuple[int, ...] | None = None
-    """The places of the operations that were ordered. The others were answered by a quorum at once."""
+    """Indices of the ordered operations, or None for all. The others took the read-only path."""
 
 
 Details = dict[str, Any]
 
 
 class Judge:
-    """Collects what correct nodes do; `verdicts` says what was wrong."""
+    """Checks the behaviour of correct nodes, and collects violations in `verdicts`."""
 
     skipped: Collection[int] = ()
     """The batches that the operator has all replicas skip."""
@@ -92,7 +92,7 @@ class Judge:
         self.highest_view = 0
         self._replicas = correct_replicas
         self._faults = faults
-        """f. If it is not given, nobody checks how far views run ahead."""
+        """The fault threshold f. None disables the check on how far views run ahead."""
         self._votes = Votes(self.accuse)
         self._views: dict[int, int] = {}
         self._clients = correct_clients
@@ -100,23 +100,23 @@ class Judge:
         self.checkpoints: dict[int, bytes] = {}
         self._executions: defaultdict[int, list[Execution]] = defaultdict(list)
         self._executed: dict[tuple[bytes, bytes], int] = {}
-        """For each operation of a correct client where it was executed first. All of these operations are different
-        texts, except for reads."""
+        """Sequence number at which each (client, operation) was first executed. The operations of correct clients are
+        unique, except for reads."""
         self._asked: dict[tuple[bytes, bytes], int] = {}
-        """For each operation of a correct client when it was first asked for."""
+        """Time at which each (client, operation) of a correct client was first submitted."""
         self._latest = (0, -1)
         """The highest sequence number with an operation, and its agreed time."""
         self._executed_requests: dict[tuple[bytes, int, int], int] = {}
-        """For each (client, session, timestamp) where it was executed first."""
+        """Sequence number at which each (client, session, timestamp) was first executed."""
         self._executed_here: dict[int, int] = {}
-        """For each replica what its present process executed last."""
+        """Last sequence number executed by each replica's current process."""
         self.rotten = Rotten()
         self.state_incidents: set[str] = set()
-        """The keys under which replicas have counted incidents of their state."""
+        """Keys of the incident counters under which replicas have reported a damaged state."""
         self.revocations = Revocations(self.accuse)
         self._calls: list[Call] = []
         self._promised: list[Attempt] = []
-        """What clients have got an answer to, although no replica is known to have committed it."""
+        """Acknowledged requests that no replica is yet known to have committed."""
         self.acknowledged: list[Attempt] = []
         self.on_milestone: Callable[[str], None] = lambda kind: None  # after each answer, view change and border
         self._hearers = self._all_hearers()
@@ -138,53 +138,52 @@ class Judge:
         }
 
     def accuse(self, rule: str, text: str) -> None:
-        """Note that a rule was broken."""
+        """Record a violation of *rule*."""
         self.verdicts.append(Verdict(rule, text))
 
     def hear(self, replica: int, event: str, details: Details) -> None:
-        """A correct replica has traced something."""
+        """Check a trace event of a correct replica."""
         is_excused = self.rotten.hear(replica, event, details)
         hearer = self._hearers.get(event)
         if hearer is not None and not is_excused:
             hearer(replica, details)
 
     def trust(self, replica: int) -> None:
-        """A correct replica has joined."""
+        """Treat a newly joined replica as correct."""
         self._replicas.add(replica)
 
     def distrust(self, replica: int) -> None:
-        """A replica is broken into. From now on its messages may be refused, also late ones, and that is no false
-        accusation."""
+        """Treat a replica as faulty from now on. Refusing its messages, even delayed ones, is no longer a violation."""
         self._replicas.discard(replica)
 
     def distrust_client(self, client: bytes) -> None:
-        """A client lies from now on. What it asks for concerns nobody else."""
+        """Treat a client as Byzantine from now on, and stop checking its requests."""
         self._clients.discard(client)
 
     def see_rot(self, replica: int) -> None:
-        """The memory of a replica has rotted. Until it is repaired, its results and checkpoints may differ from those
-        of a correct one. Others may refuse its checkpoints and damaged nodes, also a little later."""
+        """Record that a replica's memory is corrupt. Until it is repaired, its results and checkpoints may differ.
+        Peers may refuse its checkpoints and damaged nodes, even shortly after the repair."""
         self.rotten.begin(replica)
         self.distrust(replica)
 
     def see_repaired(self, replica: int) -> None:
-        """A replica has fetched what had rotted. It counts as correct again once it says so, after everything that it
-        said before."""
+        """Record that a replica has refetched its corrupt state. It counts as correct again once it traces the
+        transfer, which follows all of its earlier events."""
         self.rotten.repaired.add(replica)
 
     def is_agreed(self, replica: int, number: int) -> bool:
-        """Whether a replica whose memory had rotted has the same checkpoint under this number as the others."""
+        """Whether a once corrupt replica's latest checkpoint has this number and the agreed digest."""
         present, digest = self.rotten.checkpoints.get(replica, (0, b""))
         return present == number and self.checkpoints.get(number) == digest
 
     def see_start(self, replica: int) -> None:
-        """The process of a replica starts. It goes on from a checkpoint, with empty memory."""
+        """Reset the tracking of a replica whose process starts: it resumes from a checkpoint."""
         self._may_lack_results |= self._executed_here.pop(replica, None) is not None
         self.rotten.end(replica)
         self.revocations.see_start(replica)
 
     def see_failure(self, replica: int, error: Exception) -> None:
-        """The process of a correct replica has stopped by itself."""
+        """Report a violation: a correct replica stopped with an exception."""
         frames = "".join(format_exception(error)[-3:]).rstrip()
         self.accuse("no failure", f"replica {replica} stopped: {error}\n{frames}")
 
@@ -195,11 +194,11 @@ class Judge:
                 self.accuse("bounded memory", f"replica {replica} has {size} entries in {table}, more than {limit}")
 
     def see_persisted(self, replica: int, record: Record) -> None:
-        """A correct replica has written a record to its disk."""
+        """Track a record that a correct replica wrote to its disk."""
         self._votes.see_persisted(replica, record)
 
     def see_sent(self, replica: int, message: Message) -> None:
-        """A correct replica has sent a message. Messages of others that it passes on do not count."""
+        """Check a message sent by a correct replica. Relayed messages are ignored."""
         if isinstance(message, ReadReply):
             self.revocations.see_answer(replica, message.client)
         if isinstance(message, ViewChange) and message.replica == replica:  # it may crash before it traces that
@@ -209,7 +208,7 @@ class Judge:
             self._votes.see_sent(replica, message)
 
     def see_too_large(self, sender: int, size: int) -> None:
-        """Somebody has sent a frame that is too large for any link, so its receiver would wait for it for ever."""
+        """Report a correct replica's frame that exceeds the size limit: its receiver would wait for it forever."""
         if sender in self._replicas:
             self.accuse("size of frames", f"replica {sender} sent a frame of {size} bytes, more than a link takes")
 
@@ -222,7 +221,7 @@ class Judge:
         result: bytes | None,
         headroom: int = NO_LIMIT,
     ) -> None:
-        """The service of a correct replica has executed an operation, which is the *index*-th of its batch."""
+        """Check a correct replica's execution of the *index*-th operation of a batch against the other replicas'."""
         execution = Execution(
             context.client, operation, context.time, context.seed, result, context.is_disk_full, headroom
         )
@@ -236,11 +235,11 @@ class Judge:
             self._differs(replica, f"{number}.{index}", execution, known[index])
 
     def _differs(self, replica: int, place: str, execution: Execution, known: Execution) -> None:
-        """Note that two replicas have executed different things at the same place."""
+        """Report a violation: two replicas' executions differ at the same position."""
         self.accuse("equal executions", f"at {place} replica {replica} executed {execution}, another {known}")
 
     def see_raised(self, replica: int, operation: bytes, error: Exception) -> None:
-        """The service of a correct replica has raised an error."""
+        """Report a violation: a correct replica's service raised an exception."""
         self.accuse("service raises", f"at replica {replica} {operation!r} raised {type(error).__name__}: {error}")
 
     def _check_new(self, replica: int, number: int, execution: Execution) -> None:
@@ -257,12 +256,12 @@ class Judge:
             self._latest = (number, execution.time)
 
     def see_asked(self, attempt: Attempt) -> None:
-        """A correct client makes a request."""
+        """Record a request submitted by a correct client."""
         for operation in attempt.operations:
             self._asked.setdefault((attempt.public_key, operation), attempt.invoked)
 
     def see_operation_twice(self, replica: int, operation: bytes, sequence_number: int) -> None:
-        """The service of a correct replica has got an operation of a correct client a second time."""
+        """Report a violation: a correct replica executed a correct client's operation twice."""
         self.accuse(
             "exactly once",
             f"replica {replica} executed {operation.decode()!r} again at {sequence_number}",
@@ -274,13 +273,12 @@ class Judge:
         return client in self._clients and not operation.startswith(b"read ")
 
     def see_completed(self, attempt: Attempt, results: tuple[bytes | None, ...], now: int) -> None:
-        """A correct client has accepted a reply. In the end its operations have to be in the agreed history (facts 7.4,
-        iii)."""
+        """Record a correct client's results. The operations must end up in the agreed history (facts 7.4, iii)."""
         self.see_promised(attempt)
         self._record(attempt, now, results)
 
     def see_promised(self, attempt: Attempt) -> None:
-        """A correct client has accepted a reply. Perhaps no replica has committed its request yet (TENT-4)."""
+        """Record that a correct client accepted a reply. The request may not be committed yet (TENT-4)."""
         self._promised.append(attempt)
         self.acknowledged.append(attempt)
         self.on_milestone("answer")
@@ -290,7 +288,7 @@ class Judge:
         return self._executed_requests.get((attempt.public_key, *attempt.request), 0)
 
     def promised(self) -> list[str]:
-        """What clients have got an answer to, and no replica has committed yet."""
+        """Describe the acknowledged requests that no replica has committed yet."""
         self._promised = [attempt for attempt in self._promised if not self._is_executed(attempt)]
         return [f"{attempt.client} got a result for {attempt.operations}" for attempt in self._promised]
 
@@ -299,17 +297,16 @@ class Judge:
         return all((attempt.public_key, attempt.operations[place]) in self._executed for place in places)
 
     def see_lost(self, attempt: Attempt) -> None:
-        """A client will never learn the outcome of a request."""
+        """Record a request whose outcome its client will never learn."""
         self._record(attempt, END_OF_TIME, None)
 
     def see_results_lost(self) -> None:
-        """A correct client has given up on large results (DIG-6)."""
+        """Check that a correct client gave up on large results only if a replica may have lost them (DIG-6)."""
         if not self._may_lack_results:
             self.accuse("liveness", "a client got only the digest of its results, though no replica has lost any")
 
     def check_histories(self) -> None:
-        """Check that everything was executed that clients got an answer to, and that their answers about each register
-        are linearizable."""
+        """Check that every acknowledged request was executed, and that each register's history is linearizable."""
         for promise in self.promised():
             self.accuse("reply without execution", promise)
         by_key: defaultdict[bytes, list[Call]] = defaultdict(list)
@@ -369,7 +366,7 @@ class Judge:
                     )
 
     def _hear_fetched(self, replica: int, details: Details) -> None:
-        """A replica has taken over a state, and goes on executing from there."""
+        """Handle a completed state transfer: the replica resumes execution at that checkpoint."""
         self._may_lack_results = True
         number, rotten = details["sequence_number"], self.rotten
         if replica in rotten.repaired:
@@ -381,9 +378,11 @@ class Judge:
         self._executed_here[replica] = number
 
     def _hear_view(self, replica: int, details: Details) -> None:
-        """A replica enters a view. It may leave the one before only if a quorum was in it or wanted it, or if its
-        primary was caught lying. So f liars cannot drag anybody ahead (B6), and one replica alone does not run ahead
-        (facts 1.7)."""
+        """Check that a replica's view does not run ahead.
+
+        It may leave a view only if a quorum was in it or requested it, or if its primary was caught lying. So f faulty
+        replicas cannot drag others ahead (B6), and no replica runs ahead alone (facts 1.7).
+        """
         view = details["view"]
         self._views[replica] = max(view, self._views.get(replica, 0))
         self.highest_view = max(self.highest_view, view)
@@ -428,7 +427,7 @@ def _line(call: Call) -> str:
 
 
 def sizes_of(core: Core) -> list[tuple[str, int, int]]:
-    """The tables of a replica: name, number of entries, and how many there may be."""
+    """Return (name, size, limit) for each bounded table of a replica."""
     log, window, replicas = core.log, core.log.window, core.replica_count
     digests = core.quorums.faults + 3
     kept = replicas + len(core.succession.lingering)

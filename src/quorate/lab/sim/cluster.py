@@ -13,7 +13,7 @@ from quorate.lab.sim.plan import Plan
 
 
 class Cluster(NamedTuple):
-    """What the members of a cluster know before they start."""
+    """The configuration and key pairs of a simulated cluster."""
 
     configuration: ClusterConfiguration
     replica_keys: tuple[KeyPair, ...]
@@ -25,7 +25,7 @@ class Cluster(NamedTuple):
 
 
 def cluster_of(plan: Plan) -> Cluster:
-    """The cluster that a plan runs."""
+    """Build the configuration and keys for a plan."""
     replica_keys = tuple(key_pair("replica", at) for at in range(plan.replicas))
     client_keys = tuple(key_pair("client", 0 if one.shares_key else at) for at, one in enumerate(plan.clients))
     strangers = {change.client for change in plan.access if not change.is_revoked}

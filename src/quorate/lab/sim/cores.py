@@ -1,4 +1,4 @@
-"""Running many worlds, one after the other or on several cores."""
+"""Runs simulations serially or on several CPU cores."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ _Result = TypeVar("_Result")
 
 
 def spread(run: Callable[[_Item], _Result], items: Iterable[_Item], jobs: int, chunk: int) -> Iterator[_Result]:
-    """The results in the order of the items. With more than one job, *run* has to be a function that travels to other
-    processes, which get *chunk* items at a time."""
+    """Map *run* over *items*, in order. With several *jobs*, *run* must be picklable, and each worker process gets
+    *chunk* items at a time."""
     if jobs == 1:
         yield from map(run, items)
         return

@@ -1,5 +1,5 @@
-"""Worlds with the settings that users run. They are drawn separately, so that older seeds can still give their worlds
-(`quorate sim --settings drawn`)."""
+"""Simulations with the default settings. The choice uses its own random stream, so that older seeds can still be
+reproduced (`quorate sim --settings drawn`)."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from quorate.config import Settings
 from quorate.lab.sim.plan import Plan, time_to_heal
 
 SHARE: Final = 0.65
-"""In which share of the seeds of a profile, unless its point is other settings. That is more than half of all."""
+"""Fraction of seeds that use the default settings, unless the profile needs its own. Over half of all seeds do."""
 BUSY_SHARE: Final = 0.2
-"""In which share of these the clients ask for enough to pass several checkpoints."""
+"""Fraction of the runs with default settings that have enough requests to pass several checkpoints."""
 FACTOR_MAX: Final = 20
-"""A world lasts at most so many times longer. Idle replicas cost time too."""
+"""Maximum factor by which a run is stretched for the default timeouts. Idle replicas cost CPU time too."""
 
 Timed = TypeVar("Timed", bound=Struct)
 

@@ -1,4 +1,4 @@
-"""Services with the defects that users' services have: the group has to go on, with equal states (GUARD-1 to GUARD-3).
+"""Test services with typical bugs. The group must stay live and consistent despite them (GUARD-1 to GUARD-3).
 
 Every operation is `VERB KEY` and adds one to the number under KEY first. What comes after that is the defect, so a
 replica that undoes or repeats the operation ends with another state than the others.
@@ -15,9 +15,9 @@ from quorate.state import Shape
 
 DEADLINE: Final = b"deadline"
 PAUSE: Final = 20_000
-"""After how many microseconds of agreed time the operation `later` wants a tick."""
+"""Delay from the operation `later` to its tick, in microseconds of agreed time."""
 LARGE: Final = 4096
-"""How many bytes the large result has. No reply has room for it, since `reply_bytes_max` is 1024."""
+"""Size of the oversized result, in bytes. It fits no reply, since `reply_bytes_max` is 1024."""
 PIECE: Final = b"x" * 100_000
 PILE_MAX: Final = 14 * len(PIECE)
 """How large a value grows: 1.4 MB, more than one frame carries if `batch_bytes_max` is 512 KiB."""
@@ -29,7 +29,7 @@ class Defect(Exception):
 
 
 class RaisingService(TableService):
-    """Raises errors, returns what is no bytes, runs out of memory, and sometimes cannot make a checkpoint at once."""
+    """A service that raises, returns non-bytes results, runs out of memory, and sometimes fails to checkpoint."""
 
     shape = Shape(bits=2, levels=2)
     may_raise = True
@@ -46,7 +46,7 @@ class RaisingService(TableService):
         return f"{random.choice(_VERBS)} k{random.randrange(3)}".encode()
 
     def execute(self, operation: bytes, context: Context) -> bytes:
-        """Count, and then fail in the way that the operation names."""
+        """Increment the key's counter, then fail in the way that the operation names."""
         verb, _, key = operation.partition(b" ")
         if verb == b"memory" and self.has_transient_faults:
             # This replica alone has no memory: at the tries 1, 2, 4, 8 ... It undoes the batch and tries it again.
@@ -83,7 +83,7 @@ class RaisingService(TableService):
         return super().checkpoint(sequence_number)
 
     def next_deadline(self) -> int | None:
-        """When the operation `later` wants its tick."""
+        """Return the deadline set by the operation `later`."""
         deadline: int | None = self.table.get(DEADLINE)
         return deadline
 

@@ -1,15 +1,14 @@
-"""A replica's disk: bytes with checksums behind the records that the core sees, and what befalls them.
+"""A simulated disk: checksummed records, with fault injection.
 
-What was synced lies in a table, one frame a key. What was written since lies in a log behind it. A crash leaves any
-part of that log: nothing promised it yet (a lost tail). A frame that was being written is half there then; its checksum
-says so, and it counts as not written (a torn write). A frame of the table that is not as it was written (bit rot) is
-another matter: what was promised is gone, and the votes of this disk are lost.
+Synced records are held in a table, one frame per key, and unsynced ones in a log. A crash keeps any prefix of that log,
+which nothing depended on yet (a lost tail). A partly written frame fails its checksum and counts as unwritten (a torn
+write). A corrupt frame in the table (bit rot) does lose durable data, and with it this disk's votes.
 
-Beside the records it keeps the service's part of each checkpoint, as a durable service would: written in one frame with
-the checkpoint's record, and kept in one of its own. When that one rots, no vote is lost: the state is not there.
+The disk also stores the service state of each checkpoint, as a durable service would. It is written in the same frame
+as the checkpoint record, and kept in a separate one. Corrupting that frame loses the state, but no vote.
 
-The records also go through `lab.sim.vote_file`, which has the real segments, with torn groups and stale sectors. At
-each start it has to hold just what the table holds.
+The records also pass through `lab.sim.vote_file`, which uses the real segments, with torn groups and stale sectors. At
+each start its contents must equal the table's.
 """
 
 from __future__ import annotations
@@ -52,11 +51,11 @@ class BitRotFound(Exception):
 
 
 class Stored(Struct, frozen=True, array_like=True):
-    """What a frame holds."""
+    """The payload of a frame on disk."""
 
     record: Record
     leaves: list[tuple[Path, bytes]]
-    """The part of the service, for a checkpoint."""
+    """The service state, if the record is a checkpoint."""
 
 
 class Contents(NamedTuple):
@@ -64,13 +63,13 @@ class Contents(NamedTuple):
 
     records: list[Record]
     state: tuple[int, Leaves] | None
-    """The part of the service in the stable checkpoint."""
+    """The stable checkpoint's sequence number and service state."""
     damage: str | None
-    """What is damaged, if no vote is lost by it."""
+    """Description of any corruption that lost no votes."""
 
 
 class _Frame(NamedTuple):
-    """A frame of the table."""
+    """A synced frame."""
 
     forgotten_by: int
     """The lowest sequence number whose `Forget` drops it."""
@@ -82,24 +81,24 @@ class Disk:
 
     def __init__(self, random: Random, longest_sync: int = 0) -> None:
         self.longest_sync = longest_sync
-        """How long a sync takes at most, in microseconds."""
+        """Maximum duration of a sync, in microseconds."""
         self.results: bytearray | None = None
-        """The notes of `core.replay`. They need no sync to outlive a process."""
+        """The result checksums of `core.replay`. They survive a process crash without a sync."""
         self.store = SimulatedEngine()
-        """The nodes of a service on a store. Such a service has no part in the frames."""
+        """Storage engine for a store-backed service, whose state is not written to the frames."""
         self._random = random
         self._staged: dict[int, Leaves] = {}
         self._table: dict[tuple[object, ...], _Frame] = {}
         self._log: list[tuple[Record, bytes]] = []
         self._left = b""
-        """What a crash has left of the log."""
+        """The prefix of the unsynced log that survived a crash."""
         self._lost: list[Record] = []
-        """The rest of that log."""
+        """The unsynced records lost in a crash."""
         self._file = VoteFile()
 
     @property
     def is_full(self) -> bool:
-        """Whether it refuses records, and the nodes of a store."""
+        """Whether the disk is full, and so rejects records and store writes."""
         return self.store.is_full
 
     @is_full.setter
@@ -107,14 +106,14 @@ class Disk:
         self.store.is_full = is_full
         self.store.has_refused &= is_full
 
-    # A process that runs
+    # Writing
 
     def stage(self, sequence_number: int, leaves: Leaves) -> None:
-        """A process has frozen a state. It will be written together with the record of the checkpoint."""
+        """Stage a checkpoint's service state, to be written with its record."""
         self._staged[sequence_number] = leaves
 
     def write(self, record: Record) -> None:
-        """Write a record. It is safe after the next sync."""
+        """Write a record. It is durable after the next sync."""
         leaves: Leaves = {}
         if isinstance(record, CheckpointRecord):
             leaves = self._staged.pop(record.sequence_number, leaves)
@@ -131,7 +130,7 @@ class Disk:
         return int(self._random.random() * (self.longest_sync + 1)) if self.longest_sync else 0
 
     def sync(self) -> list[Record]:
-        """A sync ends: everything that was written before it is safe. Returns what that was."""
+        """Make all written records durable, and return them."""
         for record, data in self._log:
             self._apply(record, data)
         records = [record for record, _ in self._log]
@@ -139,11 +138,10 @@ class Disk:
         self._file.commit(tuple(records))
         return records
 
-    # What befalls it
+    # Faults
 
     def crash(self, kept: float) -> str | None:
-        """The process dies. This share of the bytes that were not synced is on the disk. Returns the name of what
-        happened to the rest."""
+        """Simulate a crash that keeps the fraction *kept* of the unsynced bytes. Return the kind of loss, if any."""
         log = b"".join(data for _, data in self._log)
         self._left = log[: int(len(log) * kept)]
         intact = _intact(self._left)
@@ -157,7 +155,7 @@ class Disk:
         return "lost tail" if len(self._left) < len(log) else None
 
     def rot(self, place: float) -> bool:
-        """Change one bit at this place, given as a share of all bytes that are safe. Returns whether there are any."""
+        """Flip one bit at *place*, a fraction of all durable bytes. Return False if there are none."""
         at = int(place * (sum(len(frame.data) for frame in self._table.values()) + self.store.size))
         for key, (forgotten_by, data) in self._table.items():
             if at < len(data):
@@ -183,10 +181,10 @@ class Disk:
         key = _STATE, sequence_number
         return dict(self._read(key, self._table[key]).leaves)
 
-    # A process that starts
+    # Startup
 
     def read(self) -> Contents:
-        """What is on the disk. Raises BitRotFound if something that was safe is damaged."""
+        """Read the disk at startup. Raises BitRotFound if a durable record is corrupt."""
         intact = _intact(self._left)
         for stored, data in intact:
             self._apply(stored.record, data)

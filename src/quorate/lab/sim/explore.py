@@ -1,4 +1,4 @@
-"""Runs many seeds, on several cores if wanted, and adds up what happened."""
+"""Runs many seeds, optionally in parallel, and aggregates their outcomes."""
 
 from __future__ import annotations
 
@@ -26,25 +26,25 @@ from quorate.lab.sim.world import Outcome
 
 
 class Campaign(NamedTuple):
-    """What the seeds are drawn with."""
+    """Options for generating plans from seeds."""
 
     profile: str = MIXED
     replicas: int = 4
     strategies: tuple[str, ...] = ()
-    """How every traitor lies. Empty: as the seed says."""
+    """Strategies of every Byzantine replica. If empty, the seed chooses."""
     service: str = ""
     """The replicated service. Empty: registers, whose histories the judge understands."""
     without: tuple[str, ...] = ()
-    """Switches that are off (`sim.switches`). The others are as the seed says."""
+    """Optimisations to disable (`sim.switches`). The seed chooses the others."""
     reads: bool | None = None
-    """Whether the read-only path is on. None: as the seed says."""
+    """Whether the read-only path is enabled. If None, the seed chooses."""
     rules: RulesName = "python"
-    """Whether replicas run the rules in Python or the compiled ones."""
+    """The core that replicas run: Python or native."""
     defaults: bool | None = None
-    """Whether all settings are the default ones. None: as the seed says."""
+    """Whether to use the default settings. If None, the seed chooses."""
 
     def check(self) -> None:
-        """Raise ConfigurationError if nothing can be drawn with this."""
+        """Raise ConfigurationError if an option is invalid."""
         if self.profile != MIXED and self.profile not in PROFILES:
             raise ConfigurationError(
                 f"--profile {self.profile}: there is no such profile; there are {', '.join([MIXED, *PROFILES])}"
@@ -79,12 +79,12 @@ class Campaign(NamedTuple):
 
 
 def names_in(text: str) -> tuple[str, ...]:
-    """The names in an option of the command line, which are separated by commas."""
+    """Split a comma-separated command line option."""
     return tuple(filter(None, text.split(",")))
 
 
 class SeedReport(NamedTuple):
-    """What one seed has drawn, and how it has ended."""
+    """The plan and outcome of one seed."""
 
     campaign: Campaign
     plan: Plan
@@ -103,7 +103,7 @@ class SeedReport(NamedTuple):
 
 
 class Totals(Sums):
-    """What all seeds have done together."""
+    """Statistics aggregated over all seeds."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""Copies what a replica remembers into nested tuples, so that two states can be compared."""
+"""Snapshots a replica's protocol state as nested tuples, for comparison."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _LEFT_OUT: Final = frozenset(
 
 
 def state_of(core: Core) -> object:
-    """Everything that the rules of one replica know. The copy stays as it is when the replica goes on."""
+    """Return an immutable, comparable copy of a replica's protocol state."""
     return _frozen(core)
 
 

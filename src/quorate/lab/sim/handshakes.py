@@ -1,4 +1,4 @@
-"""The real handshake between two simulated nodes, all in one moment."""
+"""Runs the real handshake between two simulated nodes, in zero virtual time."""
 
 from __future__ import annotations
 

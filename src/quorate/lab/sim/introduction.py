@@ -1,4 +1,4 @@
-"""Who takes part in a simulated world, and what befalls it: the lines above a trace."""
+"""The summary of a simulation's nodes and faults that is printed above its trace."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from quorate.lab.sim.trace import name_of_node
 
 
 def liars_in(plan: Plan) -> set[int]:
-    """The nodes that lie from the beginning to the end, by their addresses."""
+    """Return the addresses of the nodes that are Byzantine for the whole run."""
     clients = {plan.replicas + at for at, client in enumerate(plan.clients) if client.strategies}
     return clients | {traitor.replica for traitor in plan.traitors if traitor.strategies}
 
 
 def introduce(plan: Plan) -> Iterator[str]:
-    """The world in a few lines: its size, what goes wrong, and who lies how."""
+    """Yield lines that summarise a plan: cluster size, faults and Byzantine strategies."""
     clients = "1 client" if len(plan.clients) == 1 else f"{len(plan.clients)} clients"
     yield f"{plan.replicas} replicas, {clients}, network {plan.network.kind}"
     faults = Counter(map(_fault, plan.faults))

@@ -1,4 +1,4 @@
-"""Key pairs of simulated members. What they agree on and what they sign is computed once in a process."""
+"""Key pairs for simulated members, which cache shared secrets and signatures per process."""
 
 from __future__ import annotations
 
@@ -7,15 +7,14 @@ from typing import Final
 from quorate.auth.keys import KeyPair, PublicKey
 
 SIGNATURES_MAX: Final = 4096
-"""How many signatures are remembered. After that all are forgotten."""
+"""Maximum number of cached signatures. A full cache is cleared."""
 
 _signatures: Final[dict[tuple[bytes, bytes], bytes]] = {}
-"""For each signer's public key and signature what was signed."""
+"""The signed data, by (public key, signature)."""
 
 
 class KnownKeyPair(KeyPair):
-    """A key pair that remembers the secrets that it has agreed on. In the next world the same members agree on the same
-    ones."""
+    """A key pair that caches its shared secrets, since every simulation uses the same keys."""
 
     def __init__(self, seed: bytes) -> None:
         super().__init__(seed)
@@ -29,7 +28,7 @@ class KnownKeyPair(KeyPair):
         return agreed
 
     def sign(self, data: bytes) -> bytes:
-        """The signature of *data*. It is remembered, so that nobody has to check it."""
+        """Sign *data*, and cache the signature so that verification can be skipped."""
         signature = super().sign(data)
         if len(_signatures) >= SIGNATURES_MAX:
             _signatures.clear()
@@ -37,12 +36,12 @@ class KnownKeyPair(KeyPair):
         return signature
 
     def verifier(self, public_key: bytes) -> PublicKey:
-        """What checks another member's signatures."""
+        """Return a verifier for another member's signatures."""
         return KnownPublicKey(public_key)
 
 
 class KnownPublicKey(PublicKey):
-    """Knows the signatures that were made in this process, and checks all others."""
+    """A public key that skips verification of signatures made in this process."""
 
     def __init__(self, data: bytes) -> None:
         super().__init__(data)

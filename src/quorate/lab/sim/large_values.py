@@ -1,4 +1,4 @@
-"""Worlds in which some values are large. They are drawn separately, so that older seeds still give the same worlds."""
+"""Adds large values to plans. It uses its own random stream, so that older seeds give the same runs."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from msgspec.structs import replace
 from quorate.lab.sim.plan import Plan
 
 SHARE: Final = 0.3
-"""In which share of all worlds."""
+"""Fraction of runs with large values."""
 
 
 def enlarged(plan: Plan, service: str, random: Random) -> Plan:
-    """The plan for a service. If that is registers, some clients read and write large values now and then, and the
-    settings say how these are sent."""
+    """Set the plan's service. With registers, maybe also make clients use large values, and choose the settings for
+    transmitting them."""
     if random.random() >= SHARE or service:
         return replace(plan, service=service)
     share = random.choice((0.05, 0.2, 0.6))

@@ -1,4 +1,4 @@
-"""The life of one sequence number: everything that is said and concluded about it, from the request to the replies."""
+"""The trace of a single sequence number: its messages and events, from request to replies."""
 
 from __future__ import annotations
 
@@ -32,13 +32,14 @@ RequestName = tuple[bytes, int, int]
 class _Line(NamedTuple):
     text: str
     request: RequestName | None
-    """The request that it is about. Only once the number is executed it is known which requests it has ordered."""
+    """The request that this line concerns. Whether it belongs to the sequence number is known only after execution."""
 
 
 class Life:
-    """Keeps what concerns one sequence number. Satisfies `world.Recorder`.
+    """A `world.Recorder` that keeps the events of one sequence number.
 
-    What is sent again is left out, and so is STATUS, unless *all_of_it* is wanted."""
+    Retransmissions and STATUS messages are omitted unless *all_of_it* is set.
+    """
 
     def __init__(self, number: int, replicas: int, liars: Collection[int], all_of_it: bool = False) -> None:
         self._number: Final = number
@@ -59,7 +60,7 @@ class Life:
         return len(told)
 
     def deliver(self, time: int, sender: int, receiver: int, frame: bytes) -> None:
-        """A frame has arrived."""
+        """Record a delivered frame if it may concern the sequence number."""
         try:
             envelope = decode_envelope(frame)
             message = decode(envelope.payload)
@@ -75,10 +76,10 @@ class Life:
             self._tracer.deliver(time, sender, receiver, frame)
 
     def note(self, time: int, node: int | None, text: str, kind: NoteKind | None = None) -> None:
-        """What happens to nodes concerns no number."""
+        """Ignore node events, which belong to no sequence number."""
 
     def trace(self, time: int, node: int, effect: Trace) -> None:
-        """A replica has traced something."""
+        """Record a trace event if it concerns the sequence number."""
         if effect.details.get("sequence_number") == self._number:
             self._about = None
             self._tracer.trace(time, node, effect)

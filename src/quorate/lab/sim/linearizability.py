@@ -1,14 +1,13 @@
-"""Is a history of one register linearizable? This is Wing and Gong's search with Lowe's memory, as in Porcupine.
+"""Linearizability checker for one register: Wing and Gong's search with Lowe's memoisation, as in Porcupine.
 
-A history is linearizable if every call can be given one moment between its begin and its end, so that the calls in the
-order of these moments are a correct run of the register.
+A history is linearizable if each call can be assigned an instant between its invocation and its response, so that the
+calls in that order are a valid sequential run.
 
-The search keeps the begins and ends of all calls in one linked list, in the order of time. Depth first, it tries to put
-a call next that had begun before the first end that is left. A pair of (calls that are placed, value) that was met
-before is not tried again.
+All invocations and responses are kept in one linked list, in time order. The depth-first search tries to linearize next
+a call invoked before the first remaining response. It skips pairs of (linearized calls, value) already seen.
 
-If nobody learnt the outcome of a call, it may have happened at any time after its begin, or never. So it ends at the
-end of time, and any result is right.
+A call with an unknown outcome may have taken effect at any time after its invocation, or never. So it returns at the
+end of time, and any result is valid.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ END_OF_TIME: Final = 2**63 - 1
 
 
 class Call(NamedTuple):
-    """The operations of one request on one register, which are executed together, and what the client has learnt."""
+    """One request's operations on one register, executed atomically, and the results that the client saw."""
 
     client: str
     invoked: int
@@ -33,7 +32,7 @@ class Call(NamedTuple):
 
 
 class _Event:
-    """The begin or the end of a call, in a circular list. A begin knows its end."""
+    """A call's invocation or response, in a circular list. An invocation links to its response."""
 
     __slots__ = ("call", "following", "index", "matching", "preceding")
 
@@ -52,7 +51,7 @@ class _Event:
         return last
 
     def lift(self) -> None:
-        """Take the begin and the end of a call out of the list."""
+        """Unlink a call's invocation and response."""
         for event in (self, self.matching):
             event.preceding.following = event.following
             event.following.preceding = event.preceding
@@ -93,8 +92,7 @@ def is_linearizable(history: list[Call], start: Value = ABSENT) -> bool:
 
 
 def unexplained_prefix(history: list[Call], start: Value = ABSENT) -> list[Call]:
-    """The shortest first part of a history, in the order of the ends, that is not linearizable. This is what a person
-    should look at."""
+    """Return the shortest non-linearizable prefix of a history, in response order, for diagnosis."""
     ordered = sorted(history, key=lambda call: call.returned)
     for length in range(1, len(ordered) + 1):
         horizon = ordered[length - 1].returned

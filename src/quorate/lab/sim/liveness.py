@@ -1,4 +1,4 @@
-"""Once a world is healed, does everything come to an end? If not: what is missing, and why?"""
+"""Checks at the end of a simulation: liveness once the faults have healed, and equal final states."""
 
 from __future__ import annotations
 
@@ -15,19 +15,21 @@ from quorate.messages.digests import checkpoint_digest
 
 
 class Pending(NamedTuple):
-    """What is still missing."""
+    """The reasons why a simulation has not finished yet."""
 
     reasons: tuple[str, ...]
 
     def describe(self) -> str:
-        """One line a reason."""
+        """Format the reasons, one per line."""
         return "\n    ".join(("not done in the time that is given:", *self.reasons))
 
 
 def look_for_end(replicas: Sequence[ReplicaNode], clients: Sequence[ClientNode], judge: Judge) -> Pending | None:
-    """What is missing. None: every request of a correct client is answered and committed, all correct replicas have
-    executed the same, those that restarted without their votes have recovered, and those whose memory rotted have
-    repaired it."""
+    """Return why the run is unfinished, or None if it is finished.
+
+    It is finished when all requests of correct clients are answered and committed, and all correct replicas have caught
+    up, recovered from lost votes, and repaired corrupt memory.
+    """
     waiting = [client for client in clients if client.is_correct and (client.attempt is not None or not client.is_done)]
     behind = [node for node in replicas if node.is_correct and not _is_level(node, judge)]
     silent = [node for node in replicas if node.is_correct and node.has_lost_votes]
@@ -50,15 +52,14 @@ def _is_level(node: ReplicaNode, judge: Judge) -> bool:
 
 
 def is_rot_hidden(node: ReplicaNode) -> bool:
-    """Whether the memory of a correct replica has rotted and the replica does not know it. It notices at the next
-    checkpoint at the latest, so clients have to go on until there is one."""
+    """Whether a correct replica has undetected memory corruption. It detects it by the next checkpoint, so clients must
+    keep sending until then."""
     report = node.report()
     return node.is_correct and not node.service.is_sound and report is not None and not report.needs_state
 
 
 def check_states(replicas: Sequence[ReplicaNode], judge: Judge) -> None:
-    """Check at the end that all correct replicas hold the same, that no rot is hidden, and that the replicas have
-    reported it."""
+    """Check that correct replicas end with equal, intact states, and have reported any corruption that they found."""
     ends: dict[bytes, int] = {}
     for node in replicas:
         report = node.report()

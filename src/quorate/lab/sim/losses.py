@@ -9,7 +9,7 @@ from quorate.messages.codec import decode, decode_envelope
 
 
 class Losses:
-    """What is lost at present."""
+    """The active faults that drop messages by type."""
 
     def __init__(self) -> None:
         self.faults: list[Loss] = []

@@ -11,13 +11,11 @@ from typing import Final
 from quorate.lab.sim.plan import LinePlan, NetworkPlan
 
 QUANTILES: Final = 4096
-"""How many equally likely delays the table for log-normal delays has. Drawing from a table is fast, and the delays are
-bounded."""
+"""Size of the lookup table for log-normal delays. Sampling from a table is fast, and bounds the delays."""
 
 
 class Network:
-    """Decides when the copies of each message arrive. To divide the group, links are cut. A link may be cut several
-    times."""
+    """Computes message arrival times. Partitions are modelled as cut links, and cuts may overlap."""
 
     def __init__(self, plan: NetworkPlan, nodes: int, random: Random) -> None:
         self._random = random.random
@@ -34,12 +32,12 @@ class Network:
         """Whether the satellite link loses messages."""
         self._lines = {(line.sender, line.receiver): line for line in plan.lines}
         self._busy_until: dict[tuple[int, int], int] = {}
-        """By line when the bytes that were sent on it are through."""
+        """Time until which each bandwidth-limited link is busy transmitting."""
         self.lost = 0
         self.duplicated = 0
 
     def cut(self, links: tuple[tuple[int, int], ...]) -> None:
-        """Lose everything on these links from now on."""
+        """Drop all messages on these links from now on."""
         for link in links:
             self._cuts[link] = self._cuts.get(link, 0) + 1
 
@@ -53,12 +51,12 @@ class Network:
                 self._cuts.pop(link, None)
 
     def heal(self) -> None:
-        """From now on nothing is lost, arrives twice or comes very late. Distances stay."""
+        """End all loss, duplication and extreme delays. Base latencies remain."""
         self._cuts.clear()
         self._is_rough = self._is_lossy = False
 
     def arrivals(self, sender: int, receiver: int, now: int, size: int = 0) -> list[int]:
-        """When the copies of a message of so many bytes arrive that is sent now. Empty: it is lost."""
+        """Return the arrival time of each copy of a message of *size* bytes sent now; empty if it is lost."""
         if self._cuts and (sender, receiver) in self._cuts:
             self.lost += 1
             return []

@@ -1,4 +1,4 @@
-"""Draws the network of a simulated world."""
+"""Generates random networks for simulations."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ MILLISECOND: Final = 1_000
 
 
 def draw_network(random: Random, kind: str, replicas: int, nodes: int) -> NetworkPlan:
-    """A network of this kind between so many nodes. The first nodes are the replicas."""
+    """Generate a random network of this kind. The first *replicas* of the *nodes* are replicas."""
     if kind in SHAPES:
         lines = draw_lines(random, kind, replicas, nodes)
         plans = tuple(LinePlan(*path, *line) for path, line in lines.items())

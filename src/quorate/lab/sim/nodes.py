@@ -1,4 +1,4 @@
-"""A replica of the simulated world: its process, its disk and its clocks around the real rules."""
+"""A simulated replica: a process, disk and clocks around the real protocol core."""
 
 from __future__ import annotations
 
@@ -30,30 +30,30 @@ from quorate.services.emptying import emptied
 
 
 class Behaviour(Protocol):
-    """What the process of a replica runs: the rules, or a traitor with the same methods."""
+    """The interface of a replica's program: the real core, or a Byzantine wrapper."""
 
     def receive(self, opened: Opened, now: int, wall: int) -> None:
-        """Take in one authentic message."""
+        """Handle one authenticated message."""
 
     def settle(self, now: int, wall: int) -> list[Effect]:
-        """Say what has to be done now, in this order."""
+        """Return the effects to perform now, in order."""
 
     def next_deadline(self) -> int | None:
         """The latest moment at which `settle` has to be called again, on the node's monotonic clock."""
 
     def report(self) -> ReplicaReport:
-        """What the replica says about itself, for people and for the judge."""
+        """Return the replica's status."""
 
 
 class Surroundings(Protocol):
-    """What a node can use of its world."""
+    """The simulator's interface to its nodes."""
 
     now: int
     plan: Plan
     rules: Rules
 
     def schedule(self, time: int, action: Callable[[], None]) -> None:
-        """Let something happen at this time."""
+        """Schedule *action* at virtual time *time*."""
 
     def peers_of(self, replica: int) -> Sequence[int]:
         """The other replicas."""
@@ -62,44 +62,44 @@ class Surroundings(Protocol):
         """Give a frame to the network."""
 
     def connect(self, replica: int) -> None:
-        """A replica has started."""
+        """Open the connections of a replica that has just started."""
 
     def processes_of(self, client: bytes) -> list[int]:
         """The addresses of the processes that have a client's key."""
 
     def tell(self, node: int, text: str, kind: NoteKind | None = None) -> None:
-        """Tell whoever reads the trace."""
+        """Add a note to the trace."""
 
     def tell_event(self, node: int, event: Trace) -> None:
-        """Tell whoever reads the trace what a replica has traced."""
+        """Add a replica's event to the trace."""
 
     def see_signed(self, node: int, message: Message, frame: bytes) -> None:
-        """A correct replica has sent or received a message that may be evidence."""
+        """Check a signed message that a correct replica sent or received for evidence of misbehaviour."""
 
     def count(self, trouble: str) -> None:
-        """Count something that has happened to a node."""
+        """Increment the named event counter."""
 
 
 LOOK_EVERY: Final = 16
-"""After how many turns the insides of a correct replica are checked again."""
+"""Number of turns between checks of a correct replica's invariants."""
 
 MakeBehaviour = Callable[["ReplicaNode", Iterable[Record], bool], Behaviour]
-"""Starts a process, from its node, from what its disk holds, and from whether its votes are lost."""
+"""Factory for a replica's program. Takes the node, its records on disk, and whether its votes are lost."""
 
 
 class Machine(NamedTuple):
-    """What the process of a replica runs on."""
+    """A replica's simulated machine: service factory, clock, speed and disk."""
 
     service: Callable[[], Service]
-    """A new service, empty."""
+    """Factory for an empty service."""
     clock: ClockPlan
     turn: int
-    """How long a turn takes."""
+    """Duration of one event loop turn."""
     disk: Disk
 
 
 class Link(NamedTuple):
-    """Who has sent a frame: a replica, or else the client with this key."""
+    """The sender of a frame: a replica id, or else a client's key."""
 
     replica: int | None
     client: bytes = b""
@@ -118,7 +118,7 @@ class ReplicaNode:
     cpu_wait: Callable[[], int] | None = None
     """How long the process waits for the CPU after a turn."""
     has_lied = False
-    """Whether a traitor has ever taken a turn here, or has started again: it keeps no disk, so it forgets its votes."""
+    """Whether this node has ever run or restarted as a traitor. A traitor persists nothing, so it forgets its votes."""
 
     def __init__(
         self,
@@ -150,7 +150,7 @@ class ReplicaNode:
         self._alarm: int | None = None
         self._paused_until = 0
         self._held: Held | None = None
-        """The effects that wait. Meanwhile the process stands still."""
+        """Effects waiting for the disk. The process is blocked meanwhile."""
         self._performers: dict[type, Callable[[Any], None]] = {
             Broadcast: self._broadcast,
             Send: self._send,
@@ -182,21 +182,21 @@ class ReplicaNode:
             self._world.connect(self.address)
 
     def greet(self, peer: int) -> None:
-        """A connection to another replica has opened. A traitor is not told, and answers PINGs all the same."""
+        """Notify the core of a new connection to *peer*. A traitor is not notified, but still answers PINGs."""
         if isinstance(self.behaviour, Replica):
             self.behaviour.greet(peer)
 
     def _open_store(self, records: list[Record]) -> None:
-        """A real process that finds no room for its first checkpoint exits, which is only a longer crash. So here it
-        finds room."""
+        """Open the service's store, ignoring a full disk. A real process with no room for its first checkpoint exits,
+        which would only be a longer crash."""
         if self.service.tree is not None:
             is_full, self.disk.is_full = self.disk.is_full, False
             open_on(self.service.tree, self.disk.store, records, Random(f"{self.address} {self.incarnation}"))
             self.disk.is_full = is_full
 
     def _read_disk(self) -> list[Record]:
-        """What the disk holds. If some of it is damaged, nothing is left and the votes are lost (DISK-3). If only the
-        state of the service is damaged, the replica begins without one, and the rules notice it (DISK-4)."""
+        """Read the records and install the stored state. A corrupt record loses the disk and its votes (DISK-3). If
+        only the service state is corrupt, the replica starts without one, and the core detects that (DISK-4)."""
         try:
             contents = self.disk.read()
         except BitRotFound as error:
@@ -213,7 +213,7 @@ class ReplicaNode:
         return contents.records
 
     def replay(self, window: int) -> Replay:
-        """What checks the replay of a process that starts (DISK-7). No code changes here, so an alarm is a defect."""
+        """Return the checker for results replayed at startup (DISK-7). Code never changes here, so alarms are bugs."""
 
         def alarm(sequence_number: int) -> str:
             raise InvariantViolation(f"DISK-7: the replay of batch {sequence_number} has other results")
@@ -223,7 +223,7 @@ class ReplicaNode:
         return Replay(memoryview(self.disk.results), alarm, stored=self.service.hooks.stored_checksums)
 
     def crash(self, kept: float = 1.0) -> None:
-        """The process dies. This share of what it wrote and did not sync is on the disk."""
+        """Crash the process. The fraction *kept* of its unsynced bytes survives."""
         self.behaviour = self._held = None
         self.stay_alive()
         self._inbox.clear()
@@ -233,47 +233,46 @@ class ReplicaNode:
             self._befalls(damage)
 
     def stay_alive(self) -> None:
-        """Cancel a planned death of the process."""
+        """Cancel a scheduled crash."""
         self.crash_after: int | None = None
-        """After how many more effects the process dies."""
+        """Number of effects left before the process crashes."""
         self.dies_writing = False
         """Whether the process dies when it has written the next record."""
         self.crash_kept = 1.0
-        """Which share of what is not synced is on the disk when it dies."""
+        """Fraction of the unsynced bytes that survives the scheduled crash."""
 
     def lose_votes(self) -> None:
-        """The disk is gone, and that is known."""
+        """Replace the disk with an empty one, and mark the votes as lost."""
         self.disk = Disk(Random(self.address))
         self.service = Witness(self._machine.service(), self.disk, self.address, self._judge)
         self.has_lost_votes = True
 
     def turn_traitor(self) -> None:
-        """Somebody has broken into the replica: another program runs with its keys. From now on nobody is blamed for
-        what it does."""
+        """Restart the replica as a compromised one, with the same keys. Its behaviour is no longer checked."""
         self.is_correct = False
         self.crash()
         self._befalls("takeover", kind=NoteKind.TAKEOVER)
         self.start()
 
     def lie(self, traitor: Behaviour) -> None:
-        """From now on this traitor runs here."""
+        """Replace the running program with *traitor*."""
         self.is_correct = False
         self.behaviour = traitor
         self.wake()
 
     def succeed(self, behaviour: Behaviour) -> None:
-        """The process goes on with the rules of the next configuration. Its links are new, so what waited is gone."""
+        """Switch to the core of the next configuration. Its links are new, so queued frames are dropped."""
         self.behaviour = behaviour
         self._inbox.clear()
         self.wake()
 
     def wake(self) -> None:
-        """Take a turn, though nothing may have come."""
+        """Schedule a turn, even if no message has arrived."""
         if self._turn_at is None and self._held is None:
             self._plan_turn()
 
     def recover(self, is_clean: bool) -> None:
-        """The replica runs its own program again, and does not trust what it voted before (`quorate recover`)."""
+        """Restart as a correct replica that distrusts its earlier votes (`quorate recover`)."""
         self.crash()
         if is_clean:
             self.lose_votes()
@@ -282,7 +281,7 @@ class ReplicaNode:
         self.start()
 
     def free_disk(self) -> None:
-        """There is room on the disk again. What has waited for it goes on."""
+        """End a full-disk fault, and resume blocked writes."""
         has_waited, self.disk.is_full = self.disk.store.has_refused, False
         if has_waited:
             self._world.count("full store")
@@ -297,11 +296,11 @@ class ReplicaNode:
         self._world.tell(self.address, trouble if detail is None else f"{trouble} ({detail})", kind)
 
     def pause(self, until: int) -> None:
-        """The process stands still. Frames that arrive wait for it."""
+        """Pause the process until *until*. Incoming frames are queued."""
         self._paused_until = max(self._paused_until, until)
 
     def arrive(self, frame: bytes, link: Link) -> None:
-        """The network delivers a frame."""
+        """Queue a delivered frame for the next turn."""
         if self.behaviour is not None:
             self._inbox.append((frame, link))
             if self._turn_at is None and self._held is None:
@@ -355,11 +354,11 @@ class ReplicaNode:
             self._world.see_signed(self.address, opened.message, opened.frame)
 
     def report(self) -> ReplicaReport | None:
-        """What the process says about itself. None: it is down."""
+        """Return the replica's status, or None if it is down."""
         return None if self.behaviour is None else self.behaviour.report()
 
     def describe(self) -> str:
-        """One line for people."""
+        """Return a one-line status summary."""
         report = self.report()
         if report is None:
             return f"replica {self.address} is down"
@@ -371,14 +370,14 @@ class ReplicaNode:
         )
 
     def _stop(self, error: Exception) -> None:
-        """The rules have raised an error. If the replica is correct, that is a verdict. A traitor falls silent."""
+        """Stop the process after an exception in the core. For a correct replica, this is a violation."""
         self.behaviour = None
         self.has_failed = True
         if self.is_correct:
             self._judge.see_failure(self.address, error)
 
     def _look_inside(self) -> None:
-        """Now and then check the rules' own invariants and the sizes of their tables."""
+        """Periodically check the core's invariants and table sizes."""
         self._turns += 1
         every = STATE_EVERY if isinstance(self.behaviour, CompiledReplica) else LOOK_EVERY
         if self._turns % every == 0 and isinstance(self.behaviour, Replica):
@@ -395,7 +394,7 @@ class ReplicaNode:
             self._world.schedule(time, self._ring)
 
     def _ring(self) -> None:
-        """The next deadline has come, unless it was postponed."""
+        """Handle the timer: schedule a turn, unless the deadline was postponed."""
         if self._alarm != self._world.now:
             return
         self._alarm = None
@@ -457,7 +456,7 @@ class ReplicaNode:
                 self._befalls("recovery")
 
     def _go_on(self, held: Held) -> None:
-        """The disk has finished. Go on, unless the process has died."""
+        """Resume the effects that waited for the disk, unless the process has crashed."""
         if self._held is not held:
             return
         if self._paused_until > self._world.now:

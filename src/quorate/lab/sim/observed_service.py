@@ -1,4 +1,4 @@
-"""The service of a correct replica, watched for the judge."""
+"""A service wrapper that reports a correct replica's executions to the judge."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ from quorate.services.store import tree_of
 
 
 class Seen(NamedTuple):
-    """One execution that the judge does not know yet."""
+    """An execution not yet reported to the judge."""
 
     place: int
-    """The place of the operation in its batch."""
+    """Index of the operation in its batch."""
     operation: bytes
     context: Context
     result: bytes | None
@@ -34,11 +34,10 @@ class Seen(NamedTuple):
 
 
 class Witness(ServiceWrapper):
-    """Writes a service's checkpoints to the disk, and tells the judge what the service has executed.
+    """Wraps a service to write its checkpoints to disk and report its executions to the judge.
 
-    It does not tell at once. What a replica executes counts when a message about it leaves the process. Until then a
-    crash undoes it. What a replica executes on a state that has rotted does not count either: it is one of the f until
-    that is repaired.
+    An execution is reported only when a message about it leaves the process, because until then a crash undoes it.
+    Executions on corrupt state are not reported: the replica counts among the f faulty ones until it is repaired.
     """
 
     def __init__(self, service: Service, disk: Disk, replica: int, judge: Judge) -> None:
@@ -49,7 +48,7 @@ class Witness(ServiceWrapper):
         self._position = (0, 0)
         """The sequence number that was executed last, and the place of the operation in its batch."""
         self._changes: dict[tuple[bytes, bytes], int] = {}
-        """Operations that may be executed only once, and where each of them was."""
+        """Sequence number at which each at-most-once (client, operation) was executed."""
         self._unseen: list[Seen] = []
         self._hashing: int | None = None
         """The checkpoint whose digest the service is still computing."""
@@ -75,8 +74,7 @@ class Witness(ServiceWrapper):
             self._tell(self._unseen.pop(0))
 
     def tell_oldest(self, committed: int) -> None:
-        """A message leaves: tell the judge about the oldest batch that it does not know, unless that one is
-        tentative."""
+        """Report the oldest unreported batch to the judge, unless it is tentative. Called when a reply is sent."""
         if self._unseen and self._unseen[0].context.sequence_number <= committed:
             self.tell(self._unseen[0].context.sequence_number)
 
@@ -88,11 +86,10 @@ class Witness(ServiceWrapper):
             if number != context.sequence_number:
                 self._judge.see_operation_twice(self._replica, operation, context.sequence_number)
 
-    # Its memory rots
+    # Memory corruption
 
     def rot(self, kind: RotKind, place: float) -> bool:
-        """Change something behind the service's back, one thing at a time. Returns whether there was anything to
-        change."""
+        """Silently corrupt the service's state, unless it is already corrupt. Return whether anything changed."""
         if self.tree is not None:
             # It may report its own damage. Its results and checkpoints are judged as before: it checks what it reads.
             self._judge.distrust(self._replica)
@@ -112,8 +109,8 @@ class Witness(ServiceWrapper):
 
     @property
     def is_sound(self) -> bool:
-        """Whether the state is right. It is if nothing has rotted, or if that was fetched or overwritten before anybody
-        looked. Then a later checkpoint is the same as that of the others."""
+        """Whether the state is intact: never corrupted, or refetched or overwritten since, so that a later checkpoint
+        matches the other replicas'."""
         if self.tree is not None:
             return self.tree.damage is None and is_whole_on(self._disk.store, self.tree.root)
         if not self._is_damaged:
@@ -138,7 +135,7 @@ class Witness(ServiceWrapper):
         return result
 
     def tick(self, context: Context) -> None:
-        """The deadline of the service has come."""
+        """Run the service's tick, and record it."""
         headroom = self._headroom[0]
         try:
             self.inner.tick(context)
@@ -155,7 +152,7 @@ class Witness(ServiceWrapper):
             self._unseen.append(Seen(index, operation, context, result, headroom if is_reported else NO_LIMIT))
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
-        """Freeze the contents, also for the disk."""
+        """Take a checkpoint, and stage it for the disk."""
         digest = self.inner.checkpoint(sequence_number)
         self._newest = sequence_number
         self._hashing = sequence_number if digest is None else None
@@ -183,7 +180,7 @@ class Witness(ServiceWrapper):
         self._changes = {said: number for said, number in self._changes.items() if number <= sequence_number}
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """Take over the state of another replica, also for the disk. What was executed above it is undone."""
+        """Install a fetched state, and stage it for the disk. Later executions are undone."""
         self.inner.install(sequence_number, leaves)
         self._go_on_from(sequence_number)
         self._stage(sequence_number, hashed(self.inner, sequence_number))
@@ -202,7 +199,7 @@ class Witness(ServiceWrapper):
             raise
 
     def only_reads(self, operation: bytes) -> bool:
-        """Whether it changes nothing."""
+        """Whether the operation is read-only."""
         return self.inner.only_reads(operation)
 
     def next_deadline(self) -> int | None:
@@ -218,7 +215,7 @@ class Witness(ServiceWrapper):
         self._position = (0, 0)
 
     def release(self, keep: Collection[int]) -> None:
-        """Forget checkpoints."""
+        """Release all checkpoints except *keep*."""
         self.inner.release(keep)
 
     def fetch(self, sequence_number: int, path: Path) -> bytes | None:

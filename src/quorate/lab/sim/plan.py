@@ -1,5 +1,4 @@
-"""What will happen in a simulated world. A plan is drawn from a seed, can be written to a file, and can be made
-smaller.
+"""Plans: complete descriptions of simulation runs. A plan is generated from a seed, and can be saved and shrunk.
 
 A plan says everything that does not follow from the run itself: the cluster and its settings, how the network and the
 clocks behave, which faults come when, who lies and how, and what the clients do. All times are whole microseconds of
@@ -18,30 +17,30 @@ from quorate.core.quorum import quorums_of
 from quorate.lab.sim.rules import RulesName
 
 RotKind = Literal["value", "key", "digest"]
-"""What rots in a memory: the value of a key, a key (which is gone then), or a digest in the tree above them."""
+"""Target of memory corruption: a value, a key (which disappears), or a digest in the state tree."""
 
 
 class SatellitePlan(Struct, frozen=True):
-    """Some nodes are behind a satellite link, so every message to them and from them takes long."""
+    """A high-latency satellite link between some nodes and the rest."""
 
     nodes: tuple[int, ...]
     """The nodes behind the link."""
     delay: int = 270_000
     jitter: int = 30_000
-    """How much longer a message may take."""
+    """Maximum random extra delay."""
     loss: float = 0.0
 
 
 class LinePlan(Struct, frozen=True):
-    """One direction of a connection: how long and how narrow it is."""
+    """Latency and bandwidth of one direction of a connection."""
 
     sender: int
     receiver: int
     delay: int
     jitter: int = 0
-    """How much longer a message may take."""
+    """Maximum random extra delay."""
     bytes_a_second: int = 0
-    """A message waits until those before it are through. 0: any number of bytes."""
+    """Bandwidth, or 0 for unlimited. Messages queue behind earlier ones."""
 
 
 class NetworkPlan(Struct, frozen=True):
@@ -50,8 +49,7 @@ class NetworkPlan(Struct, frozen=True):
     delay: int = 100
     """The shortest delay of a message between any two nodes."""
     spread: int = 400
-    """What is added to the delay. Without a tail it is evenly spread between 0 and this. With a tail it is log-normal,
-    with this median."""
+    """Random extra delay: the maximum of a uniform distribution or, with `tail`, the median of a log-normal one."""
     tail: float = 0.0
     """The sigma of the log-normal delay. With 1, one message in a thousand takes twenty times the median."""
     distances: tuple[int, ...] = ()
@@ -59,7 +57,7 @@ class NetworkPlan(Struct, frozen=True):
     are in one room."""
     straggler_share: float = 0.0
     straggler_delay: int = 0
-    """How much later a message may be that is late. The share above says how many are."""
+    """Maximum extra delay of a straggler. `straggler_share` is the fraction of messages affected."""
     loss: float = 0.0
     duplication: float = 0.0
     duplicate_delay: int = 0
@@ -70,8 +68,8 @@ class NetworkPlan(Struct, frozen=True):
     kind: str = "room"
     """The name of this kind of network."""
     lines: tuple[LinePlan, ...] = ()
-    """Their times are added to the above. With lines the nodes have connections as in a real cluster: replicas are told
-    when one opens, and replicas and clients measure them (LINK-1, LINK-6)."""
+    """Per-link latency and bandwidth, added to the other delays. If given, connections are modelled too: replicas are
+    notified when one opens, and replicas and clients measure them (LINK-1, LINK-6)."""
 
 
 class ClockPlan(Struct, frozen=True):
@@ -79,7 +77,7 @@ class ClockPlan(Struct, frozen=True):
 
     offset: int = 0
     drift: int = 0
-    """Parts in a million."""
+    """Clock drift in parts per million."""
 
 
 class Cut(Struct, frozen=True, tag=True):
@@ -108,14 +106,13 @@ class Crash(Struct, frozen=True, tag=True):
     until: int
     replica: int
     effects: int | None = None
-    """It dies after so many effects of its next turn. None: it dies at once."""
+    """Number of effects performed before the crash, or None to crash immediately."""
     loses_votes: bool = False
     """Whether it keeps its votes in memory only. Then it starts again without them, and counts as one of the f."""
     while_writing: bool = False
     """Whether it dies when it has written the next record, before that is synced, whatever `effects` says."""
     kept: float = 1.0
-    """Which share of the bytes that it wrote and did not sync is on the disk. With less than all, its last records are
-    gone, or the last one is only half there."""
+    """Fraction of the unsynced bytes that survives. Below 1, the last records are lost or torn."""
 
 
 class Death(Struct, frozen=True, tag=True):
@@ -136,7 +133,7 @@ class Pause(Struct, frozen=True, tag=True):
 
 
 class ShortOfCpu(Struct, frozen=True, tag=True):
-    """After each turn a replica waits up to so long for the CPU. Then it reads all that has arrived in one turn."""
+    """CPU starvation: a replica stalls for up to *longest* after each turn, then reads its whole backlog at once."""
 
     at: int
     until: int
@@ -145,7 +142,7 @@ class ShortOfCpu(Struct, frozen=True, tag=True):
 
 
 class ClockJump(Struct, frozen=True, tag=True):
-    """A replica's wall clock is set."""
+    """A jump of a replica's wall clock."""
 
     at: int
     replica: int
@@ -161,7 +158,7 @@ class ClientDeath(Struct, frozen=True, tag=True):
 
 
 class SlowDisk(Struct, frozen=True, tag=True):
-    """Each sync of a replica's disk takes up to so long, and what depends on it waits."""
+    """A slow disk: each sync takes up to *longest*, and blocks the effects that depend on it."""
 
     at: int
     until: int
@@ -170,7 +167,7 @@ class SlowDisk(Struct, frozen=True, tag=True):
 
 
 class FullDisk(Struct, frozen=True, tag=True):
-    """For some time a replica's disk takes nothing more."""
+    """A full disk, which rejects a replica's writes for some time."""
 
     at: int
     until: int
@@ -185,22 +182,22 @@ class BitRot(Struct, frozen=True, tag=True):
     until: int
     replica: int
     place: float
-    """Where the bit is, as a share of everything that is stored."""
+    """Position of the flipped bit, as a fraction of all stored bytes."""
 
 
 class MemoryRot(Struct, frozen=True, tag=True):
-    """Something in the memory of a running service changes behind its back. The replica is one of the f until it has
-    noticed that and fetched the right data. Only registers can rot, since nobody knows other services from inside."""
+    """Silent corruption of a running service's memory. The replica counts as faulty until it detects it and refetches
+    the data. Only registers are supported, since the internals of other services are unknown."""
 
     at: int
     replica: int
     kind: RotKind
     place: float
-    """Where it is, as a share of everything that can rot in this way."""
+    """Position of the corrupted item, as a fraction of all items of this kind."""
 
 
 class Turned(Struct, frozen=True, tag=True):
-    """A replica or a client follows the rules until then, and lies from then on."""
+    """A correct replica or client turns Byzantine at time *at*."""
 
     at: int
     node: int
@@ -260,26 +257,25 @@ def name_of(fault: Fault) -> str:
 
 
 class TraitorPlan(Struct, frozen=True):
-    """A replica that lies. Its strategies are named in the order in which they are put around the honest replica."""
+    """A Byzantine replica. Its strategies are listed in the order in which they wrap the correct core."""
 
     replica: int
     strategies: tuple[str, ...]
 
 
 class Takeover(Struct, frozen=True):
-    """Somebody breaks into a replica, which lies for some time and then recovers. The next takeover begins as soon as
-    the replica has recovered."""
+    """A temporary compromise of a replica, followed by its recovery. The next takeover begins once it has recovered."""
 
     replica: int
     strategies: tuple[str, ...]
     duration: int
-    """How long it lies. The first takeover begins after the same time."""
+    """Duration of the compromise. For the first takeover, also the delay before it begins."""
     is_clean: bool
     """Whether it recovers with an empty disk. If not, it keeps what was on its disk when it was broken into."""
 
 
 class ClientPlan(Struct, frozen=True):
-    """What a client process does. It makes requests one after the other, each with one or more operations."""
+    """A client's workload: sequential requests, each with one or more operations."""
 
     requests: int = 10
     operations_max: int = 1
@@ -287,15 +283,15 @@ class ClientPlan(Struct, frozen=True):
     think: int = 2000
     """The longest pause between two requests."""
     strategies: tuple[str, ...] = ()
-    """How it lies. Empty: it is honest."""
+    """Byzantine strategies; empty for a correct client."""
     large_share: float = 0.0
-    """Which share of its operations has large values, whose results are sent as digests."""
+    """Fraction of operations with large values, whose results are sent as digests."""
     queries: bool = False
-    """Whether it uses the read-only path for what only reads."""
+    """Whether the client uses the read-only path for reads."""
     verb: str = ""
     """The one kind of operation that it asks for, for example `append`. Empty: all kinds."""
     beat: int = 0
-    """It makes requests only at multiples of this time, so that several clients ask together. 0: at any time."""
+    """Period to which requests are aligned, so that several clients send together; 0 for no alignment."""
     shares_key: bool = False
     """Whether it has the first client's key."""
     is_recycled: bool = False
@@ -303,7 +299,7 @@ class ClientPlan(Struct, frozen=True):
 
 
 class AccessChange(Struct, frozen=True):
-    """A client that the cluster does not know at first is admitted, or one is revoked."""
+    """The addition or revocation of a client during a run."""
 
     at: int
     client: int
@@ -316,10 +312,10 @@ class MemberChange(Struct, frozen=True):
     at: int
     joining: int = 0
     leaving: tuple[int, ...] = ()
-    """Their ids at that moment, modulo n."""
+    """Ids of the leaving replicas at the time of the change, modulo n."""
     settings: dict[str, bool | int | str] = {}
     strategies: tuple[str, ...] = ()
-    """How as many newcomers lie as the new f allows. Empty: all are correct."""
+    """Strategies of Byzantine newcomers, of which there are as many as the new f allows. If empty, all are correct."""
     signs_for: Literal["all", "one", "nobody"] = "all"
     """Who gets the NEW-CONFIGURATIONs of traitors."""
     confidant: int | None = None
@@ -329,7 +325,7 @@ class MemberChange(Struct, frozen=True):
 
 
 class Plan(Struct, frozen=True):
-    """A world before it runs. Equal plans run equally in every process."""
+    """The complete description of a simulation run. Equal plans give identical runs in any process."""
 
     seed: int
     profile: str
@@ -345,22 +341,21 @@ class Plan(Struct, frozen=True):
     faults: tuple[Fault, ...] = ()
     traitors: tuple[TraitorPlan, ...] = ()
     takeovers: tuple[Takeover, ...] = ()
-    """What an attacker does that moves from replica to replica. The replica that it is in is one of the f."""
+    """Successive compromises by a mobile adversary. The currently compromised replica counts towards f."""
     safety: int = 1_000_000
-    """For how long faults may happen. After that all faults but the traitors end, and everything has to come to an
-    end."""
+    """Duration of the fault phase. Afterwards only traitors remain faulty, and all pending work must finish."""
     liveness: int = 60_000_000
-    """How long that may take at most."""
+    """Time limit for finishing pending work after the fault phase."""
     access: tuple[AccessChange, ...] = ()
-    """What the first client, who is an administrator then, changes in the access table, one change after the other."""
+    """Access table changes, which the first client submits in order as administrator."""
     service: str = ""
     """The replicated service, as `quorate up --service` takes it. Empty: registers."""
     rules: RulesName = "python"
-    """Whether correct replicas run the rules in Python or the compiled ones. The world runs the same either way."""
+    """The core that correct replicas run: Python or native. The run is identical either way."""
     changes: tuple[MemberChange, ...] = ()
-    """What the first client, who is an administrator then, changes of the members, one change after the other."""
+    """Membership changes, which the first client submits in order as administrator."""
     rooms: tuple[int, ...] = ()
-    """The bytes of room on every disk, each for an equal part of `safety`. The last stays. Empty: nobody measures."""
+    """Free bytes on every disk, for equal successive parts of `safety`. The last value stays. Empty: not measured."""
     skipped: tuple[int, ...] = ()
     """The batches that all replicas skip, as after `quorate skip`."""
     time_resets: tuple[int, ...] = ()
@@ -368,13 +363,12 @@ class Plan(Struct, frozen=True):
 
 
 def time_to_heal(settings: Settings, replicas: int) -> int:
-    """How long a healed world may take: f bad primaries one after the other, each with the longest timeout, and views
-    to spare."""
+    """Return the liveness time limit: f faulty primaries in a row at the longest timeout, plus spare views."""
     return ((quorums_of(replicas).faults + 3) * settings.view_change_timeout_max_ms + 10_000) * 1_000
 
 
 def liars_of(plan: Plan) -> tuple[TraitorPlan | Takeover, ...]:
-    """The replicas that lie, some of them for a while."""
+    """Return the Byzantine replicas, both permanent and temporary."""
     return (*plan.traitors, *plan.takeovers)
 
 
@@ -392,5 +386,5 @@ def encode_plan(plan: Plan) -> bytes:
 
 
 def decode_plan(data: bytes) -> Plan:
-    """The plan in a file. Raises msgspec.DecodeError."""
+    """Parse a plan from JSON. Raises msgspec.DecodeError."""
     return msgspec.json.decode(data, type=Plan)

@@ -1,7 +1,7 @@
-"""Plans with a purpose: each plot is a course of events that once halted a group of replicas.
+"""Scripted scenarios (plots), each reproducing a sequence of events that once halted a replica group.
 
-Chance alone does not meet such a course: the right message has to be late at the right replica, several times in a row.
-So the events are given here, and the seed draws how long they last, how often they come, and which replicas they hit.
+Random faults do not find these: a specific message must be late at a specific replica several times in a row. So the
+events are fixed here, and the seed chooses their duration, frequency and victims.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ SECOND: Final = 1_000_000
 
 
 class Cast(NamedTuple):
-    """What a plot is drawn for."""
+    """The parameters from which a scripted scenario generates its plan."""
 
     seed: int
     profile: str
@@ -43,7 +43,7 @@ class Cast(NamedTuple):
     random: Random
 
     def settings(self, timeout: int, checkpoint_interval: int) -> Settings:
-        """Short time-outs in milliseconds, which do not double for long. So many views fail in a short time."""
+        """Return settings with a short *timeout* (ms) that doubles only once, so that many views fail quickly."""
         return Settings(
             request_authentication="mac",
             view_change_timeout_ms=timeout,
@@ -58,9 +58,11 @@ Draw = Callable[[Cast], Plan]
 
 
 def draw_exile(cast: Cast) -> Plan:
-    """Some requests prepare at one replica alone, which is then cut off. View after view begins without it, and none of
-    them executes anything, as PREPAREs are lost. Now and then it is back for a view; others start again. In the end
-    everybody is there, but f others, who are dead."""
+    """Plan a run in which requests prepare at only one replica, which is then isolated.
+
+    Successive views begin without it and execute nothing, as PREPAREs are lost. It may return for a view, and others
+    may restart. In the end all are connected, but f other replicas are dead.
+    """
     random, replicas = cast.random, cast.replicas
     timeout = random.choice((10, 20, 40))
     exile, *others = random.sample(range(replicas), replicas)
@@ -97,9 +99,11 @@ def draw_exile(cast: Cast) -> Plan:
 
 
 def draw_missed_views(cast: Cast) -> Plan:
-    """It begins as `draw_exile` does. When the exile is back it takes part in view changes, but no NEW-VIEW of a
-    correct replica reaches it, and no VIEW-CHANGE of a traitor reaches anybody. So the traitors decide what is known of
-    these views. In the end they die."""
+    """Plan a run like `draw_exile` in which the isolated replica returns, but misses the start of each view.
+
+    It joins view changes, but gets no NEW-VIEW from a correct replica, and the traitors' VIEW-CHANGEs are lost. So the
+    traitors control what is known of these views. In the end they die.
+    """
     random, replicas = cast.random, cast.replicas
     timeout = random.choice((10, 20))
     view = 2 * timeout * MILLISECOND
@@ -133,8 +137,7 @@ def draw_missed_views(cast: Cast) -> Plan:
 
 
 def draw_slow_clients(cast: Cast) -> Plan:
-    """Nothing goes wrong but for the first f primaries. Clients ask for many timeouts, so harm that grows slowly
-    shows."""
+    """Plan a run in which only the first f primaries are faulty. It spans many timeouts, to expose gradual harm."""
     random = cast.random
     timeout = random.choice((100, 200))
     settings = replace(cast.settings(timeout, random.choice((2, 4, 8))), clock_skew_ms=5 * timeout)
@@ -152,8 +155,8 @@ def draw_slow_clients(cast: Cast) -> Plan:
 
 
 def draw_shared_key(cast: Cast) -> Plan:
-    """Short-lived processes displace the sessions of others with their key. These rest, or miss their replies for so
-    long that their sessions are closed when they ask again (SESS-3)."""
+    """Plan a run in which short-lived processes evict the sessions of others with the same key. Those idle, or miss
+    their replies, until their sessions have closed (SESS-3)."""
     random, safety = cast.random, 8 * SECOND
     settings = replace(cast.settings(400, random.choice((4, 16))), sessions_per_client=1)
     busy = ClientPlan(30, think=100 * MILLISECOND, verb="append", shares_key=True)
@@ -184,7 +187,7 @@ def draw_shared_key(cast: Cast) -> Plan:
 
 
 def draw_busy_backups(cast: Cast) -> Plan:
-    """Some backups, or all, are short of CPU. The primary is prompt, so no view should end."""
+    """Plan a run with CPU-starved backups. The primary is prompt, so there should be no view change."""
     random, safety = cast.random, 6 * SECOND
     settings = Settings(request_authentication="mac", read_only_path=False, tentative_execution=random.random() < 0.5)
     busy = random.sample(range(1, cast.replicas), random.choice((1, random.randrange(1, cast.replicas))))
@@ -202,8 +205,8 @@ def draw_busy_backups(cast: Cast) -> Plan:
 
 
 def draw_last_words(cast: Cast) -> Plan:
-    """Only f + 1 replicas learn that a checkpoint's number was decided. One of them leads the next view, and its
-    NEW-VIEW, which begins at that checkpoint, reaches one other alone. Then f of the f + 1 die."""
+    """Plan a run in which only f + 1 replicas learn that a checkpoint's batch was decided. One of them leads the next
+    view. Its NEW-VIEW, based on that checkpoint, reaches only one peer. Then f of the f + 1 die."""
     random, replicas = cast.random, cast.replicas
     faults, timeout = quorums_of(replicas).faults, random.choice((20, 40))
     leader = 1
@@ -235,8 +238,7 @@ def draw_last_words(cast: Cast) -> Plan:
 
 
 def draw_questions(cast: Cast) -> Plan:
-    """A client asks replicas thousands of questions (RO-8), and nothing else goes wrong. Honest clients have to be
-    answered."""
+    """Plan a run whose only fault is a client that floods READs (RO-8). Correct clients must still be served."""
     random = cast.random
     timeout = random.choice((100, 200))
     end = random.randint(5, 10) * timeout * MILLISECOND
@@ -256,8 +258,8 @@ def draw_questions(cast: Cast) -> Plan:
 
 
 def draw_crowd(cast: Cast) -> Plan:
-    """A client takes all places for waiting requests, and lets the backups wait for the primary. No replica lies. Then
-    f replicas die, the first primary among them, and an honest client has to be served soon."""
+    """Plan a run in which a client fills the request queues, so that backups wait on a correct primary. Then f replicas
+    die, including the first primary, and a correct client must be served promptly."""
     random, replicas = cast.random, cast.replicas
     timeout = random.choice((100, 200))
     dead = [0, *random.sample(range(1, replicas), quorums_of(replicas).faults - 1)]

@@ -1,4 +1,4 @@
-"""Profiles: what kind of trouble a seed draws. A plan follows from (seed, profile, number of replicas) alone.
+"""Fault profiles, and plan generation. A plan depends only on (seed, profile, number of replicas).
 
 Every profile stays within what the protocol promises: traitors and replicas without their votes are f together, and
 everything but the traitors heals.
@@ -67,7 +67,7 @@ MILLISECOND: Final = 1_000
 
 
 class Profile(NamedTuple):
-    """Which kinds of trouble there may be, and what the profile is for."""
+    """The kinds of faults that a plan may contain, and the purpose of that mix."""
 
     purpose: str
     networks: tuple[str, ...] = ("room",)
@@ -79,21 +79,21 @@ class Profile(NamedTuple):
     """Whether syncs take time, and a crash leaves only a part of what was not synced."""
     faults_max: int = 6
     access: bool = False
-    """Whether a client is admitted that asks already, and those that lie are revoked."""
+    """Whether a client that is already sending gets added, and Byzantine clients get revoked."""
     takeovers: bool = False
     """Whether an attacker moves from replica to replica. Session keys are refreshed then."""
     changes: bool = False
     """Whether members and settings change."""
     rot: bool = False
-    """Whether the memory of running replicas rots."""
+    """Whether the memory of running replicas gets corrupted."""
     service: str = ""
-    """What is replicated instead of registers. Its settings leave no room for large results and batches."""
+    """The service to replicate instead of registers. It runs with small limits on results and batches."""
     plot: Draw | None = None
-    """The course of events. The seed draws only its figures, and none of the troubles above."""
+    """A scripted scenario. If set, the seed chooses only its parameters, and none of the faults above."""
     strategies: tuple[str, ...] = ()
-    """How its traitors lie. Empty: as the seed says."""
+    """Strategies of the Byzantine replicas. If empty, the seed chooses."""
     needs_own_settings: bool = False
-    """Whether its point would be lost with the default settings, or its worlds would take too long."""
+    """Whether to avoid the default settings, which would defeat the profile's purpose or make runs too long."""
     space: bool = False
     """Whether replicas report their free disk space, and run short of it."""
     emergencies: bool = False
@@ -232,11 +232,11 @@ PROFILES["disk-space"] = PROFILES["members"]._replace(
     purpose="as `members`, while the disk alarm comes and goes", space=True, needs_own_settings=False
 )
 TIMEOUTS: Final = {"country": 400, "globe": 2000, "busy": 1000, "satellite": 2000} | dict.fromkeys(SHAPES, 1000)
-"""How many milliseconds replicas wait before a view change, where messages take long."""
+"""View-change timeouts for high-latency networks, in milliseconds."""
 MIXED: Final = "mixed"
-"""Each seed draws one of the profiles above, but not `access`, `takeovers`, `members`, `rot`, those with a service or
-with sites, and the plots of known attacks. Whether it is one in which traitors improvise is drawn separately, so that
-most older seeds still give the same worlds."""
+"""The profile name that lets each seed choose a profile. It excludes `access`, `takeovers`, `members`, `rot`, those
+with a service or sites, and scripted attacks. Whether traitors improvise comes from a separate random stream, so that
+most older seeds give the same runs."""
 IMPROVISED_SHARE: Final = 0.3
 
 _MIXED: Final = sorted(
@@ -300,7 +300,7 @@ def _with_extras(plan: Plan, profile: Profile, world: str, strategies: tuple[str
 
 
 class _Draw:
-    """Draws one plan."""
+    """Generates one random plan for a profile."""
 
     def __init__(self, random: Random, profile: Profile, replicas: int, strategies: tuple[str, ...]) -> None:
         self.random = random
@@ -381,7 +381,7 @@ class _Draw:
         return replace(settings, batch_bytes_max=1 << 19, request_bytes_max=1 << 19, reply_bytes_max=1 << 10)
 
     def _short_lived(self, settings: Settings) -> Settings:
-        """Settings with which recoveries end soon, and session keys too."""
+        """Return settings with quick recoveries and short-lived session keys."""
         return replace(
             settings,
             checkpoint_interval=min(settings.checkpoint_interval, 8),

@@ -1,5 +1,4 @@
-"""Draws the read-only path of simulated worlds. It is drawn separately, so that older seeds still give the same
-plans."""
+"""Adds the read-only path to plans. It uses its own random stream, so that older seeds give the same plans."""
 
 from __future__ import annotations
 
@@ -12,13 +11,15 @@ from quorate.lab.adversary.registry import READ_STRATEGIES, READ_STRATEGIES_OF_C
 from quorate.lab.sim.plan import Plan
 
 SHARE: Final = 0.5
-"""In which share of all seeds the read-only path is on. The same share of the liars there also lies about reads."""
+"""Fraction of seeds with the read-only path enabled, and of their Byzantine nodes that also attack reads."""
 
 
 def with_reads(plan: Plan, random: Random, is_on: bool | None, may_lie: bool) -> Plan:
-    """The plan with the read-only path. It is on by chance, unless *is_on* says whether. Then clients use it, and lying
-    clients and traitors lie about reads if they may. If a user's service is replicated, all reads are ordered, since
-    its judge knows ordered requests only."""
+    """Enable the read-only path in a plan if *is_on*, or at random if that is None.
+
+    Byzantine clients may then attack reads, as may traitors if *may_lie*. With a user's service all reads stay ordered,
+    since its judge handles only ordered requests.
+    """
     drawn = random.random() < SHARE
     if not (drawn if is_on is None else is_on):
         return plan

@@ -23,7 +23,7 @@ NO_NUMBER: Final = b"? no number"
 SHAPE: Final = Shape(bits=2, levels=2)
 """Sixteen partitions are enough, since a simulated world has few registers."""
 OPERATION_WORK: Final = UNITS_PER_WORK_MS + 1
-"""A request ends after `operation_work_ms` operations."""
+"""Work charged per operation, so that a request is cut after `operation_work_ms` operations."""
 
 Value = bytes
 Rule = Callable[[Value, list[bytes]], tuple[Value, bytes]]
@@ -53,7 +53,7 @@ def key_of(operation: bytes) -> bytes:
 
 
 def apply_operation(value: Value, operation: bytes) -> tuple[Value, bytes]:
-    """What one operation does to one register: its next value, and the result."""
+    """Apply an operation to a register's value. Return (new value, result)."""
     verb, *words = operation.split(b" ")
     arguments_count, rule = _RULES.get(verb, (-1, None))
     if rule is None or len(words) != arguments_count + 1:
@@ -88,7 +88,7 @@ class RegisterService(TableService):
         return operation.startswith(b"read ")
 
     def runs_on_full_disk(self, operation: bytes) -> bool:
-        """Always, as in the built-in services."""
+        """Return True: every operation runs on a full disk, as in the built-in services."""
         return True
 
     def value(self, key: bytes) -> Value:

@@ -1,4 +1,4 @@
-"""The judge's restore: the real executor has to reach the replicas' states from a backup."""
+"""Checks that restoring a backup with the real executor reproduces the replicas' states."""
 
 from __future__ import annotations
 

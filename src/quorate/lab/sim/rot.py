@@ -1,4 +1,4 @@
-"""Memory that rots: the contents of a service are changed behind its back, and can be examined."""
+"""Injection and detection of silent corruption (rot) in a service's memory."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from quorate.state import Table
 
 KINDS: Final[tuple[RotKind, ...]] = get_args(RotKind)
 FINDS: Final = ("state-damaged", "state-diverged")
-"""What a replica traces when it has found damage."""
+"""Trace events with which a replica reports corruption."""
 TIMES_MAX: Final = 3
-"""How often the memory of one replica rots at most."""
+"""Maximum number of memory corruptions per replica."""
 
 
 def draw_rots(random: Random, replicas: list[int], safety: int) -> tuple[MemoryRot, ...]:
-    """Draw when the memory of these replicas rots."""
+    """Generate random memory corruption faults for these replicas."""
     return tuple(
         MemoryRot(random.randrange(safety), replica, random.choice(KINDS), random.random())
         for replica in replicas
@@ -29,7 +29,7 @@ def draw_rots(random: Random, replicas: list[int], safety: int) -> tuple[MemoryR
 
 
 def damage(service: RegisterService, kind: RotKind, place: float) -> bool:
-    """Damage what a service holds, behind its back. Returns whether there was anything of this kind."""
+    """Silently corrupt a service's state. Return False if it holds nothing of this kind."""
     table = service.table
     if kind == "digest":
         return _damage_digest(table, place)
@@ -52,16 +52,16 @@ class Rotten:
     def __init__(self) -> None:
         self.replicas: set[int] = set()
         self.repaired: set[int] = set()
-        """Those that have fetched the right data, and have not said so yet."""
+        """Replicas that have refetched their state, but not yet traced it."""
         self.found: set[int] = set()
-        """Those that have said that their state is damaged."""
+        """Replicas that have reported their corruption."""
         self.fetching: set[int] = set()
-        """Those that fetch their state now. If more rots meanwhile, that is fetched too."""
+        """Replicas that are refetching their state. That also repairs any further corruption."""
         self.checkpoints: dict[int, tuple[int, bytes]] = {}
-        """For each of them the number and digest of its newest checkpoint."""
+        """Number and digest of each corrupt replica's latest checkpoint."""
 
     def begin(self, replica: int) -> None:
-        """The memory of a replica rots."""
+        """Mark a replica's memory as corrupt."""
         is_fetching = replica in self.fetching
         self.end(replica)
         self.replicas.add(replica)
@@ -70,7 +70,7 @@ class Rotten:
             self.fetching.add(replica)
 
     def hear(self, replica: int, event: str, details: Mapping[str, Any]) -> bool:
-        """A replica has traced something. Returns whether the trace may be wrong because of the rot."""
+        """Track a replica's trace event. Return whether corruption exempts it from checking."""
         if event == "state-fetched":
             self.fetching.discard(replica)
         if replica not in self.replicas:
@@ -86,7 +86,7 @@ class Rotten:
         return True
 
     def end(self, replica: int) -> None:
-        """The replica has a new memory."""
+        """Clear a replica's corruption status."""
         for kind in (self.replicas, self.repaired, self.found, self.fetching):
             kind.discard(replica)
         self.checkpoints.pop(replica, None)
@@ -107,7 +107,7 @@ def is_whole(service: Service, sequence_number: int) -> bool:
 
 
 def hashed(service: Service, sequence_number: int) -> bytes:
-    """The digest of a checkpoint, however much has to be hashed for it."""
+    """Finish hashing a checkpoint, and return its digest."""
     while (digest := service.digest(sequence_number)) is None:
         pass
     return digest

@@ -1,7 +1,7 @@
-"""Chooses whether simulated replicas run the rules in Python or the compiled ones, and compares both.
+"""Selects the Python or the native core for simulated replicas, and compares the two.
 
-A comparison runs a world twice. The first run uses Python's rules and notes every turn. In the second run the compiled
-rules have to do exactly the same: send the same bytes, write the same records and set the same deadlines.
+A comparison runs a plan twice. The first run records every turn of the Python core. In the second, the native core must
+send the same bytes, write the same records and set the same deadlines.
 """
 
 from __future__ import annotations
@@ -30,14 +30,14 @@ RULES_HELP: Final = (
 )
 
 STATE_EVERY: Final = 251
-"""A replica's whole state is compared once in so many turns. Each look makes the compiled rules hand their state to
-Python and forget what they have cached, so frequent looks would hide defects."""
+"""Number of turns between comparisons of a replica's whole state. Each makes the native core hand its state to Python
+and drop its caches, so frequent comparisons would hide bugs."""
 SHOWN_MAX: Final = 400
 """How many characters of a differing value are shown."""
 
 
 class Rules:
-    """Starts the replicas of one run. *is_compiled* says by its id whether a replica gets the compiled rules."""
+    """Factory for the replica cores of one run. *is_compiled* selects the native core by replica id."""
 
     def __init__(self, is_compiled: Callable[[int], bool]) -> None:
         self._is_compiled = is_compiled
@@ -52,18 +52,18 @@ class Rules:
         entropy: Entropy | None = None,
         predecessor: Replica | None = None,
     ) -> Replica:
-        """A new process of the replica whose keys the *authenticator* has."""
+        """Create a core for the replica that *authenticator* belongs to."""
         life = (authenticator.replica_id, configuration, service, authenticator, records, lost_votes)
         if self._is_compiled(authenticator.replica_id) and can_be_compiled(configuration):
             return CompiledReplica(*life, entropy=entropy, predecessor=predecessor, keyring=authenticator.inner)
         return Replica(*life, entropy=entropy, predecessor=predecessor)
 
     def see_turn(self, replica: Replica, effects: Sequence[Effect]) -> None:
-        """A replica has finished a turn with these effects."""
+        """Hook called with a replica's effects after each turn."""
 
 
 class Observed(Rules):
-    """Rules that report what each turn has done."""
+    """A core factory that reports the outcome of every turn."""
 
     def __init__(self, is_compiled: bool, report: Callable[[object], None]) -> None:
         super().__init__(lambda replica: is_compiled)
@@ -80,13 +80,13 @@ class Observed(Rules):
 
 
 def check_rules(name: RulesName) -> None:
-    """Raise ConfigurationError if these rules cannot be run here."""
+    """Raise ConfigurationError if *name* needs the native extension and it is unavailable."""
     if name != "python" and not native.is_used:
         raise ConfigurationError(f"--rules {name} needs the native extension (`make native`), and {native.why_not}")
 
 
 def rules_named(name: RulesName, seed: int, run_with: Callable[[Rules], object]) -> Rules:
-    """The rules for one run. A comparison first calls *run_with*, which runs the same world with other rules."""
+    """Return the core factory for one run. For `compared`, first record a Python run by calling *run_with*."""
     check_rules(name)
     if name == "mixed":
         return Rules(lambda replica: (replica + seed) % 2 == 0)

@@ -1,4 +1,4 @@
-"""Which operations a service is tried with: its own samples, or those of its description."""
+"""Generates test operations for a service, with its own sampler or that of its description."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ METHOD: Final = "sample_operation"
 
 
 def sampler_of(name: str) -> Sampler:
-    """What draws operations of the service of that name. Raises ConfigurationError."""
+    """Return the named service's generator of random operations. Raises ConfigurationError."""
     service = load_service(name)
     sample = getattr(service, METHOD, None) or describe(name).sample_operation
     if not callable(sample):
@@ -33,7 +33,7 @@ def sampler_of(name: str) -> Sampler:
 
 
 class Samples:
-    """The operations of one client of a service."""
+    """Generates one client's requests from a service's sampler."""
 
     def __init__(self, sample: Sampler, plan: ClientPlan, random: Random, only_reads: Callable[[bytes], bool]) -> None:
         self._sample = sample

@@ -1,9 +1,8 @@
-"""The judge of a service that it knows nothing about. It checks the rules of the protocol, and what needs no model of
-the service.
+"""Correctness checker for arbitrary services, which needs no model of the service.
 
-The agreed order is its measure. Every correct replica has to execute it with equal results. A fresh instance of the
-service that runs it alone has to give the same results. What a client accepted has to be in it, once. And a request
-that was made after another one was answered has to be behind it. Together that is linearizability.
+Every correct replica must execute the agreed order with equal results, and so must a fresh, unreplicated instance. Each
+acknowledged request must occur in that order exactly once, after all requests answered before it was submitted.
+Together these imply linearizability.
 """
 
 from __future__ import annotations
@@ -48,21 +47,21 @@ class ServiceJudge(Judge):
         self._answered: list[Answered] = []
 
     def is_said_once(self, client: bytes, operation: bytes) -> bool:
-        """No: a client may send the same operation again. `_check_new` counts them."""
+        """Return False: a client may repeat an operation, so `_check_new` counts executions instead."""
         return False
 
     def see_asked(self, attempt: Attempt) -> None:
-        """A correct client makes a request."""
+        """Record a request submitted by a correct client."""
         super().see_asked(attempt)
         self._asked_times.update((attempt.public_key, operation) for operation in attempt.operations)
 
     def see_completed(self, attempt: Attempt, results: tuple[bytes | None, ...], now: int) -> None:
-        """A correct client accepted a reply."""
+        """Record the results that a correct client accepted."""
         self.see_promised(attempt)
         self._answered.append(Answered(attempt, now, results))
 
     def see_lost(self, attempt: Attempt) -> None:
-        """A client will never learn the outcome. The request may have been executed or not."""
+        """Ignore a request with an unknown outcome: it may or may not have been executed."""
 
     def check_histories(self) -> None:
         """Check the agreed order as a whole."""
@@ -104,8 +103,7 @@ class ServiceJudge(Judge):
             )
 
     def see_raised(self, replica: int, operation: bytes, error: Exception) -> None:
-        """The service of a correct replica has raised an error. A service with the attribute `may_raise` does so on
-        purpose."""
+        """Report an exception in a correct replica's service as a violation, unless the service sets `may_raise`."""
         if getattr(self._make(), "may_raise", False):
             return
         self.accuse(
@@ -134,7 +132,7 @@ class ServiceJudge(Judge):
                     return
 
     def _check_answer(self, answered: Answered) -> None:
-        """Check that what a client accepted is what was executed, all together and in its order."""
+        """Check that a client's operations were executed contiguously, in order, with the results that it accepted."""
         attempt = answered.attempt
         number = self._number_of(attempt)
         executions = [execution for execution in self._executions[number] if execution.client == attempt.public_key]
@@ -147,7 +145,7 @@ class ServiceJudge(Judge):
             )
 
     def _check_real_time(self) -> None:
-        """Check that a request that was made after another one was answered is executed behind it."""
+        """Check real-time order: a request executes after all that were answered before it was submitted."""
         by_return = sorted(self._answered, key=lambda answered: answered.returned)
         latest, returned = 0, 0
         for answered in sorted(self._answered, key=lambda answered: answered.attempt.invoked):
@@ -170,7 +168,7 @@ class ServiceJudge(Judge):
 
 
 def _run(service: Service, execution: Execution, context: Context) -> bytes | None:
-    """What the service of a replica would have done."""
+    """Replay one execution on *service*, handling errors as a replica would."""
     while True:
         try:
             if not execution.is_tick:

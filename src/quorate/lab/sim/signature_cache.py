@@ -1,5 +1,4 @@
-"""Remembers checked signatures of a simulated group. A signature says the same to everybody, so each is checked
-once."""
+"""Cache of verified signatures, shared by a simulated group: a signature is equally valid for every receiver."""
 
 from __future__ import annotations
 
@@ -10,7 +9,7 @@ from quorate.core.ports import Opened
 from quorate.messages.protocol import Message
 
 SIGNED_MAX: Final = 4096
-"""How many signed frames are remembered. After that all are forgotten."""
+"""Maximum number of cached frames. A full cache is cleared."""
 
 
 class Remembering:
@@ -24,7 +23,7 @@ class Remembering:
         self._known = known
 
     def seal(self, message: Message, attachments: tuple[bytes, ...] = (), receiver: int | None = None) -> bytes:
-        """The frame of an own message."""
+        """Encode and authenticate an outgoing message."""
         return self.inner.seal(message, attachments, receiver)
 
     def is_signed_request(self, frame: bytes) -> bool:
@@ -36,11 +35,11 @@ class Remembering:
         return self.inner.refresh(secret)
 
     def learn(self, replica: int, half: bytes) -> None:
-        """Take another replica's new half."""
+        """Store a peer's new half of the key exchange."""
         self.inner.learn(replica, half)
 
     def open(self, frame: bytes, digest: bytes = b"") -> Opened:
-        """Check a frame."""
+        """Authenticate and decode a frame, using the cache for signed ones."""
         known = self._known.get(frame)
         if known is None:
             known = self.inner.open(frame, digest)

@@ -13,23 +13,23 @@ from quorate.lab.sim.plan import Plan
 MEASUREMENTS_PER_ROOM: Final = 4
 _AMPLE: Final = 1 << 30
 _ROOMS: Final = (-1, 20, 80, 400, 8000, _AMPLE, 1 << 40)
-"""The small ones last for a few operations of registers, classes or files."""
+"""Amounts of free space to choose from. The small ones last a few operations on registers, classes or files."""
 
 
 def draw_rooms(random: Random) -> tuple[int, ...]:
-    """The last room is ample, so that the world can heal."""
+    """Generate a sequence of free space values. The last is ample, so that the run can finish."""
     return (*random.choices(_ROOMS, k=random.randint(2, 6)), _AMPLE)
 
 
 class _SimulatedSpace(Space):
     @property
     def headroom(self) -> int:
-        """All of the room and none of the reserve, so that a world's few bytes can use it up."""
+        """The free space without any of the reserve, so that a simulation's few bytes can exhaust it."""
         return max(0, self.room)
 
 
 class SpaceWatch:
-    """Tells one replica its room, as `runtime.disk.space_watch` does."""
+    """Reports free disk space to one replica, as `runtime.disk.space_watch` does."""
 
     def __init__(self, plan: Plan, hooks: Hooks) -> None:
         self._hooks = hooks

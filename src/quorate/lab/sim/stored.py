@@ -16,11 +16,11 @@ from quorate.store.nodes import Nodes, StoreDamaged
 from quorate.store.tree import Tree
 
 _LOOKS_MAX: Final = 12
-"""A write ends when the replica has looked so often whether it has, at the latest."""
+"""Maximum number of polls before a write completes."""
 
 
 class SimulatedEngine(MemoryEngine):
-    """An engine on a disk that may be full, and may rot."""
+    """An in-memory storage engine that can simulate a full disk and bit rot."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -37,7 +37,7 @@ class SimulatedEngine(MemoryEngine):
 
     @property
     def size(self) -> int:
-        """The bytes of all nodes."""
+        """Total size of all nodes, in bytes."""
         return sum(map(len, self.values.values()))
 
     def rot(self, at: int) -> bool:
@@ -78,7 +78,7 @@ def open_on(tree: Tree, engine: MemoryEngine, records: list[Record], random: Ran
 
 
 def rot_node(engine: MemoryEngine, root: bytes, place: float) -> bool:
-    """Damage a node of the tree with this root. Returns whether it was whole, and had any."""
+    """Corrupt a node of the tree with this root. Return False if the tree is empty or already corrupt."""
     keys = _keys_of(engine, root)
     if keys:
         key = keys[int(place * len(keys))]
@@ -87,7 +87,7 @@ def rot_node(engine: MemoryEngine, root: bytes, place: float) -> bool:
 
 
 def is_whole_on(engine: MemoryEngine, root: bytes) -> bool:
-    """Whether the tree with this root is on the disk. The replica learns nothing by this question."""
+    """Whether the tree with this root is intact on disk. The check is invisible to the replica."""
     return root == EMPTY or bool(_keys_of(engine, root))
 
 
@@ -99,7 +99,7 @@ def _keys_of(engine: MemoryEngine, root: bytes) -> list[bytes]:
 
 
 class WatchedTree:
-    """A tree that tells when it has adopted a checkpoint."""
+    """A tree proxy that calls back after adopting a checkpoint."""
 
     def __init__(self, tree: Tree, when_adopted: Callable[[int], None]) -> None:
         self._tree = tree
@@ -109,6 +109,6 @@ class WatchedTree:
         return getattr(self._tree, name)
 
     def adopt(self, sequence_number: int) -> None:
-        """The gathered tree is the state from now on."""
+        """Make the fetched tree the current state, and call back."""
         self._tree.adopt(sequence_number)
         self._when_adopted(sequence_number)

@@ -1,4 +1,4 @@
-"""The sums that runs of seeds and runs of twins have in common."""
+"""Aggregate statistics shared by seed runs and Twins runs."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Protocol
 
 
 class Counts(Protocol):
-    """What the outcome of every simulated world tells."""
+    """The counters in every simulation outcome."""
 
     @property
     def messages(self) -> int: ...
@@ -21,7 +21,7 @@ class Counts(Protocol):
 
 
 class Sums:
-    """What many worlds have done together."""
+    """Totals over many simulation runs."""
 
     def __init__(self) -> None:
         self.messages = 0
@@ -32,7 +32,7 @@ class Sums:
         self.seconds = 0.0
 
     def count(self, outcome: Counts, seconds: float) -> None:
-        """Add a world that took so many seconds to run."""
+        """Add the outcome of a run that took *seconds*."""
         self.messages += outcome.messages
         self.virtual_time += outcome.time
         self.views += outcome.views

@@ -1,4 +1,4 @@
-"""Worlds without some optimisation: whatever a seed draws, some switches of `config.Settings` are off."""
+"""Switches that enable or disable optimisations in a plan, overriding the seed's choice."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorate.errors import ConfigurationError
 from quorate.lab.sim.plan import Plan
 
 EARLY_SHARE: Final = 0.7
-"""In this share of the worlds proposals are early. The others follow the paper, as older clusters do."""
+"""Fraction of runs with early proposals. The others follow the paper, as older clusters do."""
 SMALL_BUDGET_SHARE: Final = 0.5
 """The share of worlds with a small work budget, among those that draw their settings."""
 

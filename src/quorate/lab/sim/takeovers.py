@@ -1,6 +1,5 @@
-"""The attacker that moves (OSDI'00). It breaks into a replica, lies with it for some time, is thrown out, and breaks
-into another one as soon as that has recovered. At most f replicas are faulty at a time, but in the end perhaps all of
-them were."""
+"""The mobile adversary (OSDI'00). It compromises a replica for a while, and moves to another once that one has
+recovered. At most f replicas are faulty at a time, but all may be over a whole run."""
 
 from __future__ import annotations
 
@@ -13,7 +12,7 @@ from quorate.lab.sim.nodes import ReplicaNode, Surroundings
 from quorate.lab.sim.plan import Takeover
 
 LOOK_EVERY: Final = 10_000
-"""How often it looks whether its last replica has recovered."""
+"""Polling interval while waiting for the last victim to recover."""
 
 
 class MovingAdversary:
@@ -36,19 +35,19 @@ class MovingAdversary:
         self._next = 0
         self._may_go_on = True
         self.strategies: dict[int, tuple[str, ...]] = {}
-        """How the replica lies in which it is now. Empty: it is in none."""
+        """Strategies of the currently compromised replica, if any, by address."""
 
     def start(self) -> None:
-        """Break into the first replica after some time."""
+        """Schedule the first takeover."""
         if self._takeovers:
             self._world.schedule(self._takeovers[0].duration, self._move)
 
     def rest(self) -> None:
-        """Break into no more replicas. It leaves the present one at the planned time."""
+        """Stop compromising replicas. The current takeover ends as planned."""
         self._may_go_on = False
 
     def _move(self) -> None:
-        """Break into the next replica, if that runs and the votes of all others are complete."""
+        """Compromise the next replica, once it is running and no victim is still recovering."""
         if not self._may_go_on or self._next == len(self._takeovers):
             return
         takeover = self._takeovers[self._next]
@@ -63,7 +62,7 @@ class MovingAdversary:
         self._world.schedule(self._world.now + takeover.duration, lambda: self._leave(takeover))
 
     def _leave(self, takeover: Takeover) -> None:
-        """It is found out: the replica starts again with an honest program, and recovers."""
+        """End a takeover: restart the replica with the correct program, and recover it."""
         node = self._replicas[takeover.replica]
         del self.strategies[node.address]
         self._conspiracy.lose(node.address)

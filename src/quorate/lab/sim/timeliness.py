@@ -21,14 +21,15 @@ class Timeliness:
         is_disturbed = any(isinstance(fault, ClockJump | Crash | BitRot) for fault in plan.faults)
         self._is_judged = not (plan.clocks or plan.takeovers or is_disturbed)
         self._timeouts_max = plan.replicas
-        """A primary can leave out other backups each time, so that each one sees only some of its proposals."""
+        """Number of timeouts tolerated. A primary can omit different backups each time, so each sees only some
+        proposals."""
         self._view = 0
         self._timeouts = 0
         self._next: int | None = None
-        """When the next timeout is over. None: the last time was right."""
+        """End of the current timeout period, or None if the last agreed time was accurate."""
 
     def see(self, asked: int, agreed: int, view: int) -> None:
-        """What a correct client asked for at the world's time *asked* was executed. No view is above *view*."""
+        """Check the *agreed* time of a request submitted at simulation time *asked*. *view* is the highest so far."""
         settings = self._settings
         behind = WALL_START + asked - agreed
         if not self._is_judged or behind <= settings.clock_skew_ms * MILLISECOND or view != self._view:

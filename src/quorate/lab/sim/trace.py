@@ -1,4 +1,4 @@
-"""Everything that happens in a world, one readable line for each event: a message sequence."""
+"""Human-readable simulation traces, one line per event."""
 
 from __future__ import annotations
 
@@ -65,9 +65,9 @@ PAPER_NAMES: Final[dict[type, str]] = {
     FetchEvidence: "FETCH-EVIDENCE",
     Complaint: "COMPLAINT",
 }
-"""The name of every message that there is. DATA is META-DATA too: both are nodes of a checkpoint's tree."""
+"""Display name of each message type. DATA includes META-DATA: both are nodes of a checkpoint's tree."""
 DUPLICATE: Final = -1
-"""Stands in the trace in place of an outcome: the request was executed before, and is not executed again."""
+"""Pseudo-outcome in a trace for a duplicate request, which is not executed again."""
 OUTCOMES: Final = {
     DUPLICATE: "a duplicate, not executed again",
     Outcome.EXECUTED: "executed",
@@ -93,7 +93,7 @@ class NoteKind(Enum):
 
 
 def short(digest: bytes) -> str:
-    """The first characters of a digest, for people."""
+    """Abbreviate a digest for display."""
     return "null" if digest == NULL_DIGEST else digest.hex()[:6]
 
 
@@ -142,7 +142,7 @@ def _details(message: Message, name: Name) -> str:
 
 
 def _details_of_the_rest(message: Message) -> str:
-    """What a message says that has no part in ordering requests."""
+    """Format the fields of a message that plays no part in ordering."""
     match message:
         case Read():
             return f"[{_operations(message.operations)}]"
@@ -187,13 +187,13 @@ class Tracer:
         self._liars = liars
 
     def name(self, node: int | None) -> str:
-        """Replicas by number, clients by letter. A liar has a star."""
+        """Return a node's label: a number for a replica, a letter for a client, starred if Byzantine."""
         if node is None:
             return "*"
         return name_of_node(node, self._replicas) + ("*" if node in self._liars else "")
 
     def deliver(self, time: int, sender: int, receiver: int, frame: bytes) -> None:
-        """A frame has arrived."""
+        """Write a line for a delivered frame."""
         try:
             text = describe(decode(decode_envelope(frame).payload))
         except MalformedMessage:
@@ -201,11 +201,11 @@ class Tracer:
         self._line(time, f"{self.name(sender)} -> {self.name(receiver)}", text)
 
     def note(self, time: int, node: int | None, text: str, kind: NoteKind | None = None) -> None:
-        """Something has happened to a node or to the whole world."""
+        """Write a note about a node, or about the whole simulation."""
         self._line(time, self.name(node), text)
 
     def trace(self, time: int, node: int, effect: Trace) -> None:
-        """A replica has traced something."""
+        """Write a line for a replica's trace event."""
         self._line(time, self.name(node), describe_event(effect))
 
     def _line(self, time: int, who: str, text: str) -> None:
@@ -213,7 +213,7 @@ class Tracer:
 
 
 def name_of_node(node: int, replicas: int) -> str:
-    """Replicas by number, clients by letter."""
+    """Return a node's label: a number for a replica, a letter for a client."""
     return str(node) if node < replicas else chr(ord("a") + node - replicas)
 
 

@@ -1,4 +1,4 @@
-"""A replica's file of votes in memory, written and read by the code that does so for a real one."""
+"""An in-memory vote log, written and read by the production code."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from quorate.storage.sectors import SECTOR
 from quorate.storage.segments import decode_segments
 
 SEGMENT_BYTES: Final = 4 * SECTOR
-"""Small, so that a short run uses segments again."""
+"""Segment size. It is small, so that short runs reuse segments."""
 _PENDING_MAX: Final = 1024
 
 
 class Platter:
-    """Sectors of which a power failure leaves any that were not synced. It satisfies `storage.segments.Medium`."""
+    """An in-memory `storage.segments.Medium`. A power failure keeps an arbitrary subset of its unsynced sectors."""
 
     number = 1
 
@@ -34,27 +34,27 @@ class Platter:
         self.unsynced += [(offset + at, bytes(sectors[at : at + SECTOR])) for at in range(0, len(sectors), SECTOR)]
 
     def sync(self) -> None:
-        """Everything so far is on disk."""
+        """Make all written sectors durable."""
         for offset, sector in self.unsynced:
             self.data[offset : offset + SECTOR] = sector
         self.unsynced.clear()
 
 
 class VoteFile:
-    """The file over all lives of a replica. Commits are put off until somebody reads, as in many runs nobody does."""
+    """A replica's vote log across restarts. Commits are deferred until it is read, as many runs never read it."""
 
     def __init__(self) -> None:
         self._pending: list[Sequence[Record]] = []
         self._begin(PlacedRecords())
 
     def commit(self, records: Sequence[Record]) -> None:
-        """These records were written and synced."""
+        """Append records that were written and synced."""
         self._pending.append(records)
         if len(self._pending) >= _PENDING_MAX:
             self._catch_up()
 
     def restart(self, whole: Sequence[Record], torn: Sequence[Record]) -> list[Record]:
-        """What a process finds after two commits that were not synced: one got to the disk, and one only in part."""
+        """Simulate a power failure that keeps the commit *whole* and tears *torn*. Return the records read back."""
         self._catch_up()
         self._kept.commit(whole, self._segments)
         self._platter.sync()

@@ -29,15 +29,15 @@ class Votes:
         disk."""
 
     def see_persisted(self, replica: int, record: Record) -> None:
-        """A replica has written a record. After a recovery it knows nothing of the views that it left before, and
-        nobody counts what it said about them."""
+        """Track a persisted record. After a recovery, a replica has forgotten the views that it left, and its earlier
+        messages about them no longer count."""
         if record == RecoveryRecord(True) and self._written.get((replica, record.key())) != record:
             self._left.pop(replica, None)
         self._written[replica, record.key()] = record
         self._writers.add(replica)
 
     def see_sent(self, replica: int, message: Message) -> None:
-        """A replica sent a message of its own."""
+        """Check that a replica's own message is durable, and consistent with its earlier votes."""
         if isinstance(message, PrePrepare | Prepare | Commit):
             self._check_once(replica, message, (type(message), replica, message.view, message.sequence_number))
             if message.view < self._left.get(replica, 0):

@@ -1,4 +1,4 @@
-"""The clients of the simulated world: what they ask for, how they die, and what they learn."""
+"""Simulated clients and their workloads."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from quorate.messages.protocol import Reply
 from quorate.messages.reads import ReadReply
 
 SHARES: Final = (("append", 0.4), ("read", 0.7), ("write", 0.85), ("swap", 1.0))
-"""How often each kind of operation comes, added up."""
+"""Cumulative probabilities of the operation kinds."""
 PADDING: Final = "~" * 1200
 """The text that makes a value large."""
 SHOWN: Final = 60
@@ -32,12 +32,11 @@ RESTLESS_THINK: Final = 3_000
 
 
 NONCES_A_TICK: Final = 1 << 10
-"""How many nonces belong to one microsecond. So a client that starts again later begins with nonces that it has not
-used."""
+"""Nonces reserved per microsecond, so that a restarted client never reuses one."""
 
 
 class Source(Protocol):
-    """Says what a client asks for."""
+    """A generator of a client's requests."""
 
     def only_reads(self, operation: bytes) -> bool:
         """Whether an operation changes nothing."""
@@ -46,11 +45,11 @@ class Source(Protocol):
         """The operations of the next request."""
 
     def learn(self, operations: tuple[bytes, ...], results: tuple[bytes | None, ...]) -> None:
-        """The results have come."""
+        """Observe the results of a request."""
 
 
 class Operations:
-    """Operations on registers whose results tell much: each one is a different text, except for reads."""
+    """Generates register operations. All but reads are unique, so that results reveal what was executed."""
 
     def __init__(self, name: str, plan: ClientPlan, random: Random, sizes: Random | None = None) -> None:
         self._name = name
@@ -58,8 +57,7 @@ class Operations:
         self._random = random
         self._sizes = sizes or Random(0)
         self._prefix = "x" if plan.strategies else "k"
-        """What the names of its registers begin with. Liars have registers of their own, since what they write there
-        concerns nobody (C10)."""
+        """Prefix of register names. Byzantine clients use their own registers, whose contents are not checked (C10)."""
         self._made = 0
         self._seen: dict[str, str] = {}
 
@@ -97,19 +95,19 @@ class Operations:
 
 
 class Known(NamedTuple):
-    """What a client has learnt about its present request."""
+    """The partial results of a client's current request."""
 
     results: dict[int, bytes | None]
-    """The results, by the places of the operations."""
+    """Results by operation index."""
     ordered: tuple[int, ...]
-    """The places of the operations that are ordered. The others are answered without that."""
+    """Indices of the ordered operations. The others take the read-only path."""
 
 
 class ClientNode:
     """One client process. It makes one request after the other until its plan is done."""
 
     measures = False
-    """Whether its times follow its answers (LINK-6)."""
+    """Whether the client adapts its timeouts to measured latency (LINK-6)."""
 
     def __init__(
         self,
@@ -126,11 +124,11 @@ class ClientNode:
         self.address = address
         self.name = name_of_client(address - configuration.replica_count)
         self.goal = plan.requests
-        """How many answers it wants."""
+        """Number of requests to complete."""
         self.is_sated = plan.requests == 0
-        """Whether it makes no more requests."""
+        """Whether the client has stopped making requests."""
         self.is_restless = False
-        """Whether it goes on when it has all its answers, because others still wait."""
+        """Whether the client keeps sending after reaching its goal, because others are still waiting."""
         self.attempt: Attempt | None = None
         """The present request."""
         self.completed = 0
@@ -167,20 +165,20 @@ class ClientNode:
         self._think()
 
     def go_on(self, goal: int) -> None:
-        """From now on, get so many answers more, and then go on as long as others wait."""
+        """Complete *goal* more requests, then keep sending while other clients are waiting."""
         self.goal = self.completed + goal
         self.is_restless, self.is_sated = True, False
         if self._session is not None and self.attempt is None:
             self._think()
 
     def lie(self, liar: Liar, operations: Source) -> None:
-        """From now on it lies, and asks for this. The outcome of its present request concerns nobody any more."""
+        """Turn Byzantine, with a new source of operations. The current request's outcome is no longer checked."""
         if self.attempt is not None and self.is_correct:
             self._judge.see_lost(self.attempt)
         self.is_correct, self._liar, self._operations = False, liar, operations
 
     def follow(self, configuration: ClusterConfiguration) -> None:
-        """Go on in a later configuration."""
+        """Switch to a later configuration."""
         self._configuration = configuration
         self.authenticator.follow(configuration)
         if self._session is not None:
@@ -197,25 +195,25 @@ class ClientNode:
             self.die()
 
     def die(self) -> None:
-        """The process dies, and never learns the outcome of its request."""
+        """Crash the client. It never learns the outcome of its current request."""
         self._lose_attempt()
         self._session = self._reads = None
         self._world.tell(self.address, "dies")
 
     @property
     def is_done(self) -> bool:
-        """Whether it has all the answers that it wants."""
+        """Whether the client has completed `goal` requests."""
         return self.completed >= self.goal
 
     def describe(self) -> str:
-        """One line for people."""
+        """Return a one-line status summary."""
         if self.attempt is None:
             return f"client {self.name} got {self.completed} of {self.goal} answers"
         asked = "; ".join(map(_readable, self.attempt.operations))
         return f"client {self.name} waits since {self.attempt.invoked / 1e6:.3f} s for the answer to: {asked}"
 
     def arrive(self, frame: bytes) -> None:
-        """A reply has arrived."""
+        """Handle a reply frame."""
         if self._session is None:
             return
         try:
@@ -377,7 +375,7 @@ class ClientNode:
 
 
 def name_of_client(at: int) -> str:
-    """Clients are called by letters."""
+    """Return the letter that names the client with this index."""
     return chr(ord("a") + at)
 
 

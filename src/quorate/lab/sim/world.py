@@ -1,8 +1,8 @@
-"""A simulated world: a cluster and its clients in one thread, under virtual time.
+"""The discrete-event simulator. A world is one run of a cluster and its clients, in one thread, on virtual time.
 
-One heap holds everything that is going to happen. One random generator, which begins with the plan's seed, decides
-everything that the plan leaves open. First there is a time in which faults may happen (safety). Then everything but the
-traitors heals, and whatever is still open has to come to an end (liveness).
+One heap holds all future events. One random generator, seeded from the plan, decides whatever the plan leaves open. A
+run begins with a fault phase (safety). Then all faults heal except the Byzantine replicas (traitors), and all pending
+work must finish (liveness).
 """
 
 from __future__ import annotations
@@ -76,28 +76,28 @@ from quorate.services.store import tree_of
 from quorate.store.engine import MemoryEngine
 
 CHECK_EVERY: Final = 50_000
-"""How often the judge looks whether everything has come to an end, in virtual time."""
+"""Virtual time between checks for the end of the run."""
 EVENTS_MAX: Final = 3_000_000
-"""More events than any honest run has. Beyond it something repeats itself without end."""
+"""Event limit. No correct run reaches it, so exceeding it indicates a livelock."""
 ANSWERS_AFTER_HEALING: Final = 2
-"""Once the world is healed, each client wants so many more answers. All go on asking until the last one has them."""
+"""Number of further requests that each client must complete after healing. All keep sending until the last is done."""
 
 
 class Recorder(Protocol):
-    """Whoever reads the trace."""
+    """A consumer of the simulation's trace."""
 
     def deliver(self, time: int, sender: int, receiver: int, frame: bytes) -> None:
-        """A frame has arrived."""
+        """Record a delivered frame."""
 
     def note(self, time: int, node: int | None, text: str, kind: NoteKind | None = None) -> None:
-        """Something has happened to a node or to the whole world."""
+        """Record a note about a node, or about the whole simulation."""
 
     def trace(self, time: int, node: int, effect: Trace) -> None:
-        """A replica has traced something."""
+        """Record a replica's trace event."""
 
 
 class Outcome(NamedTuple):
-    """How a world has ended."""
+    """The violations and statistics of a finished run."""
 
     verdicts: tuple[Verdict, ...]
     messages: int
@@ -111,24 +111,24 @@ class Outcome(NamedTuple):
     fingerprint: str
     """A hash of every delivery. Equal plans have equal ones, in every process."""
     refusals: dict[str, int]
-    """What correct replicas have refused, and how often."""
+    """Counts of the messages that correct replicas refused, by type and reason."""
     unauthentic: int
     happened: dict[str, int]
-    """What has happened to disks, and how often."""
+    """Counts of notable events, such as disk faults."""
 
 
 Lasting = Cut | Loss | Crash | Pause | ClientDeath | SlowDisk | FullDisk | BitRot
 """Faults that begin and end."""
 
 Event = tuple[int, int, Callable[[], None] | None, int, int, bytes]
-"""When it happens, a serial number, and what happens: a call, or a frame from a sender to a receiver."""
+"""A heap entry: (time, serial, callback, sender, receiver, frame). Without a callback it is a delivery."""
 
 
 class World:
-    """Everything of one run. `run` runs it."""
+    """One simulation run: the event queue, network, nodes and judge."""
 
     waits_for_quorum = True
-    """Whether its replicas follow TIMER-12 and TIMER-13."""
+    """Whether the replicas' view-change timers wait for a quorum (TIMER-12, TIMER-13)."""
 
     def __init__(
         self, plan: Plan, recorder: Recorder | None = None, events_max: int = EVENTS_MAX, rules: Rules | None = None
@@ -140,7 +140,7 @@ class World:
         self.messages = 0
         self.recorder = recorder
         self.when_sent: Callable[[int, int, bytes, list[int]], None] | None = None
-        """Hears of each frame when it is sent: from whom, to whom, and when its copies arrive."""
+        """Callback for each frame sent: (sender, receiver, frame, arrival times)."""
         self.quorums = quorums_of(plan.replicas)
         self._random = Random(plan.seed)
         self._peers = [[at for at in range(plan.replicas) if at != own] for own in range(plan.replicas)]
@@ -150,7 +150,7 @@ class World:
         self._end: Pending | None = Pending(())
         self._fingerprint = blake2b(digest_size=16)
         self.happened: Counter[str] = Counter()
-        """What has happened to disks, and how often."""
+        """Counts of notable events, such as disk faults."""
         self._cluster = cluster_of(plan)
         self._frame_bytes_max = frame_bytes_max_of(self._cluster.configuration)
         self._liars = {traitor.replica: traitor.strategies for traitor in plan.traitors}
@@ -170,10 +170,10 @@ class World:
     def _with_rules(self, rules: Rules) -> World:
         return (type(self) if self.plan.changes else World)(self.plan, rules=rules)
 
-    # What nodes see of it
+    # Interface for nodes
 
     def schedule(self, time: int, action: Callable[[], None]) -> None:
-        """Let something happen at this time."""
+        """Schedule *action* at virtual time *time*."""
         self._serial += 1
         heappush(self._heap, (time, self._serial, action, 0, 0, b""))
 
@@ -203,7 +203,7 @@ class World:
         return self.network.arrivals(sender, receiver, self.now, len(frame))
 
     def connect(self, replica: int) -> None:
-        """A replica has started. If the network has connections, those to the others open."""
+        """Connect a started replica to its running peers, if the network models connections."""
         for peer in self._peers[replica] if self.plan.network.lines else ():
             if self.replicas[peer].behaviour is not None:
                 self.replicas[replica].greet(peer)
@@ -218,21 +218,21 @@ class World:
         return self._addresses.get(client)
 
     def tell(self, node: int | None, text: str, kind: NoteKind | None = None) -> None:
-        """Something for whoever reads the trace."""
+        """Add a note to the trace."""
         if self.recorder is not None:
             self.recorder.note(self.now, node, text, kind)
 
     def tell_event(self, node: int, event: Trace) -> None:
-        """What a replica traced, for whoever reads the trace."""
+        """Add a replica's event to the trace."""
         if self.recorder is not None:
             self.recorder.trace(self.now, node, event)
 
     def see_signed(self, node: int, message: Message, frame: bytes) -> None:
-        """A correct replica has sent or received a message that may be evidence."""
+        """Check a signed message that a correct replica sent or received for evidence of misbehaviour."""
         self.accusations.see(self.configuration_of(node), message, frame)
 
     def count(self, trouble: str) -> None:
-        """Something befell a node that is worth counting."""
+        """Increment the named event counter."""
         self.happened[trouble] += 1
 
     # The run
@@ -254,13 +254,13 @@ class World:
         return self._outcome()
 
     def close(self) -> None:
-        """Let go of the replicas. Their services may refer to this world, and the garbage collector cannot see a cycle
+        """Release the replicas. Their services may refer to this world, and the garbage collector cannot see a cycle
         through the native core."""
         for node in self.replicas:
             node.behaviour = None
 
     def begin(self) -> None:
-        """Start all processes, and let happen what the plan says."""
+        """Start all processes, and schedule the plan's events."""
         self.start()
         for fault in self.plan.faults:
             self._schedule_fault(fault)
@@ -270,14 +270,14 @@ class World:
         self.schedule(self.plan.safety, self._heal)
 
     def start(self) -> None:
-        """All processes start."""
+        """Start all replicas and clients."""
         for node in self.replicas:
             node.start()
         for client in self.clients:
             client.start()
 
     def advance(self, until: int | None = None) -> None:
-        """Let everything happen up to the moment *until*, which is included, or up to the end."""
+        """Process events up to and including time *until*, or to the end of the run."""
         heap, judge, update = self._heap, self.judge, self._fingerprint.update
         replica_count, recorder, events_max = self.plan.replicas, self.recorder, self._events_max
         while heap and self._end is not None and (until is None or heap[0][0] <= until):
@@ -301,7 +301,7 @@ class World:
         self.now = self.now if until is None else until
 
     def note_delivery(self, sender: int, receiver: int, frame: bytes) -> None:
-        """What `advance` does for a frame, for worlds that deliver them in their own way."""
+        """Count, fingerprint and record a delivery, for subclasses that deliver frames themselves."""
         self.messages += 1
         self._fingerprint.update(b"%d %d %d %b" % (self.now, sender, receiver, frame))
         if self.recorder is not None:
@@ -311,11 +311,11 @@ class World:
         return look_for_end(self.replicas, self.clients, self.judge)
 
     def _is_over(self) -> bool:
-        """Whether the run ends now, since a rule was broken."""
+        """Whether a violation ends the run."""
         return True
 
     def _heal(self) -> None:
-        """From now on nothing goes wrong except for the traitors, and every replica runs that can."""
+        """End all faults except the traitors, and restart every replica that can run."""
         self._is_healed = True
         self._adversary.rest()
         self.tell(None, "everything heals")
@@ -331,7 +331,7 @@ class World:
         self._check()
 
     def _check(self) -> None:
-        """Has everything come to an end? If not, and the plan's time is over, that is a verdict."""
+        """Check whether the run is finished, and report a liveness violation if its time is up."""
         self._end = self._what_is_missing()
         is_hidden = any(map(is_rot_hidden, self.replicas))
         if not is_hidden and all(client.is_done for client in self.clients if client.is_correct):
@@ -394,7 +394,7 @@ class World:
         return self.plan.syncs[replica] if replica < len(self.plan.syncs) else 0
 
     def _behave(self, node: ReplicaNode, records: Iterable[Record], lost_votes: bool) -> Behaviour:
-        """The process of a replica: the real rules. A traitor has strategies around them."""
+        """Create a replica's program: the real core, wrapped in strategies if it is a traitor."""
         configuration = self._cluster.configuration
         strategies = self._liars.get(node.address) or self._adversary.strategies.get(node.address)
         entropy = Random(f"{self.plan.seed} entropy {node.address} {node.incarnation}").randbytes
@@ -408,7 +408,7 @@ class World:
         return make_traitor(strategies, self._tools(node), lambda: self._honest(node, entropy))
 
     def _honest(self, node: ReplicaNode, entropy: Callable[[int], bytes]) -> Replica:
-        """The process inside a traitor. It begins with what is on the disk, and keeps nothing."""
+        """Create the correct core that a traitor wraps. It starts from the disk, and persists nothing."""
         service, contents = self._new_service(), node.disk.read()
         if (tree := tree_of(service)) is not None:
             open_on(tree, MemoryEngine(node.disk.store.values), contents.records, Random(node.address))
@@ -440,7 +440,7 @@ class World:
         return node
 
     def _source(self, at: int, plan: ClientPlan, random: Random | None = None) -> Source:
-        """What a client asks for."""
+        """Create a client's request generator."""
         random = random or Random(f"{self.plan.seed} liar {at}")
         if self._sample is None:
             return Operations(name_of_client(at), plan, random, Random(f"{self.plan.seed} sizes {at}"))
@@ -488,7 +488,7 @@ class World:
                 self.schedule(fault.at, lambda: self._rot_memory(self.replicas[fault.replica], fault))
 
     def _between(self, fault: Lasting, begin: Callable[[], None], end: Callable[[], None]) -> None:
-        """A fault begins at one time and ends at another, or when the world is healed."""
+        """Schedule the start and end of a fault. Neither runs once the world has healed."""
 
         def guarded(action: Callable[[], None], verb: str) -> Callable[[], None]:
             def act() -> None:
@@ -517,13 +517,13 @@ class World:
             node.crash_after = fault.effects
 
     def _bury(self, node: ReplicaNode) -> None:
-        """A replica never starts again. That may only happen to one of the f."""
+        """Crash a replica permanently, provided that it is one of the f faulty ones."""
         if not node.is_correct:
             node.crash()
             node.has_failed = True
 
     def _turn(self, fault: Turned) -> None:
-        """A node lies from now on, and nobody is blamed for what it does."""
+        """Turn a node Byzantine. Its behaviour is no longer checked."""
         if fault.node >= self.plan.replicas:
             self._turn_client(fault.node - self.plan.replicas, fault.strategies)
             return
