@@ -1,4 +1,4 @@
-"""What replicas that are slow on purpose have in common: they hold back what they should do now, and do it later."""
+"""Base class for strategies that delay a replica's effects."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class Delaying(Strategy):
         self._held.append((until, effect))
 
     def adds(self, now: int) -> Sequence[Effect]:
-        """The effects whose time has come."""
+        """Release the delayed effects that are due."""
         due = [effect for at, effect in self._held if at <= now]
         self._held = [(at, effect) for at, effect in self._held if at > now]
         return due

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class LiarTools:
-    """What a lying client may use: its keys, the group's size, chance, and its accomplices."""
+    """The context of a Byzantine client's strategies: keys, replica ids, random generator and accomplices."""
 
     def __init__(
         self,
@@ -40,7 +40,7 @@ class LiarTools:
 
 
 class LiarStrategy:
-    """One way for a client to lie."""
+    """Base class for the strategies of Byzantine clients."""
 
     row: ClassVar[str]
     """The row of the attack catalogue that it belongs to, for example C1."""
@@ -49,18 +49,18 @@ class LiarStrategy:
         self.tools = tools
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """What is sent instead of this request."""
+        """Return the frames to send instead of this request."""
         raise NotImplementedError
 
 
 class Liar:
-    """The strategies of one client, one after the other."""
+    """A Byzantine client's pipeline of strategies."""
 
     def __init__(self, strategies: Sequence[LiarStrategy]) -> None:
         self._strategies = strategies
 
     def rewrite(self, request: SendRequest, now: int) -> list[SendRequest]:
-        """What is sent instead of an honest request, after all strategies."""
+        """Pass a correct request through all strategies, and return the frames to send."""
         sent = [request]
         for strategy in self._strategies:
             sent = [said for one in sent for said in strategy.sends(one, now)]

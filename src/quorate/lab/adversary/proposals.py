@@ -1,5 +1,4 @@
-"""What lying primaries have in common: they propose another batch for a sequence number, or another choice for a new
-view."""
+"""Base classes and helpers for Byzantine primaries that forge PRE-PREPAREs or NEW-VIEWs."""
 
 from __future__ import annotations
 
@@ -40,10 +39,10 @@ def proposal(tools: Tools, message: PrePrepare, batch: Batch) -> tuple[PrePrepar
 
 
 class BatchForger(Strategy):
-    """Proposes another batch than the honest replica inside does."""
+    """Base class for strategies that replace the wrapped replica's proposals."""
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The forged proposal instead of the honest one. Everything else stays as it is."""
+        """Pass PRE-PREPAREs through `forge`, and leave other effects unchanged."""
         if not isinstance(effect, Broadcast) or not isinstance(effect.message, PrePrepare):
             return (effect,)
         batch = batch_of(effect.frame)
@@ -55,10 +54,10 @@ class BatchForger(Strategy):
 
 
 class NewViewForger(Strategy):
-    """Sends another NEW-VIEW than the honest replica inside computed."""
+    """Base class for strategies that replace the wrapped replica's NEW-VIEWs."""
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The forged NEW-VIEW instead of the honest one. Everything else stays as it is."""
+        """Pass our NEW-VIEWs through `forge`, and leave other effects unchanged."""
         if not isinstance(effect, Broadcast) or not isinstance(effect.message, NewView):
             return (effect,)
         if effect.message.replica != self.tools.replica_id:

@@ -123,7 +123,7 @@ STRATEGIES: Final[dict[str, type[Strategy]]] = {
     "wrong-replies": WrongReplies,
     "wrong-time": WrongTime,
 }
-"""The strategies that change what an honest replica hears and says."""
+"""Strategies that rewrite a correct replica's incoming and outgoing messages, by name."""
 PROCESSES: Final[dict[str, Callable[[MakeProcess, Tools], Process]]] = {
     "amnesia": Amnesia,
     "twins": Twins,
@@ -153,9 +153,9 @@ READ_STRATEGIES_OF_CLIENTS: Final = ("false-reads",)
 """Strategies of clients that are about reads. `sim.reads` adds them to what profiles draw, so that older seeds still
 give the same worlds."""
 STRATEGIES_OF_PLOTS: Final = ("crowd", "read-flood")
-"""Strategies of clients that only profiles with a plot use."""
+"""Client strategies used only by scripted scenarios."""
 IMPROVISED: Final = ("improvise",)
-"""The strategy that knows no attack. It has profiles of its own."""
+"""The fuzzing strategy, which follows no known attack. It has its own profiles."""
 DRAWN_STRATEGIES: Final = tuple(name for name in REPLICA_STRATEGIES if name not in (*READ_STRATEGIES, *IMPROVISED))
 DRAWN_STRATEGIES_OF_CLIENTS: Final = tuple(
     sorted({*CLIENT_STRATEGIES} - {*READ_STRATEGIES_OF_CLIENTS, *STRATEGIES_OF_PLOTS})
@@ -164,7 +164,7 @@ DRAWN_STRATEGIES_OF_CLIENTS: Final = tuple(
 
 
 def make_traitor(names: Sequence[str], tools: Tools, make: MakeProcess) -> Process:
-    """A replica that lies in these ways. The first strategy is next to the honest replica inside."""
+    """Create a Byzantine replica with the named strategies. The first one is innermost."""
     inner = next((PROCESSES[name](make, tools) for name in names if name in PROCESSES), None)
     strategies = [_find(STRATEGIES, name)(tools) for name in names if name not in PROCESSES]
     return Traitor(make() if inner is None else inner, strategies)
@@ -177,7 +177,7 @@ def make_liar(
     random: Random,
     conspiracy: Conspiracy,
 ) -> Liar:
-    """A client that lies in these ways."""
+    """Create a Byzantine client with the named strategies."""
     tools = LiarTools(authenticator, configuration, random, conspiracy)
     return Liar([_find(CLIENT_STRATEGIES, name)(tools) for name in names])
 

@@ -1,7 +1,7 @@
-"""A replica that lies: an honest one inside, and strategies around it that rewrite what it hears and says.
+"""A Byzantine replica (traitor): a correct replica wrapped in strategies that rewrite its inputs and outputs.
 
-Strategies are composed: what is heard passes them from the outermost to the innermost, what is said the other way.
-They are pure as the rules are: time comes in as a number, chance from a generator that is handed in.
+Incoming messages pass from the outermost strategy inwards, and effects pass outwards. Like the core, strategies are
+pure: the time and the random generator are passed in.
 """
 
 from __future__ import annotations
@@ -27,19 +27,19 @@ VIEWS_MAX = 256
 
 
 class Process(Protocol):
-    """The face of a replica, honest or not."""
+    """The interface shared by correct and Byzantine replicas."""
 
     def receive(self, opened: Opened, now: int, wall: int) -> None:
-        """Take in one authentic message."""
+        """Handle one authenticated message."""
 
     def settle(self, now: int, wall: int) -> list[Effect]:
-        """Say what has to be done now, in this order."""
+        """Return the effects to perform now, in order."""
 
     def next_deadline(self) -> int | None:
         """The latest moment at which `settle` has to be called again."""
 
     def report(self) -> Any:
-        """What the replica says about itself."""
+        """Return the replica's status."""
 
 
 MakeProcess = Callable[[], Process]
@@ -69,12 +69,12 @@ class Conspiracy:
         self.clients: dict[bytes, ClientAuthenticator] = {}
         """The keys of the lying clients, by public key."""
         self.rivals: dict[tuple[int, int], Rivals] = {}
-        """What the traitors have said about each view and sequence number."""
+        """The conflicting digests that the traitors proposed, by (view, sequence number)."""
         self.requests: list[bytes] = []
         """Frames of requests that a traitor has seen, for lying clients and for replays."""
 
     def lose(self, replica: int) -> None:
-        """A traitor is honest again. Only the session keys of its time as a traitor are left."""
+        """Give up control of a replica, keeping only its old session keys."""
         self.stolen[replica] = self.authenticators.pop(replica)
 
     def remember_signed(self, message: Message, frame: bytes) -> None:
@@ -95,14 +95,14 @@ class Conspiracy:
         del self.requests[:-256]
 
     def remember_rivals(self, view: int, sequence_number: int, rivals: Rivals) -> None:
-        """Keep what was said, to vote for it and to claim it in the view change."""
+        """Record an equivocation, to vote for it and to claim it in the view change."""
         self.rivals[view, sequence_number] = rivals
         while len(self.rivals) > RIVALS_MAX:
             del self.rivals[next(iter(self.rivals))]
 
 
 class Tools:
-    """What a strategy may use: the traitor's keys, the group's size, chance, and its accomplices."""
+    """The context of a traitor's strategies: keys, group size, random generator and accomplices."""
 
     def __init__(
         self,
@@ -128,21 +128,21 @@ class Tools:
         return primary_of(view, self.quorums.replica_count) == self.replica_id
 
     def broadcast(self, message: Message, attachments: tuple[bytes, ...] = ()) -> Broadcast:
-        """A message of the traitor for everybody."""
+        """Seal a message, and return the effect that broadcasts it."""
         return Broadcast(message, self.authenticator.seal(message, attachments))
 
     def send(self, receiver: int, message: Message, attachments: tuple[bytes, ...] = ()) -> Send:
-        """A message of the traitor for one replica."""
+        """Seal a message, and return the effect that sends it to one replica."""
         return Send(receiver, message, self.authenticator.seal(message, attachments, receiver))
 
     def instead(self, effect: Broadcast | Send, message: Message, attachments: tuple[bytes, ...] = ()) -> Effect:
-        """A message of the traitor for those to whom another message was to go."""
+        """Return an effect that sends *message* to the receivers of *effect*."""
         if isinstance(effect, Broadcast):
             return self.broadcast(message, attachments)
         return self.send(effect.receiver, message, attachments)
 
     def send_each(self, receivers: Iterable[int], message: Message, frame: bytes) -> list[Effect]:
-        """One frame, for these replicas only."""
+        """Return effects that send one frame to each of *receivers*."""
         return [Send(receiver, message, frame) for receiver in receivers]
 
     def halves(self) -> tuple[list[int], list[int]]:
@@ -152,7 +152,7 @@ class Tools:
         return mixed[: len(mixed) // 2], mixed[len(mixed) // 2 :]
 
     def digest(self) -> bytes:
-        """A digest that belongs to nothing."""
+        """Return a random digest."""
         return self.random.randbytes(32)
 
     def is_own(self, message: Message) -> bool:
@@ -161,7 +161,7 @@ class Tools:
 
 
 class Strategy:
-    """One way to lie. A strategy overrides the methods that it needs. The others change nothing."""
+    """Base class for the strategies of Byzantine replicas. Every hook defaults to changing nothing."""
 
     row: ClassVar[str]
     """The row of the attack catalogue that it belongs to, for example P2."""
@@ -170,15 +170,15 @@ class Strategy:
         self.tools = tools
 
     def hears(self, opened: Opened, now: int) -> Opened | None:
-        """What the honest replica inside gets instead of this message. None: it gets nothing."""
+        """Intercept an incoming message. Return the message to pass to the wrapped replica, or None to drop it."""
         return opened
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """What is done instead of this effect of the honest replica."""
+        """Intercept an effect of the wrapped replica. Return the effects to perform instead."""
         return (effect,)
 
     def adds(self, now: int) -> Sequence[Effect]:
-        """What the traitor does by itself."""
+        """Return additional effects that the strategy originates."""
         return ()
 
     def next_deadline(self) -> int | None:
@@ -186,19 +186,19 @@ class Strategy:
         return None
 
     def wall(self, wall: int) -> int:
-        """The time of day that the honest replica inside is told."""
+        """Return the wall clock time to show to the wrapped replica."""
         return wall
 
 
 class Traitor:
-    """An honest replica inside its strategies. From outside it looks like any replica."""
+    """A Byzantine replica: a correct one wrapped in strategies, with the same interface."""
 
     def __init__(self, inner: Process, strategies: Sequence[Strategy]) -> None:
         self._inner = inner
         self._strategies = strategies
 
     def receive(self, opened: Opened, now: int, wall: int) -> None:
-        """Give the honest replica what is left of the message after all strategies."""
+        """Pass a message through all strategies to the wrapped replica."""
         for strategy in reversed(self._strategies):
             heard = strategy.hears(opened, now)
             if heard is None:
@@ -207,7 +207,7 @@ class Traitor:
         self._inner.receive(opened, now, wall)
 
     def settle(self, now: int, wall: int) -> list[Effect]:
-        """What the honest replica wants done, changed by the strategies."""
+        """Return the wrapped replica's effects, rewritten by the strategies."""
         for strategy in self._strategies:
             wall = strategy.wall(wall)
         effects = self._inner.settle(now, wall)
@@ -224,12 +224,12 @@ class Traitor:
         return min((deadline for deadline in deadlines if deadline is not None), default=None)
 
     def report(self) -> Any:
-        """What the honest replica would say about itself."""
+        """Return the wrapped replica's status."""
         return self._inner.report()
 
 
 def attachments_of(frame: bytes) -> tuple[bytes, ...]:
-    """What travels with the message in a frame, for example the batch of a PRE-PREPARE."""
+    """Return a frame's attachments, such as the batch of a PRE-PREPARE."""
     return decode_envelope(frame).attachments
 
 

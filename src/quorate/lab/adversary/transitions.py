@@ -1,4 +1,4 @@
-"""Traitors that assemble transitions, true and false ones, from their own signatures and those that they receive."""
+"""Genuine and forged configuration transitions, built from the signatures that Byzantine replicas hold."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ EPOCHS: Final = (0, 0, 1 << 62)
 
 
 class Forger:
-    """The traitors of one configuration, which have these *keys*."""
+    """Builds configuration transitions with the *keys* of one configuration's Byzantine replicas."""
 
     def __init__(self, configuration: ClusterConfiguration, keys: Sequence[KeyPair], random: Random) -> None:
         self._configuration = configuration
@@ -31,7 +31,7 @@ class Forger:
         """The NEW-CONFIGURATIONs of correct replicas, by sender."""
 
     def assemble(self, transition: Transition) -> ClusterConfiguration | None:
-        """The true successor, with as few signatures of correct replicas as possible. None: they are too few yet."""
+        """Return the genuine next configuration, with as few correct signers as possible, or None without a quorum."""
         frames = (*self._sign(transition), *self.received.values())[: self._quorum]
         return self._after(transition, frames) if len(frames) == self._quorum else None
 
@@ -46,7 +46,7 @@ class Forger:
         return self._after(*self._random.choice(forgeries))
 
     def invent(self) -> ClusterConfiguration:
-        """A successor that nobody has ordered."""
+        """Forge a next configuration for a change that was never ordered."""
         present = self._configuration
         membership = Membership(present.number + 1, present.identity(), present.replicas, asdict(present.settings), 0)
         return self.forge(Transition(encode_members(membership), present.border + 1, bytes(32)))

@@ -1,8 +1,7 @@
-"""Other versions of a message, derived from the definitions in `quorate.messages`. A new type or field is covered as
-soon as it is defined.
+"""Structure-aware message mutation, driven by the definitions in `quorate.messages`, so new fields are covered.
 
-A message is a tree: its fields, their elements, what travels beside it, and the batches and frames inside these. A
-`Place` is a node of that tree. A change gives a place another value, and everything above it is sealed again.
+A message is treated as a tree of fields, elements, attachments, and the batches and frames nested in them. A `Place` is
+a node of that tree. A mutation replaces its value, and reseals everything above it.
 """
 
 from __future__ import annotations
@@ -24,20 +23,20 @@ from quorate.messages.digests import NULL_BATCH, NULL_DIGEST
 from quorate.messages.protocol import NewView, PrePrepare, ViewChange
 
 NAMES_OF_MEMBERS: Final = ("replica", "client")
-"""Fields that stay as they are: with another name in them a message is not authentic."""
+"""Sender fields. They are never mutated, because the message would fail authentication."""
 SUBJECT: Final = ("view", "sequence_number", "epoch")
 """Fields that say what a message is about. Versions of one message agree in them."""
 OF_THE_NULL_REQUEST: Final = {**asdict(NULL_BATCH), "digest": NULL_DIGEST}
 ELEMENTS_MAX: Final = 4
-"""So many elements of a list are looked at."""
+"""Maximum number of a list's elements considered for mutation."""
 LENGTH_MAX: Final = 300
-"""Lists and bytes are made no longer, whatever their definition allows."""
+"""Maximum length of generated lists and byte strings, whatever their definition allows."""
 SEEN_MAX: Final = 24
-"""So many earlier values of each field are remembered."""
+"""Number of earlier values remembered per field."""
 
 
 class Said(Struct, frozen=True):
-    """A message of the traitor before it is sealed."""
+    """An unsealed message with its attachments."""
 
     message: Any
     attachments: tuple[bytes, ...]
@@ -47,16 +46,16 @@ class Place(NamedTuple):
     """A field or an element, somewhere in a message."""
 
     name: str
-    """As in the definitions, for example `Batch.time`."""
+    """The field's qualified name, such as `Batch.time`."""
     kind: inspect.Type
     value: Any
     put: Callable[[Any], Any]
-    """The whole message with another value here."""
+    """A function that returns the whole message with this value replaced."""
 
 
 class Variants:
-    """Makes other versions of the messages of one traitor. Each kind of change lists the values that it has for a
-    place. There are none where it does not apply."""
+    """Mutates one traitor's messages. Each mutation method returns candidate values for a field, or none if it does not
+    apply."""
 
     def __init__(self, tools: Tools) -> None:
         self._tools = tools
@@ -86,7 +85,7 @@ class Variants:
         return []
 
     def borrowed(self, place: Place) -> list[Any]:
-        """What stood in the same field of other messages. A list may also gain an element of such a list."""
+        """Return values seen in this field of other messages. A list may also gain one of their elements."""
         seen = list(self._seen[place.name])
         if isinstance(place.kind, inspect.AnyType):
             return seen[-ELEMENTS_MAX:]
@@ -96,17 +95,16 @@ class Variants:
         return seen
 
     def repeated(self, place: Place) -> list[Any]:
-        """What travelled beside other messages. So one digest is used twice."""
+        """Return the attachments of other messages, so that one digest is used twice."""
         return [one for one in self._seen[place.name] if one] if place.name == "Said.attachments" else []
 
     def nulls(self, place: Place) -> list[Any]:
-        """What the null request has in this field. The rules may have an exception for it."""
+        """Return the null request's value for this field, which the protocol may special-case."""
         field = place.name.partition(".")[2]
         return [OF_THE_NULL_REQUEST[field]] if field in OF_THE_NULL_REQUEST else []
 
     def uncovered(self, place: Place) -> list[Any]:
-        """Other contents with the same digest and the same signature: these cover nothing of an envelope but its
-        payload."""
+        """Return values for the parts of an envelope that digest and signature do not cover: all but the payload."""
         if place.name == "Envelope.attachments" or (place.name == "Said.attachments" and not place.value):
             return [(*place.value, bytes(size)) for size in (1, LENGTH_MAX, 20 * LENGTH_MAX)]
         return [bytes(len(place.value))] if place.name == "Envelope.authentication" else []
@@ -114,13 +112,13 @@ class Variants:
     # The tree
 
     def places(self, said: Said) -> list[Place]:
-        """All places of a message."""
+        """Return all mutable fields and elements of a message."""
         inside = self._own(said.message, lambda new: Said(new, said.attachments))
         beside = self._tree(_fields_of(Said)["attachments"], said.attachments, lambda new: Said(said.message, new))
         return [*inside, *beside]
 
     def _own(self, message: Any, put: Callable[[Any], Any]) -> Iterator[Place]:
-        """The places of a message that the traitor seals. In the place of the whole it may say what another said."""
+        """Yield the mutable parts of a message that the traitor seals. The whole may be replaced by a peer's, too."""
         names = {name: getattr(message, name) for name in NAMES_OF_MEMBERS if hasattr(message, name)}
         yield Place(type(message).__name__, inspect.AnyType(), message, lambda new: put(replace(new, **names)))
         yield from self._fields(message, put)
@@ -159,17 +157,17 @@ class Variants:
     # Validity
 
     def completed(self, said: Said, before: Said) -> Said:
-        """A changed message in which what follows from its parts does so again: the digest of a PRE-PREPARE from its
-        batch, and the choice of a NEW-VIEW from its VIEW-CHANGEs."""
+        """Recompute a mutated message's derived fields: a PRE-PREPARE's digest from its batch, or a NEW-VIEW's choice
+        from its VIEW-CHANGEs."""
         return (self._concluded(said) or said) if _parts_of(said) != _parts_of(before) else said
 
     def is_valid(self, said: Said, before: Said) -> bool:
-        """Whether a changed message is still about the same view and number, and follows from its parts."""
+        """Whether a mutated message keeps its view and sequence number, and its derived fields are consistent."""
         is_same = all(getattr(said.message, name, 0) == getattr(before.message, name, 0) for name in SUBJECT)
         return is_same and self._concluded(said) == said
 
     def _concluded(self, said: Said) -> Said | None:
-        """The message with what follows from its parts. None: nothing does."""
+        """Return the message with its derived fields recomputed, or None if they cannot be."""
         message = said.message
         try:
             if isinstance(message, PrePrepare) and said.attachments:

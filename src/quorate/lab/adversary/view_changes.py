@@ -1,4 +1,4 @@
-"""What replicas that ask for new views too often have in common: VIEW-CHANGEs that say as little as possible."""
+"""Base class for strategies that send needless, minimal VIEW-CHANGEs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from quorate.messages.protocol import Checkpoint, CheckpointClaim, ViewChange
 
 
 class ViewChanger(Strategy):
-    """Knows a checkpoint that the others have. A VIEW-CHANGE has to name one."""
+    """A strategy that can build empty VIEW-CHANGEs. It tracks the peers' latest checkpoint, which these must name."""
 
     def __init__(self, tools: Tools) -> None:
         super().__init__(tools)

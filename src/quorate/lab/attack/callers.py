@@ -1,4 +1,4 @@
-"""Callers that make one request after the other until they are told to stop, for attacks and for chaos."""
+"""Closed-loop client tasks (callers), for attacks and chaos tests."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class Callers:
 
     def __init__(self) -> None:
         self.served: dict[Hashable, int] = {}
-        """For each caller when it asked what was answered last."""
+        """Start time of each caller's most recently answered request."""
         self.is_over = False
         """Whether the callers have to stop after their present request."""
         self._tasks: list[asyncio.Task[None]] = []

@@ -1,7 +1,7 @@
-"""All attacks by name: strategies of traitors, strategies of lying clients, and what is done to a process from outside.
+"""The attack catalogue: Byzantine replica and client strategies, and external faults, by name.
 
-The module of a strategy says what it does. Here stands which replica it is given to, what has to happen so that it
-comes into play, and what to expect, by its row of the attack catalogue.
+A strategy's module describes what it does. This module adds, per catalogue row, which replica runs it, what triggers
+it, and the expected outcome.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class Role(Enum):
 
 
 class Nudge(Enum):
-    """What else is done so that the attack comes into play: a correct replica is stopped for a while."""
+    """An extra fault that triggers an attack: a correct replica is paused for a while."""
 
     NONE = "nothing"
     VIEW_CHANGE = "the primary is paused, so that the view changes"
@@ -54,7 +54,7 @@ class Row(NamedTuple):
 
 
 class Attack(NamedTuple):
-    """One attack."""
+    """An entry of the attack catalogue."""
 
     name: str
     kind: Kind
@@ -73,8 +73,7 @@ class Attack(NamedTuple):
 
     @property
     def perturbation(self) -> str:
-        """What is done to a process from outside. The suffix of the name, which says where links are cut, is left
-        out."""
+        """The name of the external fault, without the suffix that selects network namespaces."""
         return self.name.removesuffix(NAMESPACES_SUFFIX)
 
     @property
@@ -147,7 +146,7 @@ _HEAD: Final = re.compile(r"(?P<row>[A-Z]\d+)[^:]*: (?P<text>.*)\.")
 
 
 def _of_strategy(name: str, kind: Kind, strategy: Any) -> Attack:
-    """An attack by a strategy, which the first line of its module describes."""
+    """Build a strategy's catalogue entry from the first line of its module's docstring."""
     line = (sys.modules[strategy.__module__].__doc__ or "").partition("\n")[0]
     head = _HEAD.match(line)
     row = getattr(strategy, "row", head["row"] if head else "")

@@ -1,4 +1,4 @@
-"""How a replica of a laboratory is told what to do: by a Unix socket in its folder, which only its owner may open.
+"""The control protocol of a lab replica, over an owner-only Unix socket in its folder.
 
 Whoever may open the socket may also read `private.key` beside it, so the socket gives nobody more power. It exists only
 while the replica runs, and no message of the protocol knows of it.
@@ -31,49 +31,48 @@ _BACKLOG: Final = 8
 
 
 class Lie(Struct, frozen=True, tag="lie"):
-    """Lie in these ways from now on."""
+    """Command: turn Byzantine with these strategies."""
 
     strategies: tuple[str, ...]
     seed: int
 
 
 class Behave(Struct, frozen=True, tag="behave"):
-    """Follow the rules again, beginning with the present state of the honest replica inside. Lies that were sent stay
-    sent."""
+    """Command: resume correct behaviour from the wrapped replica's current state. Sent messages are not undone."""
 
 
 class Jump(Struct, frozen=True, tag="jump"):
-    """Set the wall clock wrong by so many microseconds. 0: use the machine's clock again."""
+    """Command: offset the wall clock by *offset* microseconds; 0 restores it."""
 
     offset: int
 
 
 class Cut(Struct, frozen=True, tag="cut"):
-    """Lose the frames of these replicas. None: lose nothing."""
+    """Command: drop all frames from these replicas, and from no others."""
 
     deaf_to: frozenset[int] = frozenset()
 
 
 class Tell(Struct, frozen=True, tag="tell"):
-    """Say how you are. With `record`, also say what you have seen."""
+    """Command: report the status and, with `record`, the recorded events."""
 
     record: bool = False
 
 
 class Watch(Struct, frozen=True, tag="watch"):
-    """Say what you have seen since the *after*-th line, and go on looking at every *stride*-th sequence number."""
+    """Command: return the trace lines after index *after*, and keep sampling every *stride*-th sequence number."""
 
     after: int
     stride: Annotated[int, Meta(ge=1)]
     has_values: bool = False
-    """Whether the lines say what clients ask for and get."""
+    """Whether the lines include clients' operations and results."""
 
 
 Command = Lie | Behave | Jump | Cut | Tell | Watch
 
 
 class Event(Struct, frozen=True, array_like=True):
-    """A step of the rules, and when its turn began, in microseconds of the machine's monotonic clock."""
+    """A protocol trace event, with its turn's start time in microseconds on the machine's monotonic clock."""
 
     time: int
     name: str
@@ -90,16 +89,16 @@ class Refusal(Struct, frozen=True, array_like=True):
 
 
 class Told(Struct, frozen=True):
-    """What a replica of a laboratory says about itself."""
+    """A lab replica's status, returned for every accepted command."""
 
     replica_id: int
     pid: int
     lies: tuple[str, ...]
-    """The strategies that are at work."""
+    """The active Byzantine strategies."""
     has_lied: bool
     """Whether the replica has ever lied since its process started. Then it counts as faulty."""
     failure: str
-    """The error that ended its lies, if there was one."""
+    """The exception that stopped the Byzantine replica, if any."""
     refusals: tuple[Refusal, ...] = ()
     events: tuple[Event, ...] = ()
     deaf_to: frozenset[int] = frozenset()
@@ -107,15 +106,15 @@ class Told(Struct, frozen=True):
     seen: tuple[bytes, ...] = ()
     """Lines of a run file, for Watch."""
     seen_until: int = 0
-    """How many lines there were in all."""
+    """Total number of trace lines produced so far."""
     operations: int = 0
-    """How many operations clients have asked it for since somebody watches."""
+    """Number of client operations received while being watched."""
     view: int | None = None
-    """The view that it works in. None: it waits for a new one."""
+    """The current view, or None while waiting for a new one."""
     executed: int = 0
     """The last sequence number that it has executed."""
     wanted_view: int | None = None
-    """The view that it waits for, if it does."""
+    """The target view during a view change, otherwise None."""
 
 
 class Refused(Struct, frozen=True):
@@ -129,7 +128,7 @@ class NotRunning(QuorateError):
 
 
 class NoAnswer(NotRunning):
-    """Its process is there, and says nothing, as after SIGSTOP."""
+    """The replica's process exists but does not respond, as after SIGSTOP."""
 
 
 _encode: Final = msgspec.msgpack.encode
@@ -203,7 +202,7 @@ async def ask(folder: Path, command: Command, seconds: float = _SECONDS) -> Told
 
 
 async def tell(folder: Path, seconds: float = _SECONDS, record: bool = False) -> Told | None:
-    """What the replica in *folder* says about itself. None: no replica of a laboratory answers in time."""
+    """Return the status of the lab replica in *folder*, or None if it does not answer in time."""
     try:
         return await ask(folder, Tell(record), seconds)
     except NotRunning:

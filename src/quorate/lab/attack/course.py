@@ -1,5 +1,4 @@
-"""One attack on a running laboratory: callers are at work before it, during it and after it, and then there is a
-verdict."""
+"""Runs one attack on a live lab cluster, under load before, during and after it, and checks the outcome."""
 
 from __future__ import annotations
 
@@ -23,13 +22,12 @@ from quorate.lab.attack.verdict import Look, Verdict, absent, broken_rules, noti
 from quorate.lab.attack.workload import Workload
 
 BEFORE_SECONDS: Final = 1.0
-"""How long the callers are at work before the attack, for comparison."""
+"""Duration of the baseline measurement before the attack."""
 NUDGE_AFTER_SECONDS: Final = 0.3
 NUDGE_TIMEOUTS: Final = 2.5
-"""How long the nudge lasts, in view-change time-outs. That is longer than replicas wait before they suspect the
-primary."""
+"""Length of the pause that triggers an attack, in view-change timeouts: long enough to get the primary suspected."""
 SERVED_SECONDS: Final = 40.0
-"""If a caller is not served again within so many seconds after the attack, the service counts as unavailable."""
+"""Time within which every caller must be served after the attack, or the service counts as unavailable."""
 CAUGHT_UP_SECONDS: Final = 30.0
 _INSPECT_SECONDS: Final = 2.0
 _POLL_SECONDS: Final = 0.1
@@ -40,7 +38,7 @@ _STAYS: Final = (
 
 
 class Times(NamedTuple):
-    """When it happened, in microseconds of the monotonic clock."""
+    """Start of the workload, start and end of the attack, and end of the workload, in monotonic microseconds."""
 
     started: int
     begin: int
@@ -49,7 +47,7 @@ class Times(NamedTuple):
 
 
 class Course:
-    """One attack."""
+    """One run of an attack against a lab cluster."""
 
     def __init__(
         self, laboratory: Laboratory, attack: Attack, seconds: float, seed: int, cutter: Cutter | None = None
@@ -157,7 +155,7 @@ class Course:
         return self._judge(before, after, workload, values, times, replicas, correct, problems)
 
     def _staying(self, eye: AsyncClient, replicas: frozenset[int]) -> frozenset[int]:
-        """Those that have kept their ids, if the members were changed meanwhile."""
+        """Return those of *replicas* whose ids were not affected by a membership change during the attack."""
         pairs = zip(self._configuration.replicas, eye.configuration.replicas, strict=False)
         return replicas & {at for at, (old, new) in enumerate(pairs) if old.public_key == new.public_key}
 
@@ -187,7 +185,7 @@ class Course:
         )
 
     async def _nudge(self, paused: int | None) -> None:
-        """Do what the attack needs to come into play."""
+        """Pause the given correct replica, if any, to trigger the attack."""
         if paused is not None:
             await asyncio.sleep(NUDGE_AFTER_SECONDS)
             seconds = NUDGE_TIMEOUTS * self._configuration.settings.view_change_timeout_ms / 1000
@@ -211,7 +209,7 @@ class Course:
             await workload.forget([*values, f"{self._run}-liar"])
 
     async def _look(self, eye: AsyncClient, record: bool = False) -> Look:
-        """What all replicas say now."""
+        """Collect the status of all replicas."""
         everyone = range(self._quorums.replica_count)
         told = await asyncio.gather(*(tell(self._laboratory.cluster.replica(one), record=record) for one in everyone))
         here = {replica: one for replica, one in zip(everyone, told, strict=True) if one is not None}

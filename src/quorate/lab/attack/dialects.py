@@ -1,4 +1,4 @@
-"""How callers use registers on the service that the cluster happens to replicate.
+"""Adapters (dialects) that map register operations onto the cluster's service.
 
 Operations and results are those of `sim.register`, whose rules the checker of linearizability knows.
 """
@@ -19,7 +19,7 @@ class Dialect(Protocol):
     """Translates operations on registers into operations of a service."""
 
     async def perform(self, invoke: Invoke, operation: bytes) -> bytes:
-        """Have one operation on a register executed. Returns its result in the words of `sim.register`."""
+        """Execute one register operation, and return its result in the format of `sim.register`."""
 
     def encode(self, operation: bytes) -> bytes:
         """The service's operation for a write or an append, for a client that does not wait for the result."""
@@ -29,7 +29,7 @@ class Dialect(Protocol):
 
 
 def dialect_of(service: str) -> Dialect:
-    """The dialect of a service. Raises ConfigurationError if there is none."""
+    """Return the register adapter for a service. Raises ConfigurationError if there is none."""
     if dialect := describe(service).dialect:
         return cast(Dialect, dialect())
     if service == REGISTER_SERVICE:
@@ -42,15 +42,15 @@ def dialect_of(service: str) -> Dialect:
 
 
 class Registers:
-    """For a service that understands the operations as they are, as that of the simulator does."""
+    """The identity adapter, for the simulator's register service."""
 
     async def perform(self, invoke: Invoke, operation: bytes) -> bytes:
-        """The operation as it is."""
+        """Invoke the operation unchanged."""
         return await invoke(operation)
 
     def encode(self, operation: bytes) -> bytes:
-        """The operation as it is."""
+        """Return the operation unchanged."""
         return operation
 
     async def forget(self, invoke: Invoke, keys: Sequence[bytes]) -> None:
-        """Nothing: this service cannot remove registers."""
+        """Do nothing: this service cannot remove registers."""

@@ -1,4 +1,4 @@
-"""What is done to the processes of a laboratory: they are told to lie, stopped, killed or cut off."""
+"""Fault injection for lab processes: turning them Byzantine, pausing, killing and partitioning them."""
 
 from __future__ import annotations
 
@@ -22,21 +22,21 @@ class Cutter(Protocol):
     """Cuts links. Each direction of a link is cut by itself."""
 
     async def cut(self, lost: Sequence[Path]) -> None:
-        """Lose all frames on these paths."""
+        """Drop all frames on these paths."""
 
     async def mend(self) -> None:
         """Repair all links."""
 
 
 class LabCutter:
-    """Tells the receiving processes to lose the frames."""
+    """Cuts links by telling the receiving processes to drop frames."""
 
     def __init__(self, folder: Callable[[int], Folder], replica_count: int) -> None:
         self._folder = folder
         self._replica_count = replica_count
 
     async def cut(self, lost: Sequence[Path]) -> None:
-        """Lose all frames on these paths."""
+        """Drop all frames on these paths."""
         for replica in range(self._replica_count):
             with suppress(NotRunning):  # it hears nothing anyway
                 deaf_to = frozenset(sender for sender, receiver in lost if receiver == replica)
@@ -48,14 +48,14 @@ class LabCutter:
 
 
 class Hands:
-    """Begins and ends an attack on processes."""
+    """Starts and ends attacks on replica processes."""
 
     def __init__(self, folder: Callable[[int], Folder], replica_count: int, cutter: Cutter) -> None:
         self._folder = folder
         self._replica_count = replica_count
         self._cutter = cutter
         self._paused: dict[int, int] = {}
-        """The processes that are stopped."""
+        """Process ids of the paused replicas."""
         self._cuts: dict[tuple[str | int, ...], Sequence[Path]] = {}
         """The paths of each attack on links that has not ended."""
 
@@ -86,7 +86,7 @@ class Hands:
                     await ask(self._folder(replica), Jump(0))
 
     async def _apply_cuts(self) -> None:
-        """A cutter replaces all cuts, so it is given those of all attacks."""
+        """Apply the cuts of all active attacks together, since a cutter replaces its whole set."""
         lost = list(dict.fromkeys(path for paths in self._cuts.values() for path in paths))
         await (self._cutter.cut(lost) if lost else self._cutter.mend())
 
@@ -102,7 +102,7 @@ class Hands:
                 raise QuorateError(f"nobody knows how to perturb by {name}")
 
     async def pause(self, replica: int) -> None:
-        """Stop the process with SIGSTOP. Its own socket has told its process id before."""
+        """Pause a replica with SIGSTOP, after getting its process id from its control socket."""
         self._paused[replica] = await self._pid(replica)
         os.kill(self._paused[replica], signal.SIGSTOP)
 

@@ -23,12 +23,11 @@ from quorate.net.links import LinkLimits
 
 _PAUSE_SECONDS: Final = 0.005
 _PATIENCE_US: Final = 1_000_000
-"""A session without an answer for so long is given up for a new one."""
+"""Time without a reply after which the session is replaced, in microseconds."""
 
 
 class LyingClient:
-    """Lies until it is stopped. It writes to a register of its own, so that it changes nothing that honest callers
-    use."""
+    """A Byzantine client that runs until stopped. It writes only to its own register, which correct callers ignore."""
 
     def __init__(
         self,

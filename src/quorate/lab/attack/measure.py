@@ -1,5 +1,4 @@
-"""Arithmetic without side effects: how long the service was available, and whether every acknowledged write is
-there."""
+"""Pure functions that measure availability and check that no acknowledged write is lost."""
 
 from __future__ import annotations
 
@@ -12,7 +11,7 @@ MICROSECONDS = 1_000_000
 
 
 class Availability(NamedTuple):
-    """How well callers were served."""
+    """Throughput and outages during an attack."""
 
     operations: int
     """How many operations were completed during the attack."""
@@ -20,13 +19,14 @@ class Availability(NamedTuple):
     longest_gap_seconds: float
     """The longest time without a completed operation, between the begin of the attack and the end of the work."""
     recovery_seconds: float | None
-    """The time from the begin of the attack to the end of its last disruption. 0: there was none. None: it lasts."""
+    """Time from the start of the attack to the end of its last outage; 0 without an outage, None if one persists."""
 
 
 def availability(completed: Sequence[int], begin: int, end: int, over: int, disruption: int) -> Availability:
-    """How well callers were served. *completions* are the times at which operations were completed, in microseconds and
-    in their order. The attack lasts from *begin* to *end*, and the work until *over*. A time without a completed
-    operation that is longer than *disruption* counts as a disruption."""
+    """Compute throughput and outages from the sorted completion times of operations, in microseconds.
+
+    The attack lasts from *begin* to *end*, and the workload until *over*. A gap longer than *disruption* is an outage.
+    """
     during = sum(1 for moment in completed if begin <= moment < end)
     gaps = gaps_of(completed, begin, over)
     longest = max((last - first for first, last in gaps), default=0)
@@ -61,8 +61,8 @@ class Appended(NamedTuple):
 
 
 def account(appended: Mapping[str, Appended], values: Mapping[str, str]) -> list[str]:
-    """What is wrong with the final values of registers to which texts were appended. Each text ends with a full stop.
-    Every acknowledged text has to be there once, and every other text at most once."""
+    """Return the problems in the final values of append-only registers. Each appended token ends with a full stop. An
+    acknowledged token must occur exactly once, and any other at most once."""
     problems = []
     for key, (acknowledged, unknown) in sorted(appended.items()):
         found = Counter(part + "." for part in values[key].split(".") if part not in ("", "-"))

@@ -1,5 +1,4 @@
-"""What the folder of a laboratory holds besides that of an ordinary cluster: the key of a second caller, and that of a
-lying client.
+"""The extra client keys in a lab cluster's folder.
 
     DIR/lab/caller.key    a second client for the callers: what is done to one client must not affect the other
     DIR/lab/liar.key      the lying client
@@ -44,7 +43,7 @@ class Laboratory(NamedTuple):
 
     @property
     def configuration(self) -> ClusterConfiguration:
-        """Who the members are."""
+        """The cluster's configuration."""
         return self.cluster.configuration
 
     def read_configuration_files(self) -> list[bytes]:

@@ -32,17 +32,17 @@ _PROBE: Final = (
     f"ip -n probe route add blackhole {_NETWORK}1/32",
     "ip netns exec probe true",
 )
-"""A short test of everything that is needed later."""
+"""Commands that probe for every capability that the set-up needs."""
 
 
 def entering() -> list[str]:
-    """The command that runs its arguments where such a network can be made."""
+    """Return the command prefix that runs a program in new network and mount namespaces."""
     user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
     return ["unshare", *user, "--net", "--mount"]
 
 
 def why_not() -> str | None:
-    """Why there can be no such network here. None: there can be one."""
+    """Return why network namespaces are unavailable here, or None if they work."""
     missing = [f"{tool} (of {package})" for tool, package in _TOOLS.items() if shutil.which(tool) is None]
     if missing:
         return f"not installed: {', '.join(missing)}"
@@ -65,7 +65,7 @@ def inside(replica: int) -> list[str]:
 
 
 def set_up(replica_count: int) -> None:
-    """Make the network. `entering` has started this process."""
+    """Create the bridge and the replicas' namespaces. This process must have been started under `entering`."""
     commands = [
         "mount -t tmpfs none /run",
         "ip link set lo up",
@@ -90,14 +90,13 @@ def set_up(replica_count: int) -> None:
 
 
 class NamespaceCutter:
-    """Cuts by routes that lead nowhere, at the sender. Where one direction of a link is lost, TCP's acknowledgements of
-    what goes the other way are lost too."""
+    """Cuts links with blackhole routes at the sender. A one-way cut also drops the other direction's TCP ACKs."""
 
     def __init__(self) -> None:
         self._lost: list[Path] = []
 
     async def cut(self, lost: Sequence[Path]) -> None:
-        """Lose packets."""
+        """Drop all packets on these paths."""
         for path in lost:
             await _route("add", path)
             self._lost.append(path)

@@ -1,4 +1,4 @@
-"""Which paths between replicas are cut, by the name of the fault. Without side effects."""
+"""Partition shapes: the directed links that each named fault cuts."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Final
 Path = tuple[int, int]
 """One direction of a link: from a sender to a receiver."""
 Shape = Callable[[Path, Collection[int], int], bool]
-"""Says whether a path is cut, from the replicas that are hit and the number of all replicas."""
+"""A predicate of (path, targeted replicas, replica count): whether the path is cut."""
 
 
 def _cut(path: Path, chosen: Collection[int], _: int) -> bool:

@@ -42,13 +42,12 @@ class ShiftedClock(SystemClock):
     offset = 0
 
     def wall(self) -> int:
-        """The time of day, as this process is told it."""
+        """Return the wall clock time plus the injected offset."""
         return max(0, super().wall() + self.offset)
 
 
 class LabFittings(Fittings):
-    """What a laboratory adds to an ordinary replica: the lies around the rules, the links that can be cut, and the
-    socket for commands."""
+    """The lab's additions to a replica: a Byzantine wrapper, links that can be cut, and the control socket."""
 
     turncoat: Turncoat
     wire: Wire
@@ -64,7 +63,7 @@ class LabFittings(Fittings):
         return not self.turncoat.has_lied
 
     def core_of(self, assembly: Assembly) -> Turncoat:
-        """The rules, inside an object that can turn them into a traitor."""
+        """Wrap the core so that it can be turned Byzantine."""
         folder = self._folder = assembly.folder
         configuration = folder.configuration
 
@@ -85,17 +84,17 @@ class LabFittings(Fittings):
         return self.turncoat
 
     def reception_of(self, assembly: Assembly, refusals: Refusals) -> Reception:
-        """The ordinary checks, whose refusals the witness sees."""
+        """Return the usual frame authentication, extended to record refused frames for the lab page."""
         return WitnessedReception(assembly.authenticator, refusals, self.turncoat.witness)
 
     def handler_of(self, assembly: Assembly) -> LinkHandler:
-        """The node, behind links that can be cut."""
+        """Wrap the node's link handler in a filter that can drop frames."""
         self.wire = Wire(super().handler_of(assembly))
         return self.wire
 
     @asynccontextmanager
     async def around(self, assembly: Assembly) -> AsyncIterator[None]:
-        """Obey commands as long as the replica runs."""
+        """Serve the control socket while the replica runs."""
         async with obeying(self._folder.path, self.obey):
             yield
 

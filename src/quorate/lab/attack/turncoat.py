@@ -1,4 +1,4 @@
-"""The rules of a replica in a laboratory: honest until it is told to lie."""
+"""The core of a lab replica, which is correct until it is told to turn Byzantine."""
 
 from __future__ import annotations
 
@@ -17,29 +17,29 @@ from quorate.lab.attack.witness import Witness
 
 EVENTS_MAX: Final = 100_000
 REFUSALS_MAX: Final = 1_000
-"""So many kinds of refusals are counted apart."""
+"""Maximum number of distinct refusal counters."""
 RECORDED: Final = frozenset(
     {
         *("prepared", "committed", "executed", "checkpoint"),
         *("entered-view", "view-change", "state-fetched", "state-diverged"),
     }
 )
-"""The steps that the judge looks at."""
+"""Trace events that are recorded for the judge."""
 ORDINARY: Final = frozenset({"pre-prepared", "prepared", "committed", "executed", "decided", "checkpoint", "stable"})
-"""The steps and refusals that are logged only while somebody watches."""
+"""Routine trace events. Like refusals, they are logged only while somebody is watching."""
 
 
 class Turncoat:
-    """One replica, honest or not. It remembers what the honest rules have done. Satisfies `runtime.node.Core`."""
+    """A `runtime.node.Core` that can switch between correct and Byzantine behaviour, and records its trace events."""
 
     def __init__(self, replica: Replica, make: Callable[[], Process], tools: Callable[[Random], Tools]) -> None:
         self.lies: tuple[str, ...] = ()
         self.has_lied = False
         self.failure = ""
         self.is_watched = False
-        """Whether somebody reads the ordinary steps in the log."""
+        """Whether routine trace events are logged."""
         self.witness = Witness()
-        """What somebody sees who watches on the lab page."""
+        """The trace recorder for the lab page."""
         self._replica = replica
         self._make = make
         self._tools = tools
@@ -50,7 +50,7 @@ class Turncoat:
     # --------------------------------------------------------------------------------- the face of a replica
 
     def receive(self, opened: Opened, now: int, wall: int) -> None:
-        """Take in one message."""
+        """Handle one authenticated message."""
         if self.witness.is_watched:
             self.witness.hears(opened)
         try:
@@ -59,11 +59,11 @@ class Turncoat:
             self._fall_silent(error)
 
     def take(self, frame: bytes, peer: int | None, key: bytes, now: int, wall: int) -> bool:
-        """Leave it to `receive`: a traitor has to see each message."""
+        """Decline the fast path: strategies must see each message in `receive`."""
         return False
 
     def settle(self, now: int, wall: int) -> list[Effect]:
-        """Say what has to be done now."""
+        """Return the effects to perform now."""
         try:
             effects = self._process.settle(now, wall)
         except Exception as error:  # noqa: BLE001 - it goes on unless this is a traitor
@@ -74,23 +74,23 @@ class Turncoat:
         return [effect for effect in effects if not isinstance(effect, Trace) or self._hear(effect, now)]
 
     def greet(self, replica: int) -> None:
-        """A link to another replica has opened."""
+        """Notify the core of a new link to a peer."""
         self._replica.greet(replica)
 
     def note_received(self, replica: int, total: int) -> None:
-        """So many bytes have come by the link to another replica."""
+        """Record the total bytes received from a peer."""
         self._replica.note_received(replica, total)
 
     def step_down(self, now: int, wall: int) -> None:
-        """The replica is about to stop."""
+        """Hand over the primary's role before shutting down."""
         self._replica.step_down(now, wall)
 
     def stood_still(self, delay: int) -> None:
-        """The process did not run for a while."""
+        """Record that the process stalled for *delay* microseconds."""
         self._replica.stood_still(delay)
 
     def worked(self, took: int) -> None:
-        """The last turn took long."""
+        """Record the duration of the last turn."""
         self._replica.worked(took)
 
     def next_deadline(self) -> int | None:
@@ -98,13 +98,13 @@ class Turncoat:
         return self._process.next_deadline()
 
     def report(self) -> Any:
-        """What the honest replica would say about itself."""
+        """Return the wrapped replica's status."""
         return self._replica.report()
 
     # --------------------------------------------------------------------------------------- what it is told
 
     def lie(self, names: tuple[str, ...], seed: int) -> None:
-        """Lie from now on: put these strategies around the honest replica as it is now."""
+        """Turn Byzantine: wrap the running replica in the named strategies."""
         present: list[Process] = [self._replica]
 
         def make() -> Process:
@@ -114,23 +114,23 @@ class Turncoat:
         self.lies, self.has_lied, self.failure = names, True, ""
 
     def behave(self) -> None:
-        """Follow the rules again. If its own lies have stopped the rules, they stay stopped."""
+        """Resume correct behaviour. A core that its own strategies crashed stays stopped."""
         self.lies = ()
         if not self.failure:
             self._process = self._replica
 
     def events(self) -> tuple[Event, ...]:
-        """The latest steps of the rules."""
+        """Return the most recent trace events."""
         return tuple(self._events)
 
     def refusals(self) -> tuple[Refusal, ...]:
-        """What the rules have refused."""
+        """Return the counts of refused messages."""
         return tuple(Refusal(*kind, count) for kind, count in self._refusals.items())
 
     # ------------------------------------------------------------------------------------------------ inside
 
     def _hear(self, trace: Trace, now: int) -> bool:
-        """Remember a step of the rules. Returns whether it is logged too."""
+        """Record a trace event, and return whether it should also be logged."""
         if trace.event in RECORDED:
             self._events.append(Event(now, trace.event, trace.details))
         elif trace.event == "refused":
@@ -144,8 +144,7 @@ class Turncoat:
             self._refusals[kind] += 1
 
     def _fall_silent(self, error: Exception) -> None:
-        """Stop after an error of the rules. A lie may lead the rules to one, which is no defect. An honest replica's
-        error is raised."""
+        """Go silent after an exception in the core, which lying may cause. Re-raise it if the replica never lied."""
         if not self.has_lied:
             raise error
         self.failure = f"{type(error).__name__}: {error}"
@@ -162,13 +161,13 @@ class _Silence:
         """Ignore the message."""
 
     def settle(self, now: int, wall: int) -> list[Effect]:
-        """Nothing has to be done."""
+        """Return no effects."""
         return []
 
     def next_deadline(self) -> int | None:
-        """There is none."""
+        """Return None: there are no timers."""
         return None
 
     def report(self) -> Any:
-        """What the honest replica would say about itself."""
+        """Return the wrapped replica's status."""
         return self._replica.report()

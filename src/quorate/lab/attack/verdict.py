@@ -24,7 +24,7 @@ Counts = dict[str, int]
 
 
 class Verdict(Struct, frozen=True, kw_only=True):
-    """How one attack has ended."""
+    """The outcome of one attack: safety, linearizability and availability."""
 
     attack: str
     kind: str
@@ -38,7 +38,7 @@ class Verdict(Struct, frozen=True, kw_only=True):
     safe: bool = True
     """Whether all correct replicas agree and still run."""
     linearizable: bool = True
-    """Whether all answers that callers got are possible together, and no acknowledged write is lost."""
+    """Whether the callers' history is linearizable, and no acknowledged write is lost."""
     available: bool = True
     """Whether every caller was served again after the attack, and all correct replicas are up to date."""
     problems: tuple[str, ...] = ()
@@ -61,8 +61,7 @@ class Verdict(Struct, frozen=True, kw_only=True):
 
 
 class Look(Struct, frozen=True):
-    """The cluster at one moment: what the replicas answer to INSPECT and to TELL. Those that do not answer are
-    missing."""
+    """A snapshot of the replicas' answers to INSPECT and `Tell`. Replicas that did not answer are omitted."""
 
     reports: dict[int, dict[str, object]]
     told: dict[int, Told]
@@ -85,8 +84,8 @@ class Look(Struct, frozen=True):
 
 
 def broken_rules(correct: Collection[int], told: Mapping[int, Told], faults: int) -> list[str]:
-    """The rules that the correct replicas have broken, as the simulator's judge sees it. Their steps are merged by
-    their times. Those of one replica keep their order, whatever its clock did."""
+    """Run the simulator's judge on the correct replicas' events, and return the violations. Events are merged by time,
+    but each replica's keep their order whatever its clock did."""
     judge = Judge(set(correct), set(), faults)
     steps = (_steps((replica,), told) for replica in sorted(correct))
     for replica, event in merge(*steps, key=lambda step: step[1].time):

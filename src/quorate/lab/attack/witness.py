@@ -1,10 +1,10 @@
-"""What a replica of a laboratory sees while somebody watches it on the lab page: lines of a run file.
+"""Samples a live replica's messages and events for the lab page, as lines of a run file.
 
-It looks at few sequence numbers, and at all messages of these. The watcher chooses how few, so that a person can
-follow. So watching costs the same whether the cluster orders ten batches a second or a thousand. Changes of the leader
-are always told. When nobody asks any more, it stops.
+It records all messages of a few sequence numbers. The watcher sets the sampling stride so that a person can follow, and
+the cost is the same at ten batches a second or a thousand. View changes are always recorded. Recording stops when the
+watcher stops polling.
 
-Replicas share the machine's monotonic clock, so the watcher can put the lines of all of them in one order.
+Replicas share the machine's monotonic clock, so the watcher can merge their lines.
 """
 
 from __future__ import annotations
@@ -38,21 +38,21 @@ from quorate.runtime.reception import Reception, Refusals
 
 LINES_MAX: Final = 20_000
 REQUESTS_MAX: Final = 4_096
-"""So many requests are remembered with the time at which they came, until they are proposed."""
+"""Maximum number of requests whose arrival time is kept until they are proposed."""
 LARGE_MAX: Final = 16
 FOLLOWED: Final = 3
-"""So many requests of a batch are followed from the client and back."""
+"""Number of requests per batch that are traced from request to reply."""
 FOLLOWED_MAX: Final = 200
 BURST: Final = 4
-"""How many numbers are told at the stride that the watcher asked for. After that the stride grows fourfold with each
-number, because the watcher needs a second or two to notice that an idle cluster has become busy."""
+"""Number of batches sampled at the requested stride per poll. The stride then quadruples with each sample, because the
+watcher takes a second or two to notice that an idle cluster has become busy."""
 PATIENCE: Final = 5_000_000
-"""When nobody has asked for so long, in microseconds, nobody watches."""
+"""Time without a poll after which the watcher is presumed gone, in microseconds."""
 GRACE: Final = 2_000_000
-"""For so much longer a replica looks after it has noticed that. It may have stood still itself, and then it reads what
-has arrived meanwhile before it reads the watcher's question."""
+"""Extra recording time after `PATIENCE` runs out. The replica may itself have stalled, and then it reads its backlog
+before the watcher's poll."""
 GARBAGE_MAX: Final = 100
-"""So many frames that are no message are told in one answer. A liar may send any number."""
+"""Maximum number of malformed frames reported per poll. A Byzantine peer may send any number."""
 LOOKED_AT: Final = frozenset({PrePrepare, Prepare, Commit, Checkpoint, ViewChange, NewView})
 STEPS: Final = ("prepared", "committed", "executed", "executed-tentatively", "stable")
 RARE_STEPS: Final = ("view-change", "entered-view", "state-fetched")
@@ -68,27 +68,27 @@ class KeyNames(Names):
         return f"{client.hex()[:8]}.{session}.{timestamp}"
 
     def known(self, beginning: str) -> int | str:
-        """A client stays a text here."""
+        """Return a client's key prefix unchanged."""
         return beginning
 
 
 class Witness:
-    """Keeps the lines of one replica until the watcher fetches them."""
+    """Samples one replica's trace lines, and buffers them until the watcher polls."""
 
     def __init__(self) -> None:
         self.operations = 0
-        """How many operations clients have asked it for since it is watched."""
+        """Number of client operations received while being watched."""
         self._names = KeyNames(0)
         self._lines: deque[bytes] = deque(maxlen=LINES_MAX)
         self._written = 0
         self._stride = 0
-        """One of so many numbers is looked at. 0: nobody watches."""
+        """Sampling interval in sequence numbers; 0 if nobody is watching."""
         self._numbers_told = 0
-        """How many numbers were looked at since the watcher asked last."""
+        """Number of batches sampled since the last poll."""
         self._has_values = False
         self._asked_at = 0
         self._missed_at: int | None = None
-        """When it has noticed that the watcher's next question is overdue."""
+        """When the watcher's poll was found to be overdue."""
         self._garbage_told = 0
         self._came: OrderedDict[RequestKey, int] = OrderedDict()
         self._large: deque[tuple[Request, bytes]] = deque(maxlen=LARGE_MAX)
@@ -96,8 +96,7 @@ class Witness:
         self._followed: OrderedDict[RequestKey, None] = OrderedDict()
 
     def tell(self, after: int, stride: int, has_values: bool) -> tuple[int, tuple[bytes, ...]]:
-        """The lines since the *after*-th, and how many there were in all. From now on look at every *stride*-th
-        number."""
+        """Return the total line count and the lines after index *after*, and set the sampling *stride*."""
         self._stride, self._has_values, self._asked_at = stride, has_values, now()
         self._numbers_told, self._garbage_told, self._missed_at = 0, 0, None
         missing = min(len(self._lines), max(0, self._written - after))
@@ -105,7 +104,7 @@ class Witness:
 
     @property
     def is_watched(self) -> bool:
-        """Whether somebody has asked lately."""
+        """Whether a watcher has polled recently."""
         if self._stride and now() - self._asked_at > PATIENCE:
             self._missed_at = self._missed_at or now()
             if now() - self._missed_at > GRACE:
@@ -117,7 +116,7 @@ class Witness:
     # ------------------------------------------------------------------------------------------- what it sees
 
     def hears(self, opened: Opened) -> None:
-        """An authentic message has come. All of it is told, since its sender may not be observed."""
+        """Record an incoming message if it is sampled. It is recorded in full, as its sender may not be observed."""
         message = opened.message
         if isinstance(message, Request):
             self._note_request(message, opened.envelope.payload)
@@ -129,7 +128,7 @@ class Witness:
             self._put("got", line)
 
     def refuses(self, frame: bytes, sender: int, authenticator: Authenticator) -> None:
-        """A frame has come by the link of another replica, and the rules will not hear of it."""
+        """Record a peer's frame that was refused before it reached the core."""
         reason = "not authentic"
         try:
             message = decode(decode_envelope(frame).payload)
@@ -156,7 +155,7 @@ class Witness:
             self._large.append((message, payload))
 
     def does(self, effects: Iterable[Effect]) -> None:
-        """The replica does this now."""
+        """Record the sampled effects of a turn."""
         for effect in effects:
             if isinstance(effect, SendReply):
                 self._answers(effect)
@@ -166,7 +165,7 @@ class Witness:
                 self._sends(effect)
 
     def _is_looked_at(self, message: Message) -> bool:
-        """Whether this message is told. Those of a change of the leader have no number, and are told always."""
+        """Whether this message is sampled. View change messages have no sequence number, and always are."""
         return type(message) in LOOKED_AT and getattr(message, "sequence_number", 0) % self._stride == 0
 
     def _sends(self, effect: Broadcast | Send) -> None:
@@ -206,7 +205,7 @@ class Witness:
         return describe_message(message, attachments, self._names, self._has_values)
 
     def _follow(self, attachments: Sequence[bytes]) -> list[tuple[str, int, list[str]]]:
-        """Follow the first requests of a batch. Returns their names, when they came, and what they ask."""
+        """Start tracing the first requests of a batch. Return their names, arrival times and operations."""
         found = []
         try:
             frames = decode_batch(attachments[0]).requests[:FOLLOWED] if attachments else ()
@@ -240,7 +239,7 @@ def _naming(proposal: Line, followed: list[str]) -> Line:
 
 
 class WitnessedReception(Reception):
-    """Tells the witness of the frames that it refuses. Else they could not be told from frames that never came."""
+    """A `Reception` that records refused frames, which would otherwise look like lost ones."""
 
     def __init__(self, authenticator: Authenticator, refusals: Refusals, witness: Witness) -> None:
         super().__init__(authenticator, refusals)

@@ -24,10 +24,10 @@ PATIENCE_SECONDS: Final = 60.0
 """How long a caller waits for a result."""
 REGISTERS: Final = 3
 APPENDS_PER_REGISTER: Final = 50
-"""After about so many texts, callers go on with the next register."""
+"""Approximate number of appends before callers move to the next register."""
 _THINK_SECONDS: Final = 0.004
 _SHARES: Final = (("append", 0.25), ("read", 0.55), ("write", 0.8), ("swap", 1.0))
-"""How often each kind of operation comes, added up."""
+"""Cumulative probabilities of the operation kinds."""
 
 
 class Seen(NamedTuple):
@@ -91,18 +91,18 @@ class Workload:
         return sorted(seen.call.returned for seen in self._seen if seen.call.returned != END_OF_TIME)
 
     def unknown(self) -> int:
-        """The operations whose outcome nobody knows."""
+        """Return the number of operations with an unknown outcome."""
         return sum(1 for seen in self._seen if seen.call.returned == END_OF_TIME)
 
     def histories(self) -> dict[str, list[Call]]:
-        """What callers have seen of each register."""
+        """Return the history of calls for each register."""
         by_key: defaultdict[str, list[Call]] = defaultdict(list)
         for key, call in self._seen:
             by_key[key].append(call)
         return dict(by_key)
 
     def appended(self) -> dict[str, Appended]:
-        """What callers have appended to the registers that are only for that."""
+        """Return the tokens appended to each append-only register."""
         found: dict[str, Appended] = {}
         for key, call in self._seen:
             verb, _, *words = call.operations[0].decode().split(" ")
@@ -126,7 +126,7 @@ class Workload:
             await asyncio.sleep(self._random.random() * _THINK_SECONDS)
 
     async def _perform(self, caller: int, operation: str) -> str | None:
-        """Have one operation executed, and write it down. Returns its result. None: it stays unknown."""
+        """Execute and record one operation. Return its result, or None if the outcome is unknown."""
         encoded, invoked = operation.encode(), now()
         client = self._clients[caller]
         result: bytes | None = None

@@ -1,1 +1,1 @@
-"""What a client that lies does: one strategy a file. Ids such as C1 name the rows of the attack catalogue."""
+"""Byzantine client strategies, one per file. Ids such as C1 are rows of the attack catalogue."""

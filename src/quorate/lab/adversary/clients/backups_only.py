@@ -20,5 +20,5 @@ class BackupsOnly(LiarStrategy):
         self._receivers = tools.random.choice(((one,), rest))
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """The request, for the chosen replicas only."""
+        """Send the request to the chosen replicas only."""
         return (SendRequest(self._receivers, sent.frame),)

@@ -22,7 +22,7 @@ class BigMac(LiarStrategy):
         self._one = tools.random.choice(tools.replicas)
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """The request with a spoilt authenticator, for all replicas."""
+        """Send the request to all replicas, with some MACs corrupted."""
         if self._is_fickle:
             self._one = self.tools.random.choice(self.tools.replicas)
         request = request_of(sent.frame)

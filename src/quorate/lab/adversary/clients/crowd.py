@@ -23,7 +23,7 @@ class Crowd(LiarStrategy):
         self._turn = 0
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """The requests of the crowd, instead of the client's own request."""
+        """Replace the request with a flood of requests in other sessions."""
         request = request_of(sent.frame)
         if request is None or not request.session:
             return (sent,)

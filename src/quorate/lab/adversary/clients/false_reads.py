@@ -19,7 +19,7 @@ class FalseReads(LiarStrategy):
         self._nonce = 1
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """A READ to some replicas, and then the request."""
+        """Send the operations to some replicas as a READ, then send the request."""
         request = request_of(sent.frame)
         if request is None or not request.operations:
             return (sent,)

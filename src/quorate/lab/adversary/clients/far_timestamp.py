@@ -16,7 +16,7 @@ class FarTimestamp(LiarStrategy):
     row = "C4"
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """The request with another timestamp, and then the real request."""
+        """Sometimes precede the request with a copy that has an extreme timestamp."""
         request = request_of(sent.frame)
         if request is None or self.tools.random.random() < 0.5:
             return (sent,)

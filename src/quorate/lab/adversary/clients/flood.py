@@ -18,7 +18,7 @@ class Flood(LiarStrategy):
     row = "C7"
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """Many requests, and then the real one."""
+        """Precede the request with a burst of copies with increasing timestamps."""
         request = request_of(sent.frame)
         if request is None:
             return (sent,)

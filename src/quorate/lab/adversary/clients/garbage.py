@@ -14,7 +14,7 @@ class Garbage(LiarStrategy):
     row = "C9"
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """A broken frame, and then the request."""
+        """Precede the request with malformed frames."""
         random = self.tools.random
         broken = bytearray(sent.frame or b"?")
         broken[random.randrange(len(broken))] ^= 1 << random.randrange(8)

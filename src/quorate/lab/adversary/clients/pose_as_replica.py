@@ -19,7 +19,7 @@ class PoseAsReplica(LiarStrategy):
     row = "C11"
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """A message in the name of a replica, and then the request."""
+        """Precede the request with a message that impersonates a replica."""
         request = request_of(sent.frame)
         if request is None:
             return (sent,)

@@ -25,7 +25,7 @@ class ReadFlood(LiarStrategy):
         self._nonce = 0
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """Many READs and AWAITs, and then the request."""
+        """Precede the request with a burst of READs and AWAITs."""
         request = request_of(sent.frame)
         if request is None:
             return (sent,)

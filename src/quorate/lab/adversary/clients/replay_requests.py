@@ -18,7 +18,7 @@ class ReplayRequests(LiarStrategy):
         self._old: list[bytes] = []
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """The request, and old requests to some replicas."""
+        """Send the request, and replay old ones to some replicas."""
         self._old.append(sent.frame)
         known = self._old[-64:] + self.tools.conspiracy.requests
         chosen = self.tools.random.choices(known, k=4)

@@ -14,8 +14,7 @@ if TYPE_CHECKING:
     from random import Random
 
 AHEAD = 1000
-"""How far ahead its timestamps are. So the honest session inside never mistakes an answer to such a request for its
-own."""
+"""Timestamp offset of the invalid requests, so that the wrapped session never mistakes their replies for its own."""
 
 
 class SenselessOperations(LiarStrategy):
@@ -24,7 +23,7 @@ class SenselessOperations(LiarStrategy):
     row = "C10"
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """A senseless request, and then the real one."""
+        """Precede the request with one whose operations are invalid."""
         request = request_of(sent.frame)
         if request is None or not request.operations:
             return (sent,)
@@ -34,7 +33,7 @@ class SenselessOperations(LiarStrategy):
 
 
 def senseless(random: Random) -> bytes:
-    """Operations that no service can understand."""
+    """Return a random malformed operation."""
     return random.choice(
         (
             b"",

@@ -17,7 +17,7 @@ class TwoFaced(LiarStrategy):
     row = "C5"
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """A different request for each replica."""
+        """Send each replica different operations under the same timestamp."""
         request = request_of(sent.frame)
         if request is None or not request.operations:
             return (sent,)

@@ -16,7 +16,7 @@ class WrongSession(LiarStrategy):
     row = "C9"
 
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
-        """A request in a wrong session, and then the real one."""
+        """Precede the request with one that misuses a session."""
         request = request_of(sent.frame)
         if request is None:
             return (sent,)

@@ -19,13 +19,13 @@ class Amnesia:
         self._patience = tools.random.choice((20, 100, 400))
 
     def receive(self, opened: Opened, now: int, wall: int) -> None:
-        """Give the message to the replica inside, or start a new replica if the time has come."""
+        """Pass the message to the wrapped replica, occasionally replacing that with a fresh one first."""
         if self._tools.random.randrange(self._patience) == 0:
             self._process = self._make()
         self._process.receive(opened, now, wall)
 
     def settle(self, now: int, wall: int) -> list[Effect]:
-        """What the replica inside wants done."""
+        """Return the wrapped replica's effects."""
         return self._process.settle(now, wall)
 
     def next_deadline(self) -> int | None:
@@ -33,5 +33,5 @@ class Amnesia:
         return self._process.next_deadline()
 
     def report(self) -> Any:
-        """What the replica inside says about itself."""
+        """Return the wrapped replica's status."""
         return self._process.report()

@@ -16,7 +16,7 @@ class BadBatches(BatchForger):
     row = "P13"
 
     def forge(self, effect: Broadcast, message: PrePrepare, batch: Batch) -> Sequence[Effect]:
-        """The proposal, now and then with a broken batch."""
+        """Usually send the proposal with a missing, malformed or oversized batch."""
         tools = self.tools
         data = encode_batch(batch)
         huge = tuple(batch.requests * (1 + 300 // max(1, len(batch.requests))))[:1024]

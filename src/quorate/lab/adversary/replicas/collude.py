@@ -23,15 +23,17 @@ from quorate.messages.protocol import (
 
 
 class Collude(BatchForger):
-    """The primary speaks for all traitors, since it has their keys. One group of correct replicas is just large enough
-    for a quorum with the traitors. In the view change all traitors forget the batch of that group, and say that the
-    other batch was prepared. If lying clients lent their keys, the two batches hold different requests with the same
-    timestamp."""
+    """Equivocates as primary, and votes for both batches with the keys of all traitors.
+
+    One group of correct replicas is just large enough for a quorum with the traitors. In the view change, all traitors
+    omit that group's batch and claim that the other was prepared. If Byzantine clients lent their keys, the two batches
+    hold different requests with the same timestamp.
+    """
 
     row = "P2"
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """What the honest replica says, unless it contradicts what was said in its name."""
+        """Forge proposals and VIEW-CHANGEs, and drop votes that could contradict those already cast in our name."""
         if not isinstance(effect, Broadcast | Send) or not self.tools.is_own(effect.message):
             return (effect,)
         message, said = effect.message, self.tools.conspiracy.rivals
@@ -42,7 +44,7 @@ class Collude(BatchForger):
         return super().says(effect, now)
 
     def forge(self, effect: Broadcast, message: PrePrepare, batch: Batch) -> Sequence[Effect]:
-        """One batch for a quorum less the traitors, and another batch for the rest."""
+        """Send one batch to just enough replicas for a quorum with the traitors, and another to the rest."""
         tools = self.tools
         other, frame = proposal(tools, message, self._rival(batch))
         tools.conspiracy.remember_rivals(message.view, message.sequence_number, Rivals(message.digest, other.digest))
@@ -58,7 +60,7 @@ class Collude(BatchForger):
         ]
 
     def _back(self, message: PrePrepare, frame: bytes, side: list[int]) -> list[Effect]:
-        """The proposal, and the votes of all traitors for it."""
+        """Send a proposal to *side*, with the votes of all traitors for it."""
         tools = self.tools
         effects = tools.send_each(side, message, frame)
         vote = (message.view, message.sequence_number, message.digest)
@@ -71,14 +73,13 @@ class Collude(BatchForger):
         return effects
 
     def _voices(self) -> dict[int, Authenticator]:
-        """In whose names they vote: their own, and those of replicas whose session keys were stolen, if votes have
-        MACs."""
+        """Return the authenticators to vote with: the traitors' own, plus stolen session keys if votes use MACs."""
         conspiracy = self.tools.conspiracy
         has_macs = self.tools.settings.replica_authentication == "mac"
         return conspiracy.authenticators | (conspiracy.stolen if has_macs else {})
 
     def _rival(self, batch: Batch) -> Batch:
-        """The same requests in another order and at another time. Requests of lying clients ask for something else."""
+        """Return a conflicting batch: another order and time, and other operations for Byzantine clients."""
         requests = [self._second_face(frame) for frame in batch.requests]
         self.tools.random.shuffle(requests)
         return Batch(batch.time + 1, tuple(requests))

@@ -34,6 +34,6 @@ class DoubleVote(Strategy):
         return opened
 
     def adds(self, now: int) -> Sequence[Effect]:
-        """The votes for the digests that it has heard of."""
+        """Send the queued votes."""
         extra, self._extra = self._extra, []
         return extra

@@ -20,7 +20,7 @@ class DuplicateRequests(BatchForger):
         self._ordered: list[bytes] = []
 
     def forge(self, effect: Broadcast, message: PrePrepare, batch: Batch) -> Sequence[Effect]:
-        """The same batch, with old requests among the new ones."""
+        """Propose the batch with old requests mixed in."""
         self._ordered = [*self._ordered, *batch.requests][-64:]
         if not self._ordered:
             return (effect,)

@@ -35,12 +35,12 @@ class Equivocate(BatchForger):
         return opened
 
     def adds(self, now: int) -> Sequence[Effect]:
-        """The COMMITs for the second batches."""
+        """Send the queued COMMITs for the conflicting batches."""
         extra, self._extra = self._extra, []
         return extra
 
     def forge(self, effect: Broadcast, message: PrePrepare, batch: Batch) -> Sequence[Effect]:
-        """One batch for half of the backups, and another for the other half."""
+        """Send one batch to half of the backups, and a conflicting one to the rest."""
         random = self.tools.random
         requests = list(batch.requests)
         random.shuffle(requests)

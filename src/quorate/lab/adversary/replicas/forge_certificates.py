@@ -36,7 +36,7 @@ class ForgeCertificates(Strategy):
         return opened
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The VIEW-CHANGE with a false proof in it."""
+        """Add a forged prepared certificate to our VIEW-CHANGE."""
         if not isinstance(effect, Broadcast | Send) or not isinstance(effect.message, ViewChange):
             return (effect,)
         message = effect.message

@@ -45,7 +45,7 @@ class ForgePrepared(Strategy):
         return opened
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """A false VIEW-CHANGE, or two different ones."""
+        """Replace our VIEW-CHANGE with a forged one, or with two that conflict."""
         if not isinstance(effect, Broadcast) or not isinstance(effect.message, ViewChange):
             return (effect,)
         tools = self.tools

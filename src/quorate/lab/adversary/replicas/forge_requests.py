@@ -19,7 +19,7 @@ class ForgeRequests(BatchForger):
     row = "P10"
 
     def forge(self, effect: Broadcast, message: PrePrepare, batch: Batch) -> Sequence[Effect]:
-        """The batch with one forged request."""
+        """Sometimes replace one request of the batch with a forgery."""
         if not batch.requests or self.tools.random.random() < 0.5:
             return (effect,)
         at = self.tools.random.randrange(len(batch.requests))

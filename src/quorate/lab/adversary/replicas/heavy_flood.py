@@ -10,9 +10,9 @@ from quorate.lab.adversary.view_changes import ViewChanger
 from quorate.messages.protocol import Batches, CheckpointClaim, NewView, PrePrepare, PrePreparedClaim, ViewChange
 
 EVERY = 50_000
-"""How often it sends one, in microseconds."""
+"""Interval between large messages, in microseconds."""
 HUGE = 20_000
-"""How many useless bytes travel with a message."""
+"""Bytes of padding attached to a message."""
 
 
 class HeavyFlood(ViewChanger):
@@ -26,7 +26,7 @@ class HeavyFlood(ViewChanger):
         self._view = 0
 
     def adds(self, now: int) -> Sequence[Effect]:
-        """A large message for everybody or for one replica."""
+        """Send the next large message, if it is due."""
         if now < self._due:
             return ()
         self._due = now + EVERY
@@ -37,7 +37,7 @@ class HeavyFlood(ViewChanger):
         return (heavy,)
 
     def next_deadline(self) -> int | None:
-        """When it sends the next one."""
+        """Return when the next large message is due."""
         return self._due
 
     def _heavy(self) -> Broadcast | Send:

@@ -17,16 +17,16 @@ from quorate.lab.adversary.variants import Place, Said, Variants, statement_of
 
 Change = Callable[[Place], list[Any]]
 TRIES: Final = 100
-"""So many changes are tried at most, to find valid versions of one message."""
+"""Maximum number of mutations tried when searching for valid variants of a message."""
 
 
 class Habit(NamedTuple):
-    """How the traitor lies in one type of message."""
+    """The mutation policy for one message type."""
 
     share: float
-    """In which share of them."""
+    """Fraction of messages to mutate."""
     seed: int | None
-    """It decides on places and values, so these are the same in each message. None: they are drawn anew each time."""
+    """Seed that makes every message get the same mutation, or None for a fresh choice each time."""
 
 
 class Improvise(Strategy):
@@ -46,7 +46,7 @@ class Improvise(Strategy):
             (variants.repeated, variants.uncovered),
         ]
         self._changes = () if self._random.random() < 1 / 3 else self._random.choice(ways)
-        """What it does to a message, one change after the other. Empty: each peer gets another version."""
+        """The mutations to apply, in order. If empty, each peer gets a different valid variant instead."""
         self._habits: dict[type, Habit] = {}
         self._passes_on = self._random.random() < 0.25
         """Whether it passes on the messages of other replicas. These often repair what its lies did."""
@@ -57,7 +57,7 @@ class Improvise(Strategy):
         return opened
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The message as its habit has it, for each receiver."""
+        """Mutate an outgoing message for each receiver, following the policy for its type."""
         if not isinstance(effect, Broadcast | Send | SendReply):
             return (effect,)
         if not self.tools.is_own(effect.message):
@@ -96,8 +96,7 @@ class Improvise(Strategy):
         return self._variants.completed(place.put(random.choice(values)), said)
 
     def _versions(self, said: Said) -> list[Said]:
-        """The message and others that are valid too, but state something else. One for each peer, if there are so
-        many."""
+        """Return the message and valid variants that conflict with it, up to one per peer."""
         versions = {statement_of(said): said}
         for _ in range(TRIES):
             change = self._random.choice((self._variants.borrowed, self._variants.boundaries))

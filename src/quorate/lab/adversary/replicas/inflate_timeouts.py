@@ -12,7 +12,7 @@ from quorate.lab.adversary.view_changes import ViewChanger
 from quorate.messages.protocol import Commit, NewView, PrePrepare, ViewChange
 
 AHEAD_MAX = 8
-"""It supports nobody who asks for a view that is farther ahead than this. Such a replica lies, and moves nobody."""
+"""Maximum number of views ahead for which a VIEW-CHANGE is supported. Beyond it, the sender is faulty and harmless."""
 
 
 class InflateTimeouts(Delaying, ViewChanger):
@@ -27,12 +27,12 @@ class InflateTimeouts(Delaying, ViewChanger):
         self._base = 1000 * tools.settings.view_change_timeout_ms
         self._limit = 1000 * tools.settings.view_change_timeout_max_ms
         self._timeout = self._base
-        """The time-out that the others use now. It computes it as they do."""
+        """Estimate of the other replicas' current timeout, computed as they do."""
         self._view = 0
         self._progress_since: int | None = None
         self._silent_terms = tools.random.choice((0, 1, 2))
         self._share = tools.random.choice((0.5, 0.8, 0.95))
-        """Which share of the time-out it waits."""
+        """Fraction of the timeout by which messages are delayed."""
         self._seconded: list[ViewChange] = []
 
     def hears(self, opened: Opened, now: int) -> Opened | None:
@@ -46,7 +46,7 @@ class InflateTimeouts(Delaying, ViewChanger):
         return super().hears(opened, now)
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The message as late as possible, or never."""
+        """Delay our PRE-PREPAREs and NEW-VIEWs until just before the timeout, or drop them."""
         if not isinstance(effect, Broadcast) or not self.tools.is_own(effect.message):
             return (effect,)
         if not isinstance(effect.message, PrePrepare | NewView):
@@ -57,7 +57,7 @@ class InflateTimeouts(Delaying, ViewChanger):
         return ()
 
     def adds(self, now: int) -> Sequence[Effect]:
-        """The VIEW-CHANGEs, and the messages that were held back."""
+        """Send the supporting VIEW-CHANGEs, and the delayed messages that are due."""
         seconded, self._seconded = self._seconded, []
         return [*map(self.tools.broadcast, seconded), *super().adds(now)]
 
@@ -67,7 +67,7 @@ class InflateTimeouts(Delaying, ViewChanger):
         self._view, self._progress_since = view, None
 
     def _note_progress(self, now: int) -> None:
-        """Halve the time-out for every one that passes in which requests were executed, as the others do."""
+        """Halve the estimated timeout after each timeout period with progress, as correct replicas do."""
         if self._progress_since is None:
             self._progress_since = now
         elif now - self._progress_since >= self._timeout > self._base:

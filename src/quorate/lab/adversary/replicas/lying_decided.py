@@ -34,7 +34,7 @@ class LyingDecided(Strategy):
         return opened
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The honest answer with false digests."""
+        """Replace the digests in outgoing DECIDED messages with random ones."""
         if isinstance(effect, Send) and isinstance(effect.message, Decided):
             message = effect.message
             entries = tuple(Chosen(entry.sequence_number, self.tools.digest()) for entry in message.entries)
@@ -42,6 +42,6 @@ class LyingDecided(Strategy):
         return (effect,)
 
     def adds(self, now: int) -> Sequence[Effect]:
-        """The false answers."""
+        """Send the queued false DECIDED messages."""
         extra, self._extra = self._extra, []
         return extra

@@ -9,7 +9,7 @@ from quorate.lab.adversary.traitor import Strategy, Tools
 from quorate.messages.protocol import FetchBatches, Status
 
 EVERY = 20_000
-"""How often it says so, in microseconds."""
+"""Interval between false STATUS messages, in microseconds."""
 
 
 class LyingStatus(Strategy):
@@ -23,7 +23,7 @@ class LyingStatus(Strategy):
         self._due = 0
 
     def adds(self, now: int) -> Sequence[Effect]:
-        """The next useless question."""
+        """Send a false STATUS and a FETCH-BATCHES, if they are due."""
         if now < self._due:
             return ()
         self._due = now + EVERY
@@ -37,5 +37,5 @@ class LyingStatus(Strategy):
         return (self.tools.broadcast(status), self.tools.send(peer, FetchBatches(missing, own)))
 
     def next_deadline(self) -> int | None:
-        """When it sends the next one."""
+        """Return when the next false STATUS is due."""
         return self._due

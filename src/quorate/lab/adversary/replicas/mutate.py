@@ -28,7 +28,7 @@ class Mutate(Strategy):
         """For each field a value that it had before."""
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The same message with one field changed."""
+        """Sometimes mutate one field of an outgoing message."""
         if not isinstance(effect, Broadcast | Send | SendReply):
             return (effect,)
         if getattr(effect.message, "replica", None) != self.tools.replica_id:

@@ -14,5 +14,5 @@ class Mute(Strategy):
     row = "B1"
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """Only what stays inside the replica, for example writing to its disk."""
+        """Drop all messages, keeping only disk writes and trace events."""
         return (effect,) if isinstance(effect, Persist | Trace) else ()

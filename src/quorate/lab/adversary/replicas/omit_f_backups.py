@@ -18,7 +18,7 @@ class OmitBackups(Strategy):
         self._omitted = tools.random.sample(tools.peers, tools.quorums.faults)
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The message, for the other replicas only."""
+        """Send the message to all but the omitted replicas."""
         if isinstance(effect, Send) and effect.receiver in self._omitted:
             return ()
         if isinstance(effect, Broadcast):

@@ -14,7 +14,7 @@ class OmitPrepared(NewViewForger):
     row = "P15"
 
     def forge(self, message: NewView) -> NewView:
-        """The NEW-VIEW with another choice."""
+        """Truncate, empty or extend the NEW-VIEW's list of chosen batches."""
         chosen = message.chosen
         following = (chosen[-1].sequence_number if chosen else message.checkpoint.sequence_number) + 1
         added = (*chosen, Chosen(following, self.tools.digest()))

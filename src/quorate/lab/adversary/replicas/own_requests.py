@@ -12,8 +12,7 @@ from quorate.messages.protocol import Batch, PrePrepare, Request
 
 
 class OwnRequests(BatchForger):
-    """As a primary it puts its requests into its batches. As a backup it sends them to everybody, as if a client had
-    sent them to it."""
+    """Injects its own requests: into its batches as primary, and as if relayed from a client as backup."""
 
     row = "C11"
 
@@ -34,12 +33,12 @@ class OwnRequests(BatchForger):
         return opened
 
     def adds(self, now: int) -> Sequence[Effect]:
-        """The requests that it made."""
+        """Send the queued fabricated requests."""
         made, self._made = self._made, []
         return made
 
     def forge(self, effect: Broadcast, message: PrePrepare, batch: Batch) -> Sequence[Effect]:
-        """The batch with one or two of its own requests."""
+        """Add up to two fabricated requests to the batch."""
         random, room = self.tools.random, self.tools.settings.batch_requests_max - len(batch.requests)
         made = [self._make(batch.time)[1] for _ in range(min(random.randrange(3), room))]
         if not made:

@@ -19,7 +19,7 @@ class PartialMacs(Strategy):
         self._half = tools.halves()[0]
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The same message with a spoilt authenticator."""
+        """Corrupt a broadcast's MACs for half of the replicas."""
         if not isinstance(effect, Broadcast):
             return (effect,)
         if self._is_fickle:

@@ -13,17 +13,17 @@ from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import NewView, ViewChange
 
 VIEWS = 12
-"""For how many later views it signs in advance."""
+"""Number of future views for which VIEW-CHANGEs are signed in advance."""
 
 
 class PastViewChanges(NewViewForger):
-    """While it lies, it signs VIEW-CHANGEs for later views, which say that nothing was prepared. It leaves them to the
-    traitors after it. They build NEW-VIEWs of them whose choice looks right."""
+    """Signs empty VIEW-CHANGEs for future views while compromised. Later traitors build plausible NEW-VIEWs from
+    them."""
 
     row = "P16"
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """An own VIEW-CHANGE together with old ones of others for that view, or a forged NEW-VIEW."""
+        """Accompany our VIEW-CHANGE with those that other traitors signed in advance, and forge our NEW-VIEWs."""
         said = super().says(effect, now)
         if isinstance(effect, Broadcast) and isinstance(effect.message, ViewChange):
             self._sign_in_advance(effect.message)

@@ -17,7 +17,7 @@ class PhantomVote(Strategy):
     row = "B3"
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """A vote for something else. Everything else stays as it is."""
+        """Send votes for a wrong digest, number or view, and add a PREPARE to our own proposals."""
         if not isinstance(effect, Broadcast | Send):
             return (effect,)
         message, random = effect.message, self.tools.random

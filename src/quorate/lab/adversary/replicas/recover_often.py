@@ -26,7 +26,7 @@ class RecoverOften(Strategy):
         self._wall = 0
 
     def adds(self, now: int) -> Sequence[Effect]:
-        """A RECOVERY request and a NEW-KEY."""
+        """Send a RECOVERY request and a NEW-KEY, if they are due."""
         if now < self._due:
             return ()
         self._due = now + EVERY
@@ -41,10 +41,10 @@ class RecoverOften(Strategy):
         return [Broadcast(message, tools.authenticator.seal(message)) for message in said]
 
     def wall(self, wall: int) -> int:
-        """The time of day. Honest counters follow the clock, and so do these."""
+        """Record the wall clock and return it unchanged. The forged counters follow it, as correct ones do."""
         self._wall = wall
         return wall
 
     def next_deadline(self) -> int | None:
-        """When it says so next."""
+        """Return when the next RECOVERY request is due."""
         return self._due

@@ -22,12 +22,12 @@ class Replay(Strategy):
         self._heard: list[tuple[Message, bytes]] = []
 
     def hears(self, opened: Opened, now: int) -> Opened | None:
-        """Keep the frame."""
+        """Store the frame for replay."""
         self._keep(opened.message, opened.frame)
         return opened
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The message, and an old frame or two."""
+        """Send the message, and sometimes replay an old frame."""
         if not isinstance(effect, Broadcast | Send):
             return (effect,)
         if isinstance(effect, Broadcast):

@@ -23,12 +23,12 @@ class ReplaySigned(Strategy):
     row = "B22"
 
     def hears(self, opened: Opened, now: int) -> Opened | None:
-        """Keep signed messages."""
+        """Store signed messages for replay."""
         self._keep(opened.message, opened.frame)
         return opened
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The message, and now and then a signed one from long ago."""
+        """Send the message, and sometimes replay old signed ones."""
         if not isinstance(effect, Broadcast | Send):
             return (effect,)
         tools = self.tools

@@ -19,7 +19,7 @@ class SilentPrimary(Strategy):
         self._stops_after = tools.random.choice((0, 0, 1, 5, 20))
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """Everything but PRE-PREPAREs."""
+        """Drop our PRE-PREPAREs above the chosen sequence number."""
         return () if isinstance(effect, Broadcast | Send) and self._is_proposal(effect.message) else (effect,)
 
     def _is_proposal(self, message: Message) -> bool:

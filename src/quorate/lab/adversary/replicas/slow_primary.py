@@ -20,7 +20,7 @@ class SlowPrimary(Delaying):
         self._delay = tools.random.choice((10_000, 40_000, 120_000, 350_000))
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """Everything but PRE-PREPAREs, which are sent later."""
+        """Delay PRE-PREPAREs, and pass on everything else."""
         if isinstance(effect, Broadcast) and isinstance(effect.message, PrePrepare):
             self.hold(effect, now + self._delay)
             return ()

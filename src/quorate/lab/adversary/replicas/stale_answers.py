@@ -48,7 +48,7 @@ class StaleAnswers(Strategy):
         return (effect,) if self.tools.random.random() < 0.2 else (self._lie(asked),)
 
     def adds(self, now: int) -> Sequence[Effect]:
-        """Old answers to READs that the honest replica has not answered yet."""
+        """Send stale answers to the READs that the wrapped replica has not answered yet."""
         waiting, self._asked = self._asked, []
         return [self._lie(read) for read in waiting]
 

@@ -17,7 +17,7 @@ class StarveClient(Strategy):
         self._victim: bytes | None = None
 
     def hears(self, opened: Opened, now: int) -> Opened | None:
-        """Everything but the requests of that client."""
+        """Drop the victim's requests."""
         if not isinstance(opened.message, Request):
             return opened
         if self._victim is None:

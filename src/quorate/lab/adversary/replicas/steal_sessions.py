@@ -16,7 +16,7 @@ class StealSessions(Strategy):
     row = "B3"
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The vote, and the votes in the names of others."""
+        """Send our vote, plus votes forged with stolen session keys."""
         if not isinstance(effect, Broadcast) or not isinstance(effect.message, Prepare | Commit):
             return (effect,)
         tools, message = self.tools, effect.message

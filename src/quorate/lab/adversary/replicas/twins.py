@@ -29,7 +29,7 @@ class Twins:
                 twin.receive(opened, now, wall)
 
     def settle(self, now: int, wall: int) -> list[Effect]:
-        """What both twins want done. Each one reaches its own side only."""
+        """Return the effects of both twins, each restricted to its side of the partition."""
         self._divide(now)
         effects: list[Effect] = []
         moves: list[Effect] = []
@@ -49,7 +49,7 @@ class Twins:
         return min(deadlines, default=None)
 
     def report(self) -> Any:
-        """What the first twin says about itself."""
+        """Return the first twin's status."""
         return self._twins[0].report()
 
     def _divide(self, now: int) -> None:

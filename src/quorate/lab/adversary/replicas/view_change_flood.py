@@ -11,7 +11,7 @@ from quorate.lab.adversary.view_changes import ViewChanger
 from quorate.messages.protocol import PrePrepare, ViewChange
 
 EVERY = 30_000
-"""How often it asks, in microseconds."""
+"""Interval between VIEW-CHANGEs, in microseconds."""
 
 
 class ViewChangeFlood(ViewChanger):
@@ -33,12 +33,12 @@ class ViewChangeFlood(ViewChanger):
         return super().hears(opened, now)
 
     def adds(self, now: int) -> Sequence[Effect]:
-        """The next VIEW-CHANGE."""
+        """Send the next VIEW-CHANGE, if it is due."""
         if now < self._due:
             return ()
         self._due = now + EVERY
         return (self.tools.broadcast(self.blank(self._view + self.tools.random.choice(self._steps))),)
 
     def next_deadline(self) -> int | None:
-        """When it sends the next one."""
+        """Return when the next VIEW-CHANGE is due."""
         return self._due

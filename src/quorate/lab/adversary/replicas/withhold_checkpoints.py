@@ -15,7 +15,7 @@ class WithholdCheckpoints(Strategy):
     row = "B12"
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """Everything but CHECKPOINTs."""
+        """Drop outgoing CHECKPOINTs."""
         if isinstance(effect, Broadcast | Send) and isinstance(effect.message, Checkpoint):
             return ()
         return (effect,)

@@ -15,5 +15,5 @@ class WithholdNulls(BatchForger):
     row = "P19"
 
     def forge(self, effect: Broadcast, message: PrePrepare, batch: Batch) -> Sequence[Effect]:
-        """The proposal, unless it holds no request."""
+        """Drop the proposal if its batch is empty."""
         return (effect,) if batch.requests else ()

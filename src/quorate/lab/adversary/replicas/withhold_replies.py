@@ -11,7 +11,7 @@ from quorate.lab.adversary.traitor import Strategy, Tools, spoil_macs
 from quorate.messages.protocol import Reply
 
 HUGE = 30_000
-"""How many bytes a result has that is too long."""
+"""Size of an oversized result, in bytes."""
 
 
 class WithholdReplies(Strategy):
@@ -27,7 +27,7 @@ class WithholdReplies(Strategy):
         self._victim: bytes | None = None
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """No reply, or a useless one. Everything else stays as it is."""
+        """Drop or corrupt replies."""
         if not isinstance(effect, SendReply) or not isinstance(effect.message, Reply):
             return (effect,)
         if self._victim is None:

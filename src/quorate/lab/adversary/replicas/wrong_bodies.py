@@ -9,7 +9,7 @@ from quorate.lab.adversary.traitor import Strategy, attachments_of
 from quorate.messages.protocol import BackupPieces, Batches, StatePieces
 
 BODIES = (Batches, StatePieces, BackupPieces)
-"""The messages that carry what somebody asked for."""
+"""Message types whose attachments carry fetched data."""
 
 
 class WrongBodies(Strategy):
@@ -18,7 +18,7 @@ class WrongBodies(Strategy):
     row = "B15"
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The message with a wrong body, or nothing."""
+        """Corrupt the attachments of an answer to a fetch, or drop it."""
         if not isinstance(effect, Send | SendReply) or not isinstance(effect.message, BODIES):
             return (effect,)
         bodies = attachments_of(effect.frame)

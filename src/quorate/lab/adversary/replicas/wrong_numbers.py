@@ -18,7 +18,7 @@ class WrongNumbers(BatchForger):
     row = "P4"
 
     def forge(self, effect: Broadcast, message: PrePrepare, batch: Batch) -> Sequence[Effect]:
-        """The proposal with another number, or both."""
+        """Send a proposal with a wrong sequence number or view, the correct one, or both."""
         random = self.tools.random
         number, view = message.sequence_number, message.view
         other = random.choice(

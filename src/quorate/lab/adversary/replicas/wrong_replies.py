@@ -18,7 +18,7 @@ class WrongReplies(Strategy):
     row = "B13"
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """Another reply, or two. Everything else stays as it is."""
+        """Replace or accompany a reply with a false one, or drop it."""
         if not isinstance(effect, SendReply) or not isinstance(effect.message, Reply):
             return (effect,)
         random, reply = self.tools.random, effect.message
