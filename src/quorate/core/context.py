@@ -86,7 +86,7 @@ class Core:
         self.settings: Final[Settings] = configuration.settings
         self.signs_everything: Final = configuration.settings.replica_authentication == "signature"
         self.keeps_claimed_nulls: Final = configuration.format == 1
-        """See `new_view.compute_new_view`."""
+        """Whether NEW-VIEWs are computed as in release 0.1 (see `new_view.compute_new_view`)."""
         self.configured_format: Final = configuration.state_format
         """The state format that every release able to read this configuration supports. A restored state may be
         older."""

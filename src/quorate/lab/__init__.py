@@ -1,11 +1,11 @@
-"""The laboratory: where Quorate is attacked and judged. Nothing that runs a cluster for users imports it.
+"""Tools that test Quorate under faults and attacks. No production code imports this package.
 
-- `adversary`: traitors and lying clients, which hold real keys.
-- `sim`: a whole cluster in one thread, under virtual time, everything from one seed.
-- `campaign`: very many seeds of `sim`, and a report of them.
-- `classroom`: lessons that a few replicas of `sim` play, for people who learn PBFT.
-- `small_worlds`: every course of events of a small cluster, not only some.
+- `adversary`: Byzantine replicas (traitors) and clients (liars), which hold real keys.
+- `sim`: deterministic simulation of a whole cluster, on virtual time.
+- `campaign`: long runs of many `sim` seeds, with a report.
+- `classroom`: simulated lessons for people who learn PBFT.
+- `small_worlds`: bounded model checking of the real core.
 - `twins`: two copies of a replica under one identity.
-- `attack`: clusters of real processes, some of whose replicas are traitors.
-- `chaos`: clusters of real processes that are killed, cut off and damaged.
+- `attack`: clusters of real processes with Byzantine replicas.
+- `chaos`: clusters of real processes under crashes, partitions and corruption.
 """

@@ -1,4 +1,4 @@
-"""Long and narrow links between real processes on one machine. Many kernels lack netem, so a TCP relay makes them.
+"""A TCP relay that adds latency and bandwidth limits between local processes, since many kernels lack netem.
 
 Each member gets its own `cluster.toml`, in which the other replicas have ports of the relay. So the relay knows who
 calls whom. TCP ends at the relay: a link has its full bandwidth at once, and loses no packets.
@@ -24,21 +24,21 @@ from quorate.local.addresses import LOOPBACK
 
 _CHUNK_BYTES: Final = 32 << 10
 _CHUNKS_MAX: Final = 1024
-"""So many chunks are on their way in one direction of a connection. The rest waits at the sender."""
+"""Maximum number of chunks in flight in one direction of a connection. The rest waits at the sender."""
 _MICROSECONDS: Final = 1_000_000
 
 _Chunks = asyncio.Queue[tuple[float, bytes]]
-"""Each with the time at which it arrives. An empty one is the end."""
+"""A queue of (arrival time, data). Empty data marks the end of the stream."""
 
 
 class Relay:
-    """The links of one cluster. Nodes are numbered as in `lab.sites`."""
+    """Relays and delays the connections of one cluster. Nodes are numbered as in `lab.sites`."""
 
     def __init__(self, lines: Mapping[Path, Line]) -> None:
         self.lines = lines
-        """They may be replaced at any time. A path without a line has no delay."""
+        """Latency and bandwidth by path, replaceable at any time. Paths not listed have no delay."""
         self.carried: Final[Counter[Path]] = Counter()
-        """The bytes that have arrived."""
+        """Bytes delivered on each path."""
         self._random = Random(0)
         self._busy_until: dict[Path, float] = {}
         self._held: Collection[Path] = ()
@@ -57,7 +57,7 @@ class Relay:
             (folder / CLUSTER_FILE).write_text(text, encoding="utf-8")
 
     def hold(self, paths: Collection[Path]) -> None:
-        """Let nothing arrive on these paths, and all that has waited on the others."""
+        """Suspend delivery on these paths, and resume it on all others."""
         self._held = paths
         self._changed.set()
         self._changed.clear()
@@ -83,7 +83,7 @@ class Relay:
     async def _join(
         self, member: Member, path: Path, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        """Carry both directions, until one of them has ended."""
+        """Relay both directions of a connection, until either ends."""
         writers, tasks = [writer], []
         try:
             with suppress(OSError):
@@ -107,7 +107,7 @@ class Relay:
         await chunks.put((self._arrival(path, 0), b""))
 
     def _arrival(self, path: Path, size: int) -> float:
-        """When so many bytes arrive that are sent now. All connections of a path share its bandwidth."""
+        """Return the arrival time of *size* bytes sent now. All connections of a path share its bandwidth."""
         line, now = self.lines.get(path, Line()), asyncio.get_running_loop().time()
         carrying = size / line.bytes_a_second if line.bytes_a_second else 0
         through = self._busy_until[path] = max(now, self._busy_until.get(path, now)) + carrying

@@ -1,4 +1,4 @@
-"""Links between sites, for the simulator, for chaos and for benchmarks. Without side effects.
+"""Pure models of wide-area links, for the simulator, chaos tests and benchmarks.
 
 Nodes are numbered: first the replicas, then the clients. Round trips are 20 to 300 ms, and a client stands beside one
 of the replicas.
@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 MILLISECOND: Final = 1_000
 MEGABIT: Final = 125_000
-"""In bytes."""
+"""Bytes per megabit."""
 SHAPES: Final = {
     "long": "round trips of 20 to 300 ms",
     "narrow": "round trips of 40 ms, and 20 Mbit/s",
@@ -21,27 +21,27 @@ SHAPES: Final = {
 }
 
 Path = tuple[int, int]
-"""From a sender to a receiver."""
+"""A directed link: (sender, receiver)."""
 
 
 class Line(NamedTuple):
-    """One direction of a link. Times are microseconds."""
+    """Latency and bandwidth of one direction of a link. Times are in microseconds."""
 
     delay: int = 0
     jitter: int = 0
-    """How much longer a message may take."""
+    """Maximum random extra delay."""
     bytes_a_second: int = 0
-    """0: any number."""
+    """Bandwidth, or 0 for unlimited."""
 
 
 def line_of(milliseconds: float, megabits: float = 0) -> Line:
-    """A line on which a message takes so long, give or take 15 %, and which carries so many megabits a second."""
+    """Return a link with this one-way latency, 15 % jitter either way, and a bandwidth in Mbit/s."""
     delay = milliseconds * MILLISECOND
     return Line(round(0.85 * delay), round(0.3 * delay), round(megabits * MEGABIT))
 
 
 def draw_lines(random: Random, shape: str, replicas: int, nodes: int) -> dict[Path, Line]:
-    """The lines of one of the `SHAPES`. Nodes of the same site have none."""
+    """Generate the links for one of the `SHAPES`. Nodes at the same site get none."""
     sites = [*range(replicas), *(random.randrange(replicas) for _ in range(replicas, nodes))]
     odd = random.choice((0, random.randrange(replicas)))  # often the first primary
     places = [random.uniform(0, 140) for _ in range(replicas)]

@@ -1,4 +1,4 @@
-"""Small worlds, exhaustively: every run of the real core within stated bounds, not a sample of them.
+"""Bounded model checking: explores every run of the real core within stated bounds.
 
 `bounds`    what is explored: how many requests, views, digests, who lies
 `cluster`   real replicas under symbolic authentication

@@ -1,5 +1,4 @@
-"""Messages as bits. All messages that are on their way in a world are one integer, so one operation tells whether
-certain ones are there."""
+"""Assigns a bit to each message, so that a set of in-flight messages is one integer and subset tests are cheap."""
 
 from __future__ import annotations
 
@@ -29,8 +28,8 @@ CLIENT: Final = -1
 
 
 class Label(NamedTuple):
-    """What makes a message different from others. For a NEW-VIEW it is the choice that follows from it: other VIEW-
-    CHANGEs with the same choice change nothing for a replica."""
+    """The identity of a message in the model. A NEW-VIEW is identified by its choice, since different VIEW-CHANGEs with
+    the same choice have the same effect on a replica."""
 
     kind: type[Message]
     view: int
@@ -40,14 +39,14 @@ class Label(NamedTuple):
 
 
 class Letter(NamedTuple):
-    """A message of the world, ready for delivery."""
+    """A message with its label, ready for delivery."""
 
     label: Label
     opened: Opened
 
 
 class Alphabet:
-    """All messages that were met so far."""
+    """The messages encountered so far, each with its bit."""
 
     def __init__(self, bounds: Bounds) -> None:
         self.letters: list[Letter] = []
@@ -64,8 +63,8 @@ class Alphabet:
         return known
 
     def bits(self, opened: Opened) -> int:
-        """The bits of a message that a replica has sent. None, if the message is beyond the bounds, or if the protocol
-        does not remember it (STATUS, and the answers to it that repeat other messages; DECIDED is remembered)."""
+        """Return the bit set for a sent message. It is empty if the message is out of bounds or not tracked: STATUS,
+        and the retransmissions that answer it. DECIDED is tracked."""
         bits = 0
         for part in parts_of(opened):
             label = label_of(part)
@@ -74,7 +73,7 @@ class Alphabet:
         return bits
 
     def exchanged(self, bits: int) -> int:
-        """The same messages with the names of the twins exchanged."""
+        """Return the message set with the two symmetric replicas swapped."""
         known = self._exchanged.get(bits)
         if known is None:
             known = self._exchanged[bits] = sum(self._exchange(at) for at in each(bits))
@@ -92,7 +91,7 @@ class Alphabet:
         return self.bit(opened_of(frame), letter.label._replace(sender=renamed))
 
     def channel(self, at: int) -> object:
-        """The messages that are counted together with this one. Some messages are counted alone."""
+        """Return a key shared by the messages that count towards the same quorum. Other messages get a unique key."""
         kind, view, number, content, _ = self.letters[at].label
         if kind in VOTES:
             return kind, view, number, content
@@ -108,7 +107,7 @@ def each(bits: int) -> Iterator[int]:
 
 
 def parts_of(opened: Opened) -> list[Opened]:
-    """The claims of a DECIDED one by one, since each could have come alone and is counted alone."""
+    """Split a DECIDED into one message per entry, since each is counted separately. Other messages stay whole."""
     message = opened.message
     if not isinstance(message, Decided) or len(message.entries) == 1:
         return [opened]
@@ -117,7 +116,7 @@ def parts_of(opened: Opened) -> list[Opened]:
 
 
 def label_of(opened: Opened) -> Label | None:
-    """The label of a message. None: the message is not remembered."""
+    """Return a message's label, or None if the model does not track it."""
     match opened.message:
         case PrePrepare() | Prepare() | Commit() as message:
             return Label(type(message), message.view, message.sequence_number, message.digest, message.replica)

@@ -1,4 +1,4 @@
-"""One replica: its states within the bounds, and what leads from one to the next. It is found by running the core.
+"""The state graph of a single replica within the bounds, discovered by running the core.
 
 A transition is a *bundle*: up to three messages that are delivered one after the other. After the last one the replica
 concludes something. Those before it are only counted. No rule of the protocol is repeated here: states are compared to
@@ -29,20 +29,20 @@ from quorate.messages.protocol import Commit, NewView, Prepare, Status, ViewChan
 from quorate.messages.records import Record, ViewRecord
 
 BUNDLE: Final = 3
-"""With four replicas no conclusion needs more than three messages of others."""
+"""Maximum number of messages per transition. With four replicas, no step needs more than three from peers."""
 TIME: Final = -1
-"""Stands for the timer in a bundle."""
+"""Pseudo-message for a timer expiry in a transition."""
 POWER_CUT: Final = -2
-"""Stands for a power cut between two turns, and the start after it."""
+"""Pseudo-message for a power cut between two turns, and the restart after it."""
 
 BROKEN: Final = "broken"
-"""The fact that a replica has stopped at an invariant."""
+"""The kind of `Fact` that records an invariant violation."""
 
 NO_VIEW: Final = -1
 
 
 class Fact(NamedTuple):
-    """Something that a replica has concluded."""
+    """A protocol step that a replica has taken, such as preparing a digest or entering a view."""
 
     what: str
     view: int = NO_VIEW
@@ -62,7 +62,7 @@ class Transition(NamedTuple):
     target: int
     bundle: tuple[int, ...]
     cut: int | None = None
-    """The power fails after so many effects of the last turn, and the replica starts again. None: it does not."""
+    """Number of the last turn's effects performed before a power cut and restart, or None without one."""
 
 
 class State:
@@ -79,26 +79,26 @@ class State:
         core = replica.core
         own = core.views.view_changes.get(core.replica_id) if core.mode is Mode.VIEW_CHANGE else None
         self.view_change = None if own is None else own[0]
-        """Its VIEW-CHANGE, while it waits for a view."""
+        """The replica's own VIEW-CHANGE, during a view change."""
         self.disk: Disk = ()
-        """Its records, in worlds with power cuts."""
+        """The replica's persisted records, if power cuts are modelled."""
         self.offered = 0
         """The messages that were tried in this state."""
         self.transitions: list[Transition] = []
 
     @property
     def is_broken(self) -> bool:
-        """Whether the replica has stopped at an invariant."""
+        """Whether the replica has violated an invariant."""
         return any(fact.what == BROKEN for fact in self.facts)
 
 
 class Behaviour:
-    """The states of one replica. They are explored only as far as somebody asks."""
+    """The state graph of one replica, explored lazily."""
 
     def __init__(self, owner: int, bounds: Bounds, alphabet: Alphabet, at_will: int, states: list[State]) -> None:
         self.owner: Final = owner
         self.states = states
-        """The states of all replicas. So the number of a state also says whose it is."""
+        """The list of states shared by all replicas, so a state's number also identifies its replica."""
         self.steps = 0
         self._bounds = bounds
         self._alphabet = alphabet
@@ -106,12 +106,12 @@ class Behaviour:
         self._known: dict[object, State] = {}
         self._choices: dict[object, Choice | None] = {}
         self._claims: dict[object, int] = {}
-        """What a replica in each state tells those who ask: see `_told`."""
+        """Cache of `_told`: the DECIDED messages that the replica would send in each state."""
         first, disk = first_life(owner, bounds)
         self.initial = self._intern(self._reduced(first), state_of(first), 0, frozenset(), disk)
 
     def transitions(self, state: State, under_way: int) -> list[Transition]:
-        """What can happen in a state: at least all transitions that the messages on their way allow."""
+        """Return a state's transitions, including at least all those enabled by the messages *under_way*."""
         fresh = under_way & ~state.offered
         if fresh and not state.is_broken:
             self._offer(state, fresh)
@@ -136,9 +136,11 @@ class Behaviour:
                 self._bundle(state, channel, fresh)
 
     def _can_matter(self, core: Core, at: int) -> bool:
-        """Whether a delivery could lead anywhere now. A vote for another view than the present one is kept for later at
-        best, and can as well come later. VIEW-CHANGEs make a backup do what the timer can make it do at any time; only
-        to the primary that they elect does it matter what they say."""
+        """Whether delivering a message now could reach a new state.
+
+        A vote for another view is at best buffered, so it may as well arrive later. VIEW-CHANGEs only make a backup do
+        what its timer can do at any time: their contents matter only to the new primary.
+        """
         if not self._bounds.is_reduced:
             return True
         message = self._alphabet.letters[at].opened.message
@@ -156,9 +158,10 @@ class Behaviour:
             self._conclude(state, after, None, (TIME,))
 
     def _bundle(self, state: State, channel: list[int], fresh: int) -> None:
-        """Deliver sets of messages that are counted together, one from each sender, until the replica concludes
-        something. The order of those that are only counted does not matter. Which one comes last may matter. A largest
-        set without anything *fresh* was delivered before."""
+        """Deliver growing sets of matching votes, one per sender, until the replica's state changes.
+
+        Only the last message's position may matter. A maximal set with nothing *fresh* has been tried before.
+        """
         counted: dict[frozenset[int], Replica] = {frozenset(): state.replica}
         size_max = BUNDLE if self._bounds.is_reduced else 1
         for size in range(1, size_max + 1):
@@ -181,9 +184,11 @@ class Behaviour:
         return [at for at in channel if letters[at].label.sender not in senders]
 
     def _lead(self, state: State, channel: list[int], fresh: int) -> None:
-        """The same for the primary of a new view and its VIEW-CHANGEs. A traitor may send too many for all sets of them
-        to be tried: of those that determine the same choice together with the same ones of correct replicas, one is.
-        `compute_new_view` itself says what they determine."""
+        """Like `_bundle`, for the VIEW-CHANGEs sent to a new primary.
+
+        A traitor can send too many to try every set. So one is tried for each combination of correct replicas' messages
+        and resulting choice, as computed by `compute_new_view`.
+        """
         core = state.replica.core
         tried: set[tuple[int, Choice]] = set()
         counted: list[frozenset[int]] = [frozenset()]
@@ -225,9 +230,9 @@ class Behaviour:
     def _conclude(
         self, state: State, after: Replica, opened: Opened | None, bundle: tuple[int, ...], goes_on: bool = False
     ) -> bool:
-        """Run the core once. Returns whether the state has changed. Then the transition is known.
+        """Run one turn of the core. If the state changed, record the transition and return True.
 
-        With *goes_on* more is delivered to the same replica if nothing has changed. Otherwise it is used up here.
+        With *goes_on*, an unchanged replica stays usable for further deliveries. Otherwise it is consumed.
         """
         self.steps += 1
         sent, facts, disk = state.sent, state.facts, state.disk
@@ -258,7 +263,7 @@ class Behaviour:
         cut: int | None,
         concluded: frozenset[Fact] = frozenset(),
     ) -> None:
-        """The power fails when these effects of a turn are *done*. The replica starts again from its disk."""
+        """Add the transition for a power cut after the effects *done*, followed by a restart from disk."""
         self.steps += 1
         disk = written(state.disk, done)
         after = replica_of(self.owner, self._bounds, disk)
@@ -270,7 +275,7 @@ class Behaviour:
             self._add(state, bundle, target, cut)
 
     def _reduced(self, replica: Replica) -> Replica:
-        """The replica itself, brought into the form in which states are kept."""
+        """Reduce a replica in place to the canonical form in which states are stored."""
         if self._bounds.is_reduced:
             if self._bounds.power_cuts:
                 forget_restarts(replica.core)
@@ -294,8 +299,8 @@ class Behaviour:
         return known
 
     def _told(self, replica: Replica) -> int:
-        """What peers that say they have nothing, or lack votes, get told: DECIDED claims. Asking changes nothing, so it
-        is done always."""
+        """Return the DECIDED messages that this replica would send to a lagging peer. A STATUS changes no state, so
+        they always count as sent."""
         asker = next(peer for peer in range(REPLICAS) if peer != self.owner)
         told = 0
         for status in (
@@ -324,15 +329,15 @@ class Behaviour:
 
 
 def cuts_in(effects: list[Effect]) -> list[int]:
-    """The places in a turn at which a message has left and the next record is not written. A power cut anywhere else is
-    like one before or after the turn, with some messages lost."""
+    """Return the indices in a turn's effects that lie between a send and the next write. A power cut anywhere else is
+    equivalent to one before or after the turn, with some messages lost."""
     steps = [(at, effect) for at, effect in enumerate(effects) if not isinstance(effect, Trace)]
     pairs = pairwise(steps)
     return [at for (_, last), (at, effect) in pairs if isinstance(effect, Persist) and not isinstance(last, Persist)]
 
 
 def _without_frame(record: Record) -> object:
-    """NEW-VIEWs with the same choice count as one, and the replica's state has the choice."""
+    """Drop a view record's frame: NEW-VIEWs with the same choice are equivalent, and the state holds the choice."""
     return (record.view, record.is_changing_view) if isinstance(record, ViewRecord) else record
 
 
@@ -346,7 +351,7 @@ def run(replica: Replica, opened: Opened | None, wall: int) -> list[Effect]:
 
 
 def facts_of(core: Core, effects: list[Effect]) -> frozenset[Fact]:
-    """What a replica has concluded in one step."""
+    """Extract the facts (prepared, committed and so on) from the trace events of one turn."""
     facts: set[Fact] = set()
     for effect in effects:
         if not isinstance(effect, Trace):

@@ -1,4 +1,4 @@
-"""What is explored, and what lies beyond the bound."""
+"""The bounds of the model checker's search."""
 
 from __future__ import annotations
 
@@ -9,18 +9,17 @@ from quorate.core.quorum import primary_of
 from quorate.errors import ConfigurationError
 
 REPLICAS: Final = 4
-"""The smallest group that tolerates a traitor."""
+"""Group size: the smallest that tolerates a Byzantine replica."""
 REQUESTS_MAX: Final = 2
 EPOCH: Final = 1_800_000_000_000_000
 """What the wall clocks show: the year 2027, in microseconds."""
 
 SETTINGS: Final = Settings(batch_requests_max=1, scrub_interval_ms=0)
-"""One request in each batch, so that there are few digests. Nobody checks for rot, since there is none. All else is as
-usual."""
+"""Default settings, but with one request per batch to keep digests few, and no scrubbing, as nothing is corrupted."""
 
 
 class Bounds(NamedTuple):
-    """The size of a world. Messages beyond a bound are lost, as any message may be."""
+    """The size of the model. Messages beyond a bound are lost, as any message may be."""
 
     requests: int = 1
     """How many requests correct clients make. As many sequence numbers are explored."""
@@ -57,7 +56,7 @@ class Bounds(NamedTuple):
         return (backups[0], backups[1]) if len(backups) == 2 else None
 
     def wall_of(self, replica: int) -> int:
-        """What the clock of a replica shows all the time."""
+        """Return a replica's wall clock time, which is constant."""
         return EPOCH + (0 if replica == 0 or self.clocks == 1 else 1)
 
     def check(self) -> None:

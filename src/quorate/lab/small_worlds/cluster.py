@@ -43,7 +43,7 @@ Disk = tuple[Record, ...]
 
 
 class SymbolicAuthenticator:
-    """Seals in one name, opens all. Satisfies `core.ports.Authenticator`."""
+    """A `core.ports.Authenticator` without cryptography. It seals only its owner's messages, and opens anybody's."""
 
     def __init__(self, owner: int | bytes) -> None:
         self._owner = owner
@@ -56,30 +56,30 @@ class SymbolicAuthenticator:
         return encode_envelope(Envelope(encode(message), _name(self._owner), attachments))
 
     def open(self, frame: bytes, digest: bytes = b"") -> Opened:
-        """Check a frame. Whoever it names has sealed it."""
+        """Decode a frame, and check that its claimed sender sealed it."""
         return opened_of(frame)
 
     def is_signed_request(self, frame: bytes) -> bool:
-        """Yes: everybody finds authentic what one replica does."""
+        """Return True: like a signature, a symbolic seal is valid at all replicas or none."""
         return True
 
     def refresh(self, secret: bytes) -> bytes:
-        """Nothing: names are no secrets."""
+        """Not supported: symbolic authentication has no session keys."""
         raise NotImplementedError
 
     def learn(self, replica: int, half: bytes) -> None:
-        """Nothing: names are no secrets."""
+        """Not supported: symbolic authentication has no session keys."""
         raise NotImplementedError
 
 
 def author_of(message: Message) -> int | bytes:
-    """Who has to seal a message."""
+    """Return a message's sender: a replica id or a client key."""
     return message.client if isinstance(message, FromClient) else message.replica
 
 
 @cache
 def opened_of(frame: bytes) -> Opened:
-    """A checked frame."""
+    """Decode and authenticate a frame."""
     envelope = decode_envelope(frame)
     message = decode(envelope.payload)
     if envelope.authentication != _name(author_of(message)):
@@ -99,46 +99,46 @@ class Ledger:
         self.operations: tuple[bytes, ...] = ()
 
     def execute(self, operation: bytes, context: Context) -> bytes:
-        """Write one operation down."""
+        """Append the operation to the list."""
         self.operations += (operation,)
         return b"%d" % len(self.operations)
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
-        """Everything has to be ordered."""
+        """Return None: every operation must be ordered."""
         return None
 
     def only_reads(self, operation: bytes) -> bool:
-        """Everything is written down."""
+        """Return False: every operation changes the list."""
         return False
 
     def tick(self, context: Context) -> None:
-        """Nothing: the service has no deadline."""
+        """Do nothing: the service has no deadlines."""
 
     def checkpoint(self, sequence_number: int) -> bytes:
         """The digest of all operations."""
         return sha256(b"\0".join(self.operations)).digest()
 
     def digest(self, sequence_number: int) -> bytes | None:
-        """`checkpoint` gave it already."""
+        """Return the same digest as `checkpoint`."""
         return self.checkpoint(sequence_number)
 
     def revert(self) -> None:
-        """Nothing was executed at the newest checkpoint, that of the beginning."""
+        """Return to the initial, empty state, which is the only checkpoint."""
         self.operations = ()
 
     def release(self, keep: Collection[int]) -> None:
-        """Nothing is held."""
+        """Do nothing: no checkpoints are stored."""
 
     def fetch(self, sequence_number: int, path: Path) -> bytes | None:
-        """Nothing is held."""
+        """Return None: no checkpoints are stored."""
         return None
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """No state is fetched within the bounds."""
+        """Not supported: no state transfer occurs within the bounds."""
         raise NotImplementedError
 
     def next_deadline(self) -> int | None:
-        """It waits for nothing."""
+        """Return None: the service has no deadlines."""
         return None
 
 
@@ -149,8 +149,8 @@ def replica_of(number: int, bounds: Bounds = _USUAL, disk: Disk = ()) -> Replica
 
 
 def first_life(number: int, bounds: Bounds) -> tuple[Replica, Disk]:
-    """A replica at the beginning, and its disk. The first primary has proposed before, as far as EARLY-3 goes. Else the
-    only proposal of a small world would wait for that record, and could not be lost."""
+    """Return a replica in its initial state, and its disk. The first primary already has its EARLY-3 record. Otherwise
+    the model's only proposal would wait for that record, and could never be lost."""
     replica = replica_of(number, bounds)
     if bounds.early_proposals and replica.core.is_primary:
         note_proposing(replica.core)

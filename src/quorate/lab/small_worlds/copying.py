@@ -32,12 +32,11 @@ _UNSTATED: Final = frozenset(
     {"outbox", "now", "wall", "incidents", "auth", "settings", "quorums", "tracing", "replica_count", "changes"}
     | {"configuration", "is_hindered", "refused_senders"}
 )
-"""What does not belong to the state: what was handed out, the time, what is counted for people, and what never
-changes."""
+"""Attributes excluded from the state: the outbox, the time, statistics and constants."""
 
 
 def copy_of(value: T) -> T:
-    """A copy that shares only what never changes."""
+    """Return a deep copy that shares only immutable values."""
     return _copy(value)  # type: ignore[no-any-return]
 
 
@@ -46,7 +45,7 @@ _shared: Final[set[type]] = {*_ATOMS, type, SymbolicAuthenticator, Settings, Quo
 
 
 class _Copiers(dict[type, _Treatment]):
-    """How values of each other type are copied."""
+    """Copy functions by type, created on demand."""
 
     def __missing__(self, kind: type) -> _Treatment:
         copier = self[kind] = self._copier_of(kind)
@@ -109,11 +108,11 @@ def state_of(replica: Replica) -> object:
 
 
 _stated: Final[set[type]] = set(_ATOMS)
-"""Types whose values are their own state."""
+"""Types whose values appear in a state snapshot unconverted."""
 
 
 class _Valuers(dict[type, _Treatment]):
-    """How values of each other type become part of the state."""
+    """Functions that convert a value to its hashable snapshot, by type, created on demand."""
 
     def __missing__(self, kind: type) -> _Treatment:
         valuer = self[kind] = self._valuer_of(kind)
@@ -159,8 +158,7 @@ def _value_of_object(value: Any) -> object:
 
 
 def _value_of_dict(value: dict[Any, Any]) -> object:
-    """A dictionary as a value. If its keys are numbers, its order says nothing. Otherwise the order belongs to the
-    state."""
+    """Convert a dictionary to a hashable value. Its order is part of the state, unless the keys are integers."""
     if not value:
         return ()
     items = value.items()

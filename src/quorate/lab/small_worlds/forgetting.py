@@ -1,4 +1,4 @@
-"""What a state is reduced to.
+"""State space reduction: drops the parts of a replica's state that redelivery can rebuild.
 
 Whatever was sent once stays under way: it may come late, again, or never. So a replica that forgets a message of
 another, without having concluded anything from it, is where it was before the message came, and the message can come
@@ -41,8 +41,8 @@ def stop_clock(core: Core) -> None:
 
 
 def let_time_pass(core: Core) -> None:
-    """The replica's patience ends: with the primary of its view (for whatever reason, TIMER-4), or with the next one if
-    it is on its way there. It does not matter whether a timer could run."""
+    """Expire the replica's view-change timer, whether or not one could be running: that for the current primary (for
+    any reason, TIMER-4), or for the next one during a view change."""
     timers = core.timers
     if core.mode is Mode.NORMAL:
         timers.wrong_since, timers.wrong_until = 0, timers.timeout
@@ -51,7 +51,7 @@ def let_time_pass(core: Core) -> None:
 
 
 def forget(core: Core) -> None:
-    """Remove what was only counted so far and can come again, and what cannot change anything any more."""
+    """Drop buffered messages that have had no effect yet and can be redelivered, and state that no longer matters."""
     stop_clock(core)
     _forget_views(core)
     _forget_votes(core)
@@ -75,7 +75,7 @@ def forget(core: Core) -> None:
 
 
 def forget_restarts(core: Core) -> None:
-    """Remove what tells only whether the replica has restarted: no rule reads it again, or only to repeat a message."""
+    """Drop state that only reveals a restart: no rule reads it again, except to retransmit."""
     core.reads.promised = 0  # nobody reads
     if core.is_primary:
         return
@@ -107,7 +107,7 @@ def _forget_views(core: Core) -> None:
 
 
 def _forget_votes(core: Core) -> None:
-    """Of votes the own ones are kept, and only where they can count: in the view that the replica is in."""
+    """Drop all votes except the replica's own in its current view."""
     own = core.replica_id if core.mode is Mode.NORMAL else -1
     for slot in core.log.slots.values():
         slot.prepares = {sender: vote for sender, vote in slot.prepares.items() if sender == own}

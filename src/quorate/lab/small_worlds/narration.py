@@ -1,7 +1,7 @@
-"""The shortest run to a broken rule: for people to read, and run again on replicas that nobody reduced.
+"""Explains the shortest counterexample, and replays it on unreduced replicas.
 
-A search may merge what differs, and its states forget. So what it finds is not believed before fresh replicas, given
-the same deliveries and nothing else, break a rule too.
+The search merges and reduces states, so a violation counts only if fresh replicas, given the same deliveries, also
+break a rule.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ from quorate.messages.protocol import (
 
 
 class Story(NamedTuple):
-    """A run that breaks a rule. `is_real` says whether fresh replicas have broken it too."""
+    """A counterexample. `is_real` says whether it was reproduced on fresh replicas."""
 
     verdict: Verdict
     lines: tuple[str, ...]
@@ -53,7 +53,7 @@ class Story(NamedTuple):
 
 
 def tell(bounds: Bounds, limits: Limits) -> Story | None:
-    """The shortest run that breaks a rule, if there is one within the limits. Every replica has its own name in it."""
+    """Return the shortest counterexample within the limits, if any. Symmetry reduction is off, so ids are real."""
     world = World(bounds, use_symmetry=False)
     came_from: dict[Place, tuple[Place, Step]] = {}
     report = search(world, limits, came_from=came_from)
@@ -68,7 +68,7 @@ def tell(bounds: Bounds, limits: Limits) -> Story | None:
 
 
 class Rerun:
-    """Fresh replicas, and what they have really sent."""
+    """Replays a counterexample on fresh replicas, tracking the messages that they actually send."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -115,7 +115,7 @@ class Rerun:
         self._act(replica, opened, f"gets {self._describe(opened.message)} of {author}", cut)
 
     def _really_sent(self, label: Label, opened: Opened) -> Opened | None:
-        """The real message. A traitor's NEW-VIEW is made again from the VIEW-CHANGEs that were really sent."""
+        """Return a message as sent in the replay, or None. A traitor's NEW-VIEW is rebuilt from sent VIEW-CHANGEs."""
         if label.sender not in self._world.bounds.traitors:
             return opened if isinstance(opened.message, Request) else self._sent.get(label)
         if not isinstance(opened.message, NewView):
@@ -175,7 +175,7 @@ class Rerun:
         return label.view < bounds.views and label.number <= bounds.requests
 
     def _tell_decided(self, number: int, replica: Replica) -> None:
-        """Answer a replica that asks with what was executed here."""
+        """Mark as sent the DECIDED messages for the batches that this replica has executed."""
         executed = [fact for fact in self._facts[number] if fact.what == "executed"]
         for fact in executed:
             entries = (Chosen(fact.number, fact.digest),)

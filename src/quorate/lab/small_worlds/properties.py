@@ -1,4 +1,4 @@
-"""What must be true for the correct replicas, by what they have concluded. Most rules compare two facts."""
+"""The properties that the model checker verifies for correct replicas. Most compare two facts."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Verdict(NamedTuple):
 
 _QUORUMS: Final = quorums_of(REPLICAS)
 FINAL: Final = frozenset({"committed", "decided", "executed"})
-"""Conclusions about a sequence number that never change."""
+"""The kinds of fact that fix a sequence number's digest for good."""
 
 
 def conflict(one: State, other: State) -> Verdict | None:
@@ -70,7 +70,7 @@ def broken_by(fact: Fact, against: Fact) -> str | None:
 
 
 def describe(fact: Fact) -> str:
-    """A fact for people."""
+    """Format a fact for display."""
     if fact.what == BROKEN:
         return f"stopped: {fact.text}"
     if fact.what == "entered":

@@ -20,11 +20,11 @@ from quorate.lab.small_worlds.properties import Verdict, conflict, deadlock
 from quorate.lab.small_worlds.traitor import Repertoire
 
 Place = tuple[int, ...]
-"""A state of the world: for each correct replica the number of its state."""
+"""A global state: the state number of each correct replica."""
 
 
 class Step(NamedTuple):
-    """One bundle is delivered to one correct replica."""
+    """One transition of one correct replica."""
 
     replica: int
     transition: Transition
@@ -39,10 +39,10 @@ class Progress(NamedTuple):
 
 
 class Limits(NamedTuple):
-    """When to stop although states are left."""
+    """Limits at which an unfinished search stops."""
 
     depth: float = inf
-    """How many bundles are delivered one after the other."""
+    """Maximum number of transitions in a run."""
     states: float = inf
 
 
@@ -50,24 +50,24 @@ NO_LIMITS: Final = Limits()
 
 
 class Report(NamedTuple):
-    """What was explored."""
+    """The result and statistics of a search."""
 
     bounds: Bounds
     is_complete: bool
-    """Whether no state is left within the bounds."""
+    """Whether every state within the bounds was explored."""
     depth: int
     """The deepest layer that was explored completely."""
     states: int
-    """How many states of the world there are."""
+    """Number of global states found."""
     transitions: int
     layers: tuple[int, ...]
     """How many new states there are at each depth."""
     replica_states: int
-    """How many states of single replicas there are. The states of the world consist of them."""
+    """Number of single-replica states, of which global states are composed."""
     messages: int
     """How many different messages there are, with those of the traitors."""
     core_steps: int
-    """How often a replica of the real core has got something."""
+    """Number of turns run on the real core."""
     seconds: float
     verdict: Verdict | None
     place: Place | None
@@ -75,7 +75,7 @@ class Report(NamedTuple):
 
 
 class World:
-    """The correct replicas of a bounded world, and everything that is known of it so far."""
+    """The model: the state graphs of all correct replicas, and the messages found so far."""
 
     def __init__(self, bounds: Bounds, use_symmetry: bool = True) -> None:
         bounds.check()
@@ -89,7 +89,7 @@ class World:
         self.initial: Final[Place] = tuple(behaviour.initial.number for behaviour in self.behaviours)
 
     def _behaviours(self) -> list[Behaviour]:
-        """The behaviour of each correct replica. The second twin behaves as the first one, with the names exchanged."""
+        """Create each correct replica's state graph. Two symmetric replicas share one, with their ids swapped."""
         behaviours: list[Behaviour] = []
         for replica in self.bounds.correct:
             if self.twins is not None and replica == self.twins[1]:
@@ -100,7 +100,7 @@ class World:
         return behaviours
 
     def steps(self, place: Place) -> Iterator[tuple[int, Transition]]:
-        """Everything that may happen next: which replica, and what."""
+        """Yield the enabled transitions of a global state, each with its replica's position."""
         states = [self.states[number] for number in place]
         sent = 0
         for state in states:
@@ -119,7 +119,7 @@ class World:
                     yield position, transition
 
     def after(self, place: Place, position: int, target: int) -> Place:
-        """The state of the world after a transition, with the twins in order."""
+        """Return the global state after a transition, with symmetric replicas in canonical order."""
         changed = (*place[:position], target, *place[position + 1 :])
         if self.twins is not None and changed[-2] > changed[-1]:
             changed = (*changed[:-2], changed[-1], changed[-2])

@@ -1,4 +1,4 @@
-"""Everything that the keys of the traitors allow, within the bounds.
+"""Enumerates every message that the Byzantine replicas can send within the bounds.
 
 A traitor sends any message of its own to anybody at any time, and each receiver may get another one. So its messages
 are on their way from the beginning. Only a NEW-VIEW has to wait, since it carries VIEW-CHANGEs of correct replicas,
@@ -105,7 +105,7 @@ class Repertoire:
         return bits
 
     def _bodies(self, traitor: int) -> int:
-        """All batches, whenever one is missing. A traitor may help, and does what correct replicas would do."""
+        """Return BATCHES messages for all batches. The traitor supplies missing ones, as correct replicas would."""
         bits = 0
         for digest, (name, data) in self._batches.items():
             if name != "null":
@@ -179,8 +179,8 @@ class Repertoire:
 def new_views_of(
     leader: int, view: int, known: Sequence[Opened], wished: Iterator[tuple[Chosen, ...]]
 ) -> Iterator[tuple[NewView, bool]]:
-    """The NEW-VIEWs that can be made of VIEW-CHANGEs: one for each choice that follows from some of them, and one for
-    each that is only wished for. With each, whether it holds."""
+    """Yield (NEW-VIEW, is valid): one for each choice that some of the *known* VIEW-CHANGEs determine, and an invalid
+    one for each other choice in *wished*."""
     by_sender: dict[int, list[Opened]] = {}
     for opened in known:
         assert isinstance(opened.message, ViewChange)

@@ -24,7 +24,7 @@ from quorate.messages.protocol import NewView, PrePrepare, ViewChange
 
 
 class Replacement(NamedTuple):
-    """A function of the core, where it is found, and what takes its place."""
+    """A monkey patch of the core: the owner, the attribute name and the replacement function."""
 
     owner: Any
     name: str
@@ -32,14 +32,14 @@ class Replacement(NamedTuple):
 
 
 class Weakened(NamedTuple):
-    """A rule that is weaker than it has to be."""
+    """A deliberately weakened protocol rule."""
 
     text: str
-    """What the replicas do instead."""
+    """Description of the weakened behaviour."""
     reason: str
-    """What the rule as it is prevents."""
+    """Why the real rule is needed."""
     traitor: int
-    """The traitor who needs the fewest steps to make use of it."""
+    """Id of the Byzantine replica that can exploit the weakness in the fewest steps."""
     replacement: Replacement
     is_of_early_proposals: bool = False
     """Whether it shows only with early proposals and power cuts."""

@@ -1,5 +1,4 @@
-"""Twins (B19; Bano et al., OPODIS 2021): two honest copies of one replica, in every possible division of the group.
+"""Twins (B19; Bano et al., OPODIS 2021): two correct copies of one replica, under every network partition.
 
-`splits` says which replicas are together and counts the ways, `scenario` is the plan of one run, `world` runs it, and
-`explore` runs many.
+`splits` enumerates the partitions, `scenario` describes one run, `world` executes it, and `explore` runs many.
 """

@@ -1,4 +1,4 @@
-"""Runs many scenarios, and adds up what happened: all that there are for a few phases, or a sample of long ones."""
+"""Runs Twins scenarios and aggregates the outcomes: exhaustively for a few phases, or a sample of long ones."""
 
 from __future__ import annotations
 
@@ -20,19 +20,18 @@ from quorate.lab.twins.splits import count_sequences, groups, sequences
 from quorate.lab.twins.world import Outcome, TwinsWorld, rules_of
 
 ENUMERATED_CUTS: Final = (0, 2)
-"""When the splits begin: while no message is on its way, or when everything ordered is prepared and its COMMITs are on
-their way."""
+"""The partition start points that are enumerated: with no message in flight, and with only COMMITs in flight."""
 VARIANTS: Final = tuple((fate, cut) for fate in Fate for cut in ENUMERATED_CUTS)
-"""How each sequence of splits is run: with the same fate and cut in all its phases."""
+"""The (message fate, start point) pairs with which each partition sequence is run. One applies to all its phases."""
 SIGNED_EVERY: Final = 32
-"""One scenario in so many is run a second time with signatures on everything."""
+"""Every n-th enumerated scenario is run again with signatures instead of MACs."""
 SIGNED_SHARE: Final = 8
-"""One sample in so many has signatures on everything."""
+"""One in n sampled scenarios uses signatures instead of MACs."""
 SCENARIOS_MAX: Final = 1_000_000
 
 
 def twins_of(replicas: int) -> int:
-    """The number of twins: as many as there may be liars."""
+    """Return the number of replicas that get a twin: f."""
     make_group(replicas, ())
     return quorums_of(replicas).faults
 
@@ -66,7 +65,7 @@ def all_scenarios(replicas: int, phases: int) -> Iterator[Scenario]:
 
 
 def sample(replicas: int, rounds: int, seed: int) -> Scenario:
-    """The scenario of a seed. In each phase it has any split, fate and cut."""
+    """Generate a seed's scenario, with a random partition, message fate and start point in each phase."""
     if rounds < 1:
         raise ConfigurationError(f"--rounds {rounds}: at least one")
     random = Random(seed)
@@ -103,7 +102,7 @@ def run_scenarios(scenarios: Iterable[Scenario], jobs: int = 1, rules: RulesName
 
 
 class Totals(Sums):
-    """What all scenarios have done together."""
+    """Statistics aggregated over all scenarios."""
 
     def __init__(self) -> None:
         super().__init__()

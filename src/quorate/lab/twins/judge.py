@@ -1,4 +1,4 @@
-"""What must never happen to replicas without a twin, nor to a client, whatever the twins do.
+"""Safety checks for Twins runs, covering the clients and the replicas without a twin.
 
 The judge sees what correct replicas trace and send, and the replies of everybody. It does not know how the rules work.
 """
@@ -17,7 +17,7 @@ Details = dict[str, Any]
 
 
 class Content(NamedTuple):
-    """What a reply says."""
+    """The outcome and results of a reply."""
 
     outcome: int
     results: tuple[bytes | None, ...]
@@ -28,7 +28,7 @@ RequestId = tuple[bytes, int, int]
 
 
 class Judge:
-    """Collects what happens; `verdicts` says what was wrong."""
+    """Checks a Twins run, and collects violations in `verdicts`."""
 
     def __init__(self, quorums: Quorums, correct: frozenset[int]) -> None:
         self.verdicts: list[Verdict] = []
@@ -37,8 +37,8 @@ class Judge:
         self.last_executed = 0
         self.highest_view = 0
         self.believed: dict[RequestId, Content] = {}
-        """What clients may believe: f + 1 replicas have said it, or a quorum has said it tentatively in one view. The
-        two copies of a twin count as one replica."""
+        """Replies that a client may accept: sent by f + 1 replicas, or tentatively by a quorum in one view. The two
+        copies of a twin count as one replica."""
         self._quorums = quorums
         self._correct = correct
         self._prepared: dict[object, bytes] = {}
@@ -48,20 +48,20 @@ class Judge:
         self._executed_at: dict[RequestId, int] = {}
         self._sayers: defaultdict[RequestId, dict[Content, set[int]]] = defaultdict(dict)
         self._preparers: defaultdict[tuple[RequestId, Content, int], set[int]] = defaultdict(set)
-        """For each view the replicas that have said it tentatively."""
+        """Senders of each tentative reply, by (request, content, view)."""
 
     def accuse(self, rule: str, text: str) -> None:
-        """Note that a rule was broken."""
+        """Record a violation of *rule*."""
         self.verdicts.append(Verdict(rule, text))
 
     def see_failure(self, replica: int, error: Exception) -> None:
-        """The rules have raised an error at a replica."""
+        """Report an exception in the core as a violation, if the replica is correct."""
         if replica in self._correct:
             frames = "".join(format_exception(error)[-3:]).rstrip()
             self.accuse("no failure", f"replica {replica} stopped: {error}\n{frames}")
 
     def see_sent(self, replica: int, message: Message) -> None:
-        """A replica has sent a message. A correct one never gives one thing two digests."""
+        """Check that a correct replica never votes for two digests in the same slot."""
         if replica not in self._correct:
             return
         if isinstance(message, PrePrepare | Prepare | Commit):
@@ -71,7 +71,7 @@ class Judge:
             self._expect("one vote", self._votes, ("Checkpoint", replica, message.sequence_number), message.digest)
 
     def hear(self, replica: int, event: str, details: Details) -> None:
-        """A replica has traced something."""
+        """Check a trace event, if the replica is correct."""
         if replica not in self._correct:
             return
         match event:
@@ -108,7 +108,7 @@ class Judge:
                 self.accuse("exactly once", f"request {timestamp} of session {session} ran at {first} and at {number}")
 
     def hear_reply(self, reply: Reply) -> Content | None:
-        """Somebody has sent a reply. Returns what a client may believe of its request now. None: nothing yet."""
+        """Count a reply. Return the result that a client may now accept for its request, or None."""
         request = (reply.client, reply.session, reply.timestamp)
         assert not isinstance(reply.results, bytes), "digests are switched off here"
         content = Content(reply.outcome, reply.results)
@@ -122,8 +122,8 @@ class Judge:
         return self.believed.get(request)
 
     def check_end(self, logs: set[bytes]) -> None:
-        """Check at the end that correct replicas have one log with each operation once, that they replied alike, and
-        that whatever was believed is a first part of that log."""
+        """Check that correct replicas end with the same duplicate-free log and sent equal replies, and that every
+        accepted result is a prefix of that log."""
         if len(logs) != 1:
             self.accuse("equal states", f"correct replicas hold {sorted(logs)}")
             return

@@ -1,4 +1,4 @@
-"""Who takes part in a run with twins: processes that run the unchanged rules, and clients."""
+"""The participants of a Twins run: unmodified replicas, and clients."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from quorate.lab.twins.scenario import Authentication
 from quorate.messages.protocol import Request
 
 CLIENTS: Final = 2
-"""One client for each side."""
+"""Number of clients: one per side of a partition."""
 LOG: Final = b"log"
 """All operations append to this one register, so each result shows everything that was executed before it."""
 
@@ -66,7 +66,7 @@ def members_of(replicas: int, authentication: Authentication) -> Members:
 
 
 class Process:
-    """The unchanged rules of one replica, with a state of their own."""
+    """One copy of a replica: an unmodified core with its own state."""
 
     def __init__(self, address: int, identity: int, members: Members, rules: Rules) -> None:
         self.address: Final = address
@@ -86,8 +86,7 @@ class Process:
         return self.service.value(LOG)
 
     def take_turn(self, now: int) -> list[Effect]:
-        """Handle everything that has arrived, and say what has to be done. Frames that are not authentic are
-        ignored."""
+        """Handle all queued frames, and return the effects. Frames that fail authentication are ignored."""
         inbox, self.inbox = self.inbox, []
         wall = WALL_START + now
         for frame in inbox:
@@ -125,7 +124,7 @@ class Client:
         return frame
 
     def believe(self, content: Content) -> None:
-        """The present request has got its reply. The first one opened the session."""
+        """Accept the reply to the current request. The first reply opens the session."""
         if not self._session and content.results[0] is not None:
             self._session = int.from_bytes(content.results[0], "big")
         self.completed += 1

@@ -1,4 +1,4 @@
-"""One run with twins: who is twice, how the group is divided in each phase, and what becomes of what crosses.
+"""A Twins scenario: the duplicated replicas, each phase's partition, and the fate of messages that cross it.
 
 A scenario has a name from which it can be run again, such as `4:0:mac:012+30b.lost.2,013+20b.lost.2`: four replicas,
 replica 0 runs twice (`0` and `0b`), MACs, and two phases.
@@ -15,22 +15,22 @@ from quorate.lab.twins.splits import Group
 
 Authentication = Literal["mac", "signature"]
 REPLICAS_MAX: Final = 10
-"""The most replicas, since the name of a process has one digit."""
+"""Maximum group size, since a process name has one digit."""
 CUTS: Final = (0, 1, 2, 3)
-"""How many message delays after the requests the split of a phase begins. 0: at once. 1: PRE-PREPAREs have arrived. 2:
-PREPAREs have arrived. 3: the nearest COMMITs have arrived."""
+"""Start points of a partition, in message delays after the requests: at once (0), or once the PRE-PREPAREs (1),
+PREPAREs (2) or nearest COMMITs (3) have arrived."""
 
 
 class Fate(Enum):
-    """What happens to messages between the sides."""
+    """What happens to messages that cross a partition."""
 
     LOST = "lost"
     LATE = "late"
-    """They arrive as soon as sender and receiver are on the same side again."""
+    """Messages are delayed until sender and receiver are on the same side again."""
 
 
 class Phase(NamedTuple):
-    """One division of the group."""
+    """One partition: its bit mask, the fate of crossing messages, and its start point (`CUTS`)."""
 
     split: int
     fate: Fate
@@ -38,18 +38,17 @@ class Phase(NamedTuple):
 
 
 class Scenario(NamedTuple):
-    """Everything that a run follows from."""
+    """The complete description of one Twins run."""
 
     group: Group
     authentication: Authentication
     phases: tuple[Phase, ...]
     seed: int | None = None
-    """Message delays are drawn from it. Without one all are equal, except between processes that will be on different
-    sides."""
+    """Seed for message delays. If None, delays are equal, except between processes about to be partitioned."""
 
     @property
     def name(self) -> str:
-        """The scenario in one word."""
+        """The scenario as a string that `parse_scenario` accepts."""
         phases = ",".join(
             f"{sides_name(self.group, phase.split)}.{phase.fate.value}.{phase.cut}" for phase in self.phases
         )
@@ -59,7 +58,7 @@ class Scenario(NamedTuple):
 
 
 def process_name(group: Group, process: int) -> str:
-    """`0` is replica 0, `0b` its second copy."""
+    """Return a process's label: `0` for replica 0, `0b` for its twin."""
     return str(process) if process < group.replicas else f"{group.identities[process]}b"
 
 
@@ -83,7 +82,7 @@ def parse_scenario(name: str) -> Scenario:
 
 
 def make_group(replicas: int, twins: tuple[int, ...]) -> Group:
-    """A group, after a check."""
+    """Validate the arguments and return a `Group`. Raises ConfigurationError."""
     if not 4 <= replicas <= REPLICAS_MAX:
         raise ConfigurationError(f"{replicas} replicas: a group with twins has 4 to {REPLICAS_MAX} replicas")
     if list(twins) != sorted(set(twins)) or any(twin >= replicas for twin in twins):

@@ -1,4 +1,4 @@
-"""Who is with whom: divisions of a group with twins into two sides, enumerated up to the names of the twins.
+"""Enumerates the two-way partitions (splits) of a group with twins, up to swapping the copies of a twin.
 
 A process is a number: 0 to n - 1 are the replicas, the numbers after them the second copies of the twins. A split is a
 bit mask over the processes; those with equal bits are on one side. Process 0 has bit 0, so no split has two masks.
@@ -11,7 +11,7 @@ from itertools import combinations, product
 from typing import NamedTuple
 
 WHOLE = 0
-"""All processes are on one side."""
+"""The split with all processes on one side: no partition."""
 
 
 class Group(NamedTuple):
@@ -22,12 +22,12 @@ class Group(NamedTuple):
 
     @property
     def identities(self) -> tuple[int, ...]:
-        """For each process the replica that it is."""
+        """The replica id of each process."""
         return (*range(self.replicas), *self.twins)
 
     @property
     def correct(self) -> frozenset[int]:
-        """The replicas that run once."""
+        """The replicas without a twin."""
         return frozenset(range(self.replicas)) - set(self.twins)
 
     def splits(self) -> range:
@@ -64,8 +64,8 @@ def _exchanges(group: Group) -> list[tuple[int, ...]]:
 
 
 def sequences(group: Group, phases: int) -> Iterator[tuple[int, ...]]:
-    """The splits of each phase, in all ways that really differ. Both copies of a twin begin equal and run the same
-    program, so exchanging their names throughout changes nothing. Of such sequences only the smallest is given."""
+    """Yield all sequences of splits, one split per phase, up to symmetry. The copies of a twin start equal and run the
+    same program, so swapping them throughout changes nothing. Only the smallest equivalent sequence is yielded."""
     exchanges = _exchanges(group)[1:]
     images = [{split: exchange(group, split, pairs) for split in group.splits()} for pairs in exchanges]
     for sequence in product(group.splits(), repeat=phases):
@@ -83,5 +83,5 @@ def count_sequences(group: Group, phases: int) -> int:
 
 
 def groups(replicas: int, twins: int) -> list[Group]:
-    """Every choice of so many replicas that run twice."""
+    """Return every way to choose *twins* replicas to duplicate."""
     return [Group(replicas, chosen) for chosen in combinations(range(replicas), twins)]

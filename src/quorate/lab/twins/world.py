@@ -1,5 +1,4 @@
-"""Runs one scenario under virtual time: in each phase two sides do not hear each other, and in the end everybody hears
-everybody.
+"""Runs one Twins scenario on virtual time: a two-way partition in each phase, then a healed network.
 
 A frame to a replica goes to each of its copies on the sender's side. Copies of one replica do not talk to each other,
 since a replica sends nothing to itself.
@@ -27,7 +26,7 @@ from quorate.messages.protocol import Reply
 HOP: Final = 1000
 """How long a message takes, in microseconds."""
 FAR: Final = 1300
-"""How long it takes between processes that will be on different sides. So each side hears its own messages first."""
+"""Message delay between processes about to be partitioned. It is longer, so each side hears its own messages first."""
 CUT_AT: Final = (0, 1500, 2700, 3200)
 """When a split begins, in microseconds after the requests. PRE-PREPAREs arrive at 1000 or 1300, PREPAREs from 2000 to
 2600, and COMMITs from 3000 on."""
@@ -36,9 +35,9 @@ OPENING: Final = 8_000
 PHASE: Final = 200_000
 """How long a phase lasts: enough for two view changes with the longest time-out."""
 RETRY: Final = 50_000
-"""How often a client repeats a request after all is healed."""
+"""Interval between a client's retransmissions after healing."""
 LIVENESS: Final = 5_000_000
-"""How long it may take after that until everything has come to an end."""
+"""Time limit for finishing all requests after healing."""
 EVENTS_MAX: Final = 500_000
 
 Write = Callable[[int, int, str, bytes], None]
@@ -46,7 +45,7 @@ Write = Callable[[int, int, str, bytes], None]
 
 
 class Outcome(NamedTuple):
-    """How a scenario has ended."""
+    """The violations and statistics of a finished scenario."""
 
     verdicts: tuple[Verdict, ...]
     messages: int
@@ -59,19 +58,19 @@ class Outcome(NamedTuple):
     quorum_phases: int
     """In how many phases a side had a quorum."""
     live_phases: int
-    """In how many of those a correct replica executed something."""
+    """Number of phases with a quorum in which a correct replica executed a batch."""
     stopped_copies: int
     """Copies of twins that have stopped, because the group decided something that contradicts what they did
     themselves."""
 
 
 def rules_of(scenario: Scenario, name: RulesName) -> Rules:
-    """The rules of this name, for one run of a scenario."""
+    """Return the named core factory for one run of a scenario."""
     return rules_named(name, scenario.seed or 0, lambda other: TwinsWorld(scenario, rules=other).run())
 
 
 class TwinsWorld:
-    """Everything of one run. `run` runs it."""
+    """The simulation of one Twins scenario."""
 
     def __init__(self, scenario: Scenario, write: Write | None = None, rules: Rules | None = None) -> None:
         rules = rules or rules_of(scenario, "python")
@@ -145,7 +144,7 @@ class TwinsWorld:
             self._live_phases += self.judge.last_executed > executed
 
     def _look_inside(self) -> None:
-        """Check the rules' own invariants."""
+        """Check the invariants of every running core."""
         for process in self.processes:
             if not process.has_stopped:
                 try:
@@ -154,8 +153,7 @@ class TwinsWorld:
                     self._stop(process, error)
 
     def _divide(self, split: int, fate: Fate) -> None:
-        """From now on the group is divided in this way. Messages that were held back for processes on the same side
-        arrive."""
+        """Apply a partition, and deliver the held messages that no longer cross it."""
         self._split = self._coming = split
         self._fate = fate
         held, self._held = self._held, []
@@ -163,7 +161,7 @@ class TwinsWorld:
             self._transmit(sender, receiver, frame)
 
     def _heal(self) -> None:
-        """Everybody hears everybody. Each client wants one more answer than it has asked for."""
+        """End the partition, and run until each client has completed one more request."""
         self._note("everything heals")
         self._divide(WHOLE, Fate.LOST)
         wanted = [client.completed + 1 + (client.request is not None) for client in self.clients]
@@ -219,7 +217,7 @@ class TwinsWorld:
             self._held.append((sender, receiver, frame))
 
     def _run_until(self, end: int) -> None:
-        """Let time pass. An empty frame in the heap is a turn of a process, or its deadline."""
+        """Process events until *end*. An empty frame in the heap stands for a process's turn or timer."""
         heap, processes = self._heap, self.processes
         while heap and heap[0][0] <= end and not self.judge.verdicts:
             self.now, serial, sender, receiver, frame = heappop(heap)
@@ -262,7 +260,7 @@ class TwinsWorld:
             self._push(process.alarm, process.address, process.address, b"")
 
     def _stop(self, process: Process, error: Exception) -> None:
-        """The rules have raised an error. If the replica is correct, that is a verdict. A twin's copy falls silent."""
+        """Stop a process after an exception in the core. This is a violation unless it is a twin."""
         process.has_stopped = True
         self.judge.see_failure(process.identity, error)
 
@@ -286,7 +284,7 @@ class TwinsWorld:
                     self._write(self.now, process.address, f"{event} {details}", b"")
 
     def _hear_reply(self, key: bytes, frame: bytes) -> None:
-        """Clients hear everybody, however the group is divided. So they believe whatever can be believed."""
+        """Deliver a reply regardless of the partition, so that clients accept every result that they could."""
         for client in self.clients:
             if client.authenticator.client_id == key:
                 reply = client.authenticator.open(frame)
