@@ -14,7 +14,7 @@ _POINTS_MAX: Final = 600
 
 
 class Moment(NamedTuple):
-    """How far a campaign was after so many seconds."""
+    """A campaign's progress at one point in time."""
 
     seconds: float
     seeds: int
@@ -53,7 +53,7 @@ def seeds_over_time(moments: Sequence[Moment]) -> Html:
 
 
 def shares(rows: Sequence[tuple[str, int, int]]) -> Html:
-    """A chart with a bar in each row, which shows how much of the whole is reached."""
+    """Draw a progress bar for each row of (name, part, whole)."""
     high, left, right = 22, 170, 150
     wide = _WIDTH - left - right
     parts = []

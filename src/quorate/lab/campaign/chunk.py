@@ -1,4 +1,4 @@
-"""What a worker does: it runs a range of seeds for some seconds, and reports what happened."""
+"""The worker's task: run a range of seeds for a limited time, and summarise the results."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ class Chunk(msgspec.Struct, frozen=True):
     selection: Selection
     seeds: Seeds
     seconds: float
-    """After so many seconds no further seed is begun."""
+    """Time budget, after which no new seed is started."""
     is_sample: bool = False
-    """Whether the seeds are run under observation (`observation`)."""
+    """Whether to measure branch coverage and count the judge's checks (`observation`)."""
 
 
 def run_chunk(chunk: bytes) -> bytes:

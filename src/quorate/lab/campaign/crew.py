@@ -1,4 +1,4 @@
-"""Who runs the chunks of a campaign: a Dask cluster, one made on this machine for the time being, or plain processes.
+"""Worker pools for a campaign: a remote Dask cluster, a temporary local one, or plain processes.
 
 All of them are a `concurrent.futures.Executor` that is given one chunk a worker at a time.
 """
@@ -21,13 +21,13 @@ CONNECT_SECONDS: Final = 30
 
 
 class Crew(NamedTuple):
-    """The workers, wherever they are."""
+    """A pool of local or remote workers."""
 
     executor: Executor
     size: Callable[[], int]
-    """How many workers there are now."""
+    """A function that returns the current number of workers."""
     place: str
-    """Where they are, for people."""
+    """Description of the pool, for display."""
 
 
 def has_dask() -> bool:
@@ -37,8 +37,7 @@ def has_dask() -> bool:
 
 @contextmanager
 def assemble(scheduler: str | None, jobs: int) -> Iterator[Crew]:
-    """Workers while the block runs: those of a Dask scheduler, or *jobs* processes on this machine, which end with the
-    block."""
+    """Provide a worker pool for the block: a Dask scheduler's, or *jobs* local processes that end with it."""
     if scheduler is not None:
         with _of_scheduler(scheduler) as crew:
             yield crew
@@ -65,8 +64,8 @@ def _ignore_interrupts() -> None:
 
 @contextmanager
 def _interrupts_held_back() -> Iterator[None]:
-    """Ctrl-C takes effect after this, and does not reach the threads and processes that are started meanwhile. A
-    terminal sends it to all processes, but workers have to finish what they have begun."""
+    """Defer Ctrl-C until the block ends, and mask it in threads and processes started meanwhile. A terminal sends it to
+    all processes, but workers must finish their chunks."""
     resource_tracker.ensure_running()  # or the first process would be started with a helper that lets signals in
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     try:

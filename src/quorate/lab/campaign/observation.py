@@ -1,5 +1,5 @@
-"""Runs seeds under observation: which branches of the core they take, and how often the judge looks at what. Both take
-time, so only some of a campaign's seeds are run in this way."""
+"""Instrumented runs: branch coverage of the core, and counts of the judge's checks. Both are slow, so only a sample of
+a campaign's seeds is instrumented."""
 
 from __future__ import annotations
 
@@ -35,8 +35,7 @@ def can_trace() -> bool:
 
 @contextmanager
 def traced(arcs: Arcs) -> Iterator[None]:
-    """While the block runs, add to *arcs* from which line to which line the core goes in this thread. Without
-    `coverage` nothing is added."""
+    """Add the core's line-to-line jumps in this thread to *arcs* during the block. Does nothing without `coverage`."""
     if not can_trace():
         yield
         return
@@ -62,7 +61,7 @@ def _name(file: Path) -> str:
 
 
 def run_observed(seed: int, campaign: Campaign, checks: Counts) -> SeedReport:
-    """Run a seed, and add to *checks* how often the judge was shown what."""
+    """Run a seed, and count the judge's checks in *checks*."""
     plan = campaign.plan(seed)
     world = world_of(plan)
     count_looks(world.judge, checks)
@@ -89,18 +88,17 @@ def count_looks(judge: Judge, looks: Counts) -> None:
 
 
 class FileBranches(NamedTuple):
-    """The branches in one file: lines after which the program can go on in more than one way."""
+    """Branch coverage of one file."""
 
     file: str
     taken: int
     total: int
     untaken: tuple[tuple[int, int], ...]
-    """The branches that were not taken: from which line to which. A negative line is the end of the function that
-    begins there."""
+    """The missed branches, as (from line, to line). A negative line is the exit of the function that begins there."""
 
 
 def branches_of(arcs: Arcs) -> list[FileBranches]:
-    """The branches of the core that *arcs* take. Empty without `coverage`."""
+    """Compute the core's branch coverage per file from *arcs*. Empty without `coverage`."""
     if not arcs or not can_trace():
         return []
     from coverage import Coverage

@@ -51,17 +51,17 @@ details { margin: .5rem 0; } summary { cursor: pointer; color: var(--soft); }
 
 
 def markup(value: object) -> Html:
-    """A value as HTML."""
+    """Convert a value to HTML, escaping it unless it is `Html`."""
     return value if isinstance(value, Html) else Html(escape(str(value)))
 
 
 def joined(*parts: object) -> Html:
-    """Values one after the other."""
+    """Concatenate values as HTML."""
     return Html("".join(map(markup, parts)))
 
 
 def element(name: str, *parts: object, css: str = "") -> Html:
-    """An element around values."""
+    """Wrap values in an HTML element."""
     attribute = f' class="{escape(css)}"' if css else ""
     return Html(f"<{name}{attribute}>{joined(*parts)}</{name}>")
 
@@ -83,12 +83,12 @@ def section(title: str, *parts: object) -> Html:
 
 
 def folded(title: str, *parts: object) -> Html:
-    """Something that is shown when the reader opens it."""
+    """Return a collapsed `<details>` element."""
     return element("details", element("summary", title), *parts)
 
 
 def page(title: str, *parts: object) -> str:
-    """The whole page."""
+    """Return a complete HTML document."""
     return (
         '<!doctype html>\n<html lang="en"><head><meta charset="utf-8">'
         '<meta name="viewport" content="width=device-width, initial-scale=1">'

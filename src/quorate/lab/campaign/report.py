@@ -15,32 +15,32 @@ from quorate.lab.campaign.record import Record
 from quorate.lab.campaign.summary import Cell, Counts, Failure, Met, Summary, Tally
 
 _PAUSE_SECONDS: Final = 300.0
-"""If no result came for so many seconds, the campaign was not running."""
+"""Longest gap between results that counts as running time."""
 _FAILURES_MAX: Final = 200
 _NOTICED_MAX: Final = 3
 _REFUSALS_MAX: Final = 60
 
 
 class Subject(NamedTuple):
-    """What a report is about."""
+    """The source version and strategies that a report covers."""
 
     sources: str
     """The digest of the sources that the figures are about. Others are only listed."""
     strategies: Mapping[str, str]
-    """All strategies that exist, and who uses them. The report also names those that no seed has met."""
+    """All known strategies, each with the kind of node that uses it. The report also names those that no seed used."""
     remark: str = ""
     """Why the campaign ended, if it has not run all its seeds."""
 
 
 def write_report(path: Path, record: Record, subject: Subject) -> None:
-    """Write the report anew. A reader sees the old one or the new one, never half of one."""
+    """Replace the report file atomically."""
     partial = path.with_suffix(".html.new")
     partial.write_text(render(record, subject), encoding="utf-8")
     os.replace(partial, path)
 
 
 def render(record: Record, subject: Subject) -> str:
-    """The report as a page."""
+    """Render the report as HTML."""
     summaries = [summary for summary in record.summaries if summary.sources == subject.sources]
     tally = record.tally(lambda summary: summary.sources == subject.sources)
     branches = branches_of(record.arcs.get(subject.sources, {}))
@@ -171,7 +171,7 @@ def _strategies(tally: Tally, strategies: Mapping[str, str]) -> Html:
 
 
 def noticed_of(met: Met, innocent: Counts) -> str:
-    """For people: why correct replicas refused what a strategy made."""
+    """Describe the most frequent refusals that a strategy caused, omitting those that also occur without liars."""
     reasons = [(count, reason) for reason, count in met.noticed.items() if reason not in innocent]
     reasons.sort(key=lambda entry: (-entry[0], entry[1]))
     return "; ".join(f"{reason} ({count / met.alone:.0%})" for count, reason in reasons[:_NOTICED_MAX])
@@ -226,7 +226,7 @@ def _counts(title: str, counts: Counts) -> Html:
 
 
 def _all_sources(record: Record, subject: Subject) -> Html:
-    """The results for each state of the sources, the latest last."""
+    """Render a table of results per source version, oldest first."""
     rows = []
     for sources in dict.fromkeys(summary.sources for summary in record.summaries):
         mine = [summary for summary in record.summaries if summary.sources == sources]

@@ -20,16 +20,15 @@ from quorate.lab.campaign.sources import sources_digest
 from quorate.lab.campaign.summary import Summary
 
 CHUNK_SECONDS: Final = 10.0
-"""How long a worker goes on before it reports. So much work is lost at worst, and so old are the figures that are
-shown."""
+"""Time that a worker runs before reporting. It bounds both lost work and the age of the displayed figures."""
 CHUNK_SEEDS: Final = 200
 SAMPLE_EVERY: Final = 10
-"""One range in so many is run under observation, which takes about twice the time."""
+"""Every n-th chunk is instrumented, which takes about twice as long."""
 _LOOK_SECONDS: Final = 0.5
 
 
 class Runner:
-    """One campaign that is running."""
+    """Dispatches a campaign's seeds to workers, and records the results."""
 
     def __init__(
         self,
@@ -42,7 +41,7 @@ class Runner:
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._stop = stop
-        """Once it is set, no more seeds are given out. What is running comes to its end."""
+        """Event that stops dispatching. Running chunks still finish."""
         self._selection = selection
         self._pending = deque(pending)
         self._crew = crew

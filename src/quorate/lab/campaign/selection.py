@@ -1,4 +1,4 @@
-"""Which worlds a campaign runs. Each seed has a profile and a number of replicas."""
+"""Maps a campaign's seeds to profiles and cluster sizes."""
 
 from __future__ import annotations
 
@@ -26,21 +26,23 @@ class Seeds(NamedTuple):
 
 
 class Selection(Struct, frozen=True):
-    """What the seeds of a campaign are run with. Neighbouring seeds go through all pairs of an entry of `replicas` and
-    a profile, so any range of seeds has about as many of each. An entry that stands twice is run twice as often. The
-    seed decides about faults, network and lies."""
+    """The simulator options of a campaign.
+
+    Consecutive seeds cycle through all pairs of cluster size and profile, so any range has about as many of each. A
+    size listed twice runs twice as often. The seed chooses faults, network and strategies.
+    """
 
     profile: str = MIXED
-    """MIXED: every profile in turn."""
+    """The fault profile, or MIXED for every profile in turn."""
     replicas: tuple[int, ...] = REPLICAS
     strategies: tuple[str, ...] = ()
-    """How every traitor lies. Empty: as the seed says."""
+    """Strategies of every Byzantine replica. If empty, the seed chooses."""
     service: str = ""
     """The service that is replicated, as `quorate sim --service` takes it."""
     without: tuple[str, ...] = ()
     """Switches that are off, as `quorate sim --without` takes them."""
     rules: RulesName = "python"
-    """The rules that replicas run, as `quorate sim --rules` takes them."""
+    """The core that replicas run, as in `quorate sim --rules`."""
 
     def check(self) -> None:
         """Raise ConfigurationError if this cannot be run."""

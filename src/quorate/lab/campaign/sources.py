@@ -1,4 +1,4 @@
-"""Which sources are running. Results of different sources are kept apart by a digest."""
+"""Identifies the running source code by a digest, which keeps the results of different versions apart."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What happened in a range of seeds, small enough to be sent and kept. Summaries can be added up."""
+"""Compact statistics for a range of seeds, which can be sent, stored and merged."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from quorate.lab.sim.plan import Plan, liars_of, troubles_of
 
 FORMAT: Final = 1
 RAISED: Final = "no defect of the simulator"
-"""The rule that is broken if the run of a seed raises an error."""
+"""The rule name reported when a seed's run raises an exception."""
 _TEXT_MAX: Final = 4000
 """How many characters of a verdict are kept. The command that repeats the seed shows all of it."""
 
 Counts = dict[str, int]
-"""How often something happened, by name."""
+"""Event counts by name."""
 Arcs = dict[str, set[tuple[int, int]]]
-"""For each file of the core: from which line to which line it went."""
+"""The executed (from line, to line) jumps in each file of the core."""
 
 
 def add_counts(counts: Counts, others: Counts) -> None:
@@ -42,7 +42,7 @@ class Failure(Struct, frozen=True):
 
 
 class Cell(Struct):
-    """What the seeds with one profile and number of replicas did together."""
+    """Totals for the seeds with one profile and cluster size."""
 
     profile: str
     replicas: int
@@ -66,23 +66,23 @@ class Cell(Struct):
 
 
 class Met(Struct):
-    """A strategy: how many seeds had it, and what correct replicas noticed where nobody used another one."""
+    """Statistics for one strategy: the seeds that used it, and the refusals seen when it was the only one."""
 
     seeds: int = 0
     alone: int = 0
-    """How many seeds had no other lie."""
+    """Number of seeds in which this was the only strategy."""
     noticed: Counts = {}
-    """In how many of those something was refused, by reason."""
+    """Number of single-strategy seeds with a refusal, by reason."""
 
     def add(self, other: Met) -> None:
-        """Add what another one counted."""
+        """Add the counts of *other*."""
         self.seeds += other.seeds
         self.alone += other.alone
         add_counts(self.noticed, other.noticed)
 
 
 class Tally(Struct):
-    """What any number of seeds did together."""
+    """Statistics aggregated over any number of seeds."""
 
     cells: list[Cell] = []
     strategies: dict[str, Met] = {}
@@ -91,11 +91,10 @@ class Tally(Struct):
     refusals: Counts = {}
     """What correct replicas refused, and how often."""
     innocent: Counts = {}
-    """What they refused in seeds without any liar. Such refusals prove no lie."""
+    """Refusal counts in seeds without Byzantine nodes. Such refusals are no sign of an attack."""
     failures: list[Failure] = []
     sampled: int = 0
-    """How many seeds were run under observation. For these there is also which branches were taken, and how often the
-    judge looked."""
+    """Number of instrumented seeds, from which `arcs` and `checks` come."""
     arcs: Arcs = {}
     checks: Counts = {}
 
@@ -191,16 +190,16 @@ class Summary(Tally):
     sources: str = ""
     """The digest of Quorate's sources where it was run."""
     version: str = ""
-    """The same for people: the version, and the commit where that can be said."""
+    """Quorate's version, and its commit if known."""
     elapsed: float = 0.0
-    """How many seconds it took."""
+    """Running time, in seconds."""
     finished: float = 0.0
-    """When the campaign got it, in seconds since 1970."""
+    """When the result was received, in seconds since 1970."""
     format: int = FORMAT
 
 
 def describe_liars(plan: Plan) -> str:
-    """Who lies, and how."""
+    """List a plan's Byzantine nodes and their strategies."""
     traitors = [f"replica {liar.replica} ({', '.join(liar.strategies)})" for liar in liars_of(plan)]
     clients = [
         f"client {at} ({', '.join(client.strategies)})" for at, client in enumerate(plan.clients) if client.strategies

@@ -1,9 +1,9 @@
-"""The classroom: plays in which a small cluster shows one idea of PBFT. `quorate play` opens it.
+"""Scripted lessons (plays) for `quorate play`, in each of which a small cluster shows one idea of PBFT.
 
-`plays`    the scripts that come with Quorate, each with what is seen of it
-`script`   how a script is read, and written with what is seen of it
-`commands` what a script can say, in words with clear errors
-`stage`    the world on which a script is played, and what is seen there
-`seen`     what is seen, as a line for people and as data for programs
-`picture`  the same as a picture: a line for each node, an arrow for each message
+- `plays`: the bundled scripts, with their expected output.
+- `script`: parses and runs scripts.
+- `commands`: the script commands.
+- `stage`: the simulation that a script drives.
+- `seen`: recorded events, as text and as data.
+- `picture`: recorded events as a sequence diagram.
 """

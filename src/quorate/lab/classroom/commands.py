@@ -1,4 +1,4 @@
-"""What a script can say: a table of commands, and clear errors for what it cannot say."""
+"""The commands of lesson scripts, and their argument checks."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ from quorate.lab.sim.register import ABSENT, RegisterService, apply_operation
 from quorate.lab.sim.trace import PAPER_NAMES
 
 MILLISECONDS_MAX: Final = 10_000
-"""So much time can go by in one command."""
+"""Maximum duration that a command accepts."""
 REPLICAS_MIN: Final = 4
 REPLICAS_MAX: Final = 13
-"""Four traitors. With more replicas nobody can follow what is said."""
+"""Maximum cluster size, for f = 4. Larger traces are too hard to follow."""
 OPTIONS: Final = "replicas=4, interval=8, timeout=50, authentication=mac or signature, and textbook"
 
 
 class Command(NamedTuple):
-    """One command."""
+    """A script command: usage example, help text, minimum argument count and handler."""
 
     usage: str
     help: str
@@ -31,7 +31,7 @@ class Command(NamedTuple):
 
 
 def do(stage: Stage, command: str) -> None:
-    """Carry out one command. What comes of it is seen on the stage."""
+    """Parse and execute one command. *stage* records its events."""
     name, *words = command.split()
     if name not in COMMANDS:
         raise ConfigurationError(f"{name}: there is no such command; there are {', '.join(COMMANDS)}")

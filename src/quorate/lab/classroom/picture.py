@@ -1,7 +1,6 @@
-"""A play as a picture, for a slide: a line for each node, an arrow for each message, a cross where one is lost.
+"""Draws a lesson as a sequence diagram: a line per node, an arrow per message, a cross per lost message.
 
-Time runs from left to right. A moment in which messages are sent or arrive has a place of its own; where nothing
-happens for long, the line is shortened.
+Time runs from left to right. Each instant with a send or an arrival gets its own position. Idle periods are shortened.
 """
 
 from __future__ import annotations
@@ -33,9 +32,9 @@ RIGHT: Final = WIDTH - MARGIN
 TOP: Final = 230
 BOTTOM: Final = 800
 PAUSE: Final = 0.4
-"""How wide a time is in which nothing happens. A message's way is 1."""
+"""Width of an idle period, relative to one message delay."""
 STEP_MAX: Final = 520
-"""How wide a message's way is at most."""
+"""Maximum width of one message delay."""
 COLOURS: Final = {
     "REQUEST": "#1f2937",
     "PRE-PREPARE": "#8b46c9",
@@ -49,13 +48,13 @@ COLOURS: Final = {
 """The colours of the messages that have one. All others are grey."""
 PALE: Final = "#d1d5db"
 BESIDE: Final = 5
-"""So far apart are messages that go the same way at the same time."""
+"""Vertical offset between simultaneous messages on the same link."""
 LABEL_WIDTH: Final = 130
-"""If a message's way is as wide, its type stands above it. If not, all types stand in a row."""
+"""Minimum arrow width for labelling message types above their arrows. Below it, the labels form a legend."""
 
 
 class Picture:
-    """Places of moments and nodes, and what is drawn there."""
+    """The layout and rendering of a lesson's sequence diagram."""
 
     def __init__(
         self, seen: Sequence[Seen], replicas: int, heading: str, *, traitors: Collection[int], down: Collection[int]
@@ -83,14 +82,14 @@ class Picture:
         return document(body, self._heading)
 
     def _as_drawn(self, note: Note) -> Note:
-        """A client asks when its request leaves, for before that it may have to open its session."""
+        """Move a client's request note to when the request is sent, which may follow the opening of its session."""
         if note.kind is not NoteKind.REQUEST:
             return note
         sent = (each.time - MILLISECOND for each in self._messages if each.sender == note.node)
         return replace(note, time=next((time for time in sent if time >= note.time), note.time))
 
     def _place_moments(self) -> dict[int, float]:
-        """Where each moment is in which something is sent, arrives or happens."""
+        """Return the x coordinate of each instant with an event."""
         moments = {each.time for each in self._notes}
         for message in self._messages:
             moments |= {message.time - MILLISECOND, message.time}
@@ -105,7 +104,7 @@ class Picture:
         return {moment: LEFT + self._step * place for moment, place in places.items()}
 
     def _place_nodes(self) -> dict[int, float]:
-        """The line of each replica, and above them those of the clients that take part."""
+        """Return the y coordinate of each node: active clients first, then the replicas."""
         named = {each.node for each in self._notes} | {message.sender for message in self._messages}
         clients = sorted(node for node in named if node is not None and node >= self._replicas)
         nodes = [*clients, *range(self._replicas)]
@@ -144,8 +143,7 @@ class Picture:
                 yield text(x, BOTTOM + 56, f"view {view}", 20, ALARM, "bold", "middle")
 
     def _draw_messages(self) -> Iterator[str]:
-        """All messages, those of one type that travel together as one. What a client repeats, or a replica passes on
-        for it, is pale."""
+        """Draw the arrows, merging simultaneous ones of one type. Retransmitted and relayed requests are pale."""
         said: set[str] = set()
         ways: dict[tuple[int, int, int], list[str]] = {}
         for message in self._messages:
@@ -170,7 +168,7 @@ class Picture:
                 yield shape(Shape.CROSS, Spot(*middle, 7), "none", ALARM, 3)
 
     def _draw_notes(self) -> Iterator[str]:
-        """What clients ask for and get, and the numbers that replicas execute."""
+        """Draw the clients' requests and results, and the sequence numbers that replicas execute."""
         batches: dict[str, set[str]] = {}
         for note in self._notes:
             if note.event == "executed":
@@ -192,7 +190,7 @@ class Picture:
             yield from _badge(self._places[time], self._lines[node], numbers)
 
     def _draw_kinds(self) -> Iterator[str]:
-        """The types of the messages: above their ways if there is room for that, else in a row."""
+        """Draw the message type labels: above their arrows if they fit, otherwise as a legend."""
         kinds: dict[str, float] = {}
         for message in self._messages:
             kinds.setdefault(message.kind, self._places[message.time] - self._step / 2)
@@ -209,7 +207,7 @@ def _value(note: Note, name: str) -> str:
 
 
 def _badge(x: float, y: float, numbers: Sequence[str]) -> Iterator[str]:
-    """The sequence numbers that a replica executes at one moment."""
+    """Draw a badge with the sequence numbers that a replica executes at one instant."""
     words = numbers[0] if len(numbers) == 1 else f"{numbers[0]}-{numbers[-1]}"
     width = 18 + 9 * len(words)
     yield (
@@ -229,7 +227,7 @@ def line(x1: float, y1: float, x2: float, y2: float, colour: str, width: float, 
 
 
 def arrow(x1: float, y1: float, x2: float, y2: float, colour: str) -> Iterator[str]:
-    """A line with a head."""
+    """Draw an arrow as SVG."""
     length = max(((x2 - x1) ** 2 + (y2 - y1) ** 2) ** 0.5, 1e-6)
     along, across = (x2 - x1) / length, (y2 - y1) / length
     yield line(x1, y1, x2 - 8 * along, y2 - 8 * across, colour, 2)

@@ -1,4 +1,4 @@
-"""Scripts for the stage. A script is a text that a person can read:
+"""Parses and runs lesson scripts, which are plain text:
 
     # Lines like this one explain. The first one is the title.
 
@@ -25,26 +25,26 @@ from quorate.lab.classroom.seen import Seen, line_of
 from quorate.lab.classroom.stage import Stage
 
 SEEN: Final = "----"
-"""Stands between commands and what was seen of them."""
+"""Separator between a block's commands and their output."""
 SCENE: Final = "scene"
 """The command with which the lesson begins."""
 
 
 class Step(NamedTuple):
-    """A command, or a line that explains."""
+    """A script line: a command or a comment."""
 
     line: int
-    """Where it stands."""
+    """Line number in the script."""
     text: str
 
     @property
     def is_comment(self) -> bool:
-        """Whether it is for people only."""
+        """Whether the line is a comment."""
         return self.text.startswith("#")
 
 
 class Played(NamedTuple):
-    """A step, and what was seen of it."""
+    """An executed step, with the events that it produced."""
 
     step: Step
     seen: list[Seen]
@@ -53,7 +53,7 @@ class Played(NamedTuple):
 
 
 def blocks_of(text: str) -> list[list[Step]]:
-    """The steps of a script, without what was seen before."""
+    """Parse a script into blocks of steps, dropping the recorded output."""
     blocks: list[list[Step]] = [[]]
     is_output = False
     for number, line in enumerate(text.splitlines(), start=1):
@@ -68,7 +68,7 @@ def blocks_of(text: str) -> list[list[Step]]:
 
 
 def title_of(text: str) -> str:
-    """The first line of a script, if it explains."""
+    """Return a script's title: its first line, if that is a comment."""
     first = text.partition("\n")[0]
     return first.lstrip("# ") if first.startswith("#") else ""
 
@@ -85,9 +85,10 @@ def do(stage: Stage, step: Step) -> Played:
 
 
 def play_script(stage: Stage, text: str, name: str) -> Iterator[list[Played]]:
-    """Play a script, block by block. An error says in which line of *name* it is.
+    """Run a script, yielding each block's results. Errors give *name* and the line number.
 
-    What is seen before the command `scene` is left out: it prepares the lesson."""
+    Events before the command `scene` are omitted: they only set up the lesson.
+    """
     blocks = blocks_of(text)
     is_told = all(step.text != SCENE for block in blocks for step in block)
     for block in blocks:
@@ -103,13 +104,13 @@ def play_script(stage: Stage, text: str, name: str) -> Iterator[list[Played]]:
 
 
 def lines_of(played: Played, stage: Stage) -> list[str]:
-    """What was seen of a step, for people."""
+    """Format a step's events and violations as lines of text."""
     lines = (line_of(seen, stage.plan.replicas) for seen in played.seen)
     return [*(line for line in lines if line is not None), *played.broken]
 
 
 def run_script(text: str) -> str:
-    """The script, with what is seen of it written anew."""
+    """Run a script, and return its text with the output regenerated."""
     stage = Stage()
     blocks: list[str] = []
     for block in play_script(stage, text, "the script"):

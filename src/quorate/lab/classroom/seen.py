@@ -1,4 +1,4 @@
-"""What is seen of a play: messages that arrive or are lost, and what nodes say and do."""
+"""The recorded events of a lesson: delivered messages, lost messages, and notes about nodes."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from typing import Final
 from quorate.lab.sim.trace import NoteKind, name_of_node
 
 MILLISECOND: Final = 1000
-"""Every message takes so long."""
+"""One millisecond, which is the delay of every message in a lesson."""
 
 
 @dataclass
 class Delivery:
-    """A message has arrived. If it arrives at several nodes at once, it is seen once."""
+    """A delivered message. Simultaneous deliveries to several nodes form one event."""
 
     time: int
     sender: int
@@ -21,17 +21,17 @@ class Delivery:
     kind: str
     """The message's type, as the paper calls it."""
     text: str
-    """The type, and what the message says."""
+    """The message's type and fields, for display."""
     frame: bytes = field(repr=False)
 
     def is_same(self, time: int, sender: int, frame: bytes) -> bool:
-        """Whether this message arrives at another receiver now."""
+        """Whether a delivery has this event's time, sender and frame."""
         return (self.time, self.sender, self.frame) == (time, sender, frame)
 
 
 @dataclass(frozen=True)
 class Loss:
-    """A message that was sent does not arrive."""
+    """A lost message."""
 
     time: int
     """When it was sent."""
@@ -39,20 +39,20 @@ class Loss:
     receiver: int
     kind: str
     is_wanted: bool
-    """Whether the script named it. What a partition loses is drawn, and not told."""
+    """Whether the script requested this loss. Losses due to a partition are drawn, but not printed."""
 
 
 @dataclass(frozen=True)
 class Note:
-    """Something has happened to a node, or to all."""
+    """An event at one node, or in the whole simulation."""
 
     time: int
     node: int | None
     text: str
     event: str = ""
-    """For what a replica traced, the name of that."""
+    """The name of the trace event, if a replica traced it."""
     digest: str = ""
-    """The batch that it is about, if any."""
+    """Display name of the batch concerned, if any."""
     details: dict[str, int | str] = field(default_factory=dict)
     kind: NoteKind | None = None
 
@@ -61,7 +61,7 @@ Seen = Delivery | Loss | Note
 
 
 def line_of(seen: Seen, replicas: int) -> str | None:
-    """What was seen as one line, with times in milliseconds. None: it is not told."""
+    """Format an event as one line, with its time in milliseconds. Return None if it is not printed."""
     match seen:
         case Delivery():
             receivers = " ".join(name_of_node(receiver, replicas) for receiver in seen.receivers)
@@ -78,7 +78,7 @@ def _line(time: int, where: str, text: str) -> str:
 
 
 def document_of(seen: Seen, replicas: int) -> dict[str, object]:
-    """What was seen, for programs."""
+    """Convert an event to JSON-compatible data."""
     time = seen.time / MILLISECOND
     match seen:
         case Delivery():

@@ -1,4 +1,4 @@
-"""The stage: a small world in which every message takes a millisecond, and all that is seen of it.
+"""The simulation behind a lesson, and its event log. Every message takes one millisecond.
 
 So the phases of the protocol come in columns. A digest is called d1, d2 and so on, in the order of first appearance.
 Two things happen all the time and are left out unless they are wanted: STATUS, and the requests with which clients open
@@ -33,14 +33,14 @@ SETTINGS: Final = Settings(
     checkpoint_interval=8,
     slow_primary_factor=0,
 )
-"""Nobody measures how fast the primary is, since clients send some requests to all replicas for that."""
+"""Default settings of a lesson. Slow-primary detection is off, since it makes clients broadcast some requests."""
 TEXTBOOK: Final = {"tentative_execution": False, "read_only_path": False}
 """The settings with which the protocol is the textbook's: a request is executed when it is committed, f + 1 equal
 replies are enough, and what only reads is ordered like everything else."""
 CONSEQUENCES: Final = ("equal executions",)
-"""Rules that are broken along with others, and say less."""
+"""Rules whose violation only follows from another's, and is hidden if that one is reported."""
 SHOWN: Final = ("view-change", "entered-view", "stable", "state-transfer", "state-fetched", "executed")
-"""What replicas trace that a reader wants to see."""
+"""The trace events shown in a lesson."""
 
 
 class StagedWorld(World):
@@ -50,19 +50,18 @@ class StagedWorld(World):
 
     def __init__(self, plan: Plan, stage: Stage) -> None:
         self.losses: list[tuple[str, int, int]] = []
-        """Single messages that are to be lost: a message type of the paper, the sender and the receiver. The next such
-        message does not arrive."""
+        """Pending one-off message losses, as (message type, sender, receiver). Each drops the next matching message."""
         self._stage = stage
         super().__init__(plan, stage)
 
     def break_into(self, replica: int, strategies: tuple[str, ...]) -> None:
-        """From now on a replica lies."""
+        """Turn a replica Byzantine."""
         self.judge.distrust(replica)
         self._adversary.strategies[replica] = strategies
         self.replicas[replica].turn_traitor()
 
     def transmit(self, sender: int, receiver: int, frame: bytes) -> None:
-        """Give a frame to the network, unless it is to be lost. What nobody sees is not lost."""
+        """Send a frame, unless the script asked to lose it. Hidden messages never match such a request."""
         kind = kind_of(frame)
         if (kind, sender, receiver) in self.losses and not self._stage.hides(frame):
             self.losses.remove((kind, sender, receiver))
@@ -79,23 +78,23 @@ class StagedWorld(World):
 
 
 class PatientJudge(Judge):
-    """In a play the same words may be said twice, and that is two requests. Everywhere else all operations differ, and
-    one that is executed a second time is a mistake."""
+    """A `Judge` that allows repeated operations, since a script may send the same one as two requests. Elsewhere
+    operations are unique, and a second execution is a violation."""
 
     def is_said_once(self, client: bytes, operation: bytes) -> bool:
-        """Nobody knows. Whether a request is executed once shows in the values of registers."""
+        """Return False: operations may repeat. A double execution shows in the register values instead."""
         return False
 
 
 class Stage:
-    """Holds the world of one play, and what was seen. Satisfies `world.Recorder`."""
+    """A lesson's simulation and event log. Satisfies `world.Recorder`."""
 
     def __init__(self, is_textbook: bool = False) -> None:
         self._is_textbook = is_textbook
         self.shows_status = False
         self.shows_sessions = False
         self.seen: list[Seen] = []
-        """Everything since the world began."""
+        """All events since the simulation began."""
         self.scene = 0
         """Where the lesson begins in `seen`."""
         self.down: frozenset[int] = frozenset()
@@ -105,7 +104,7 @@ class Stage:
         self.set_up()
 
     def set_up(self, replicas: int = 4, is_textbook: bool = False, **settings: object) -> None:
-        """Begin with a new world, whose settings differ in these."""
+        """Reset to a new simulation, with *settings* overriding the defaults."""
         changes = {**(TEXTBOOK if is_textbook or self._is_textbook else {}), **settings}
         clients = (ClientPlan(0, queries=True),) * CLIENTS
         own = replace(SETTINGS, **changes)
@@ -119,7 +118,7 @@ class Stage:
         self._world: StagedWorld | None = None
 
     def break_into(self, replica: int, strategies: tuple[str, ...]) -> None:
-        """From now on a replica lies."""
+        """Turn a replica Byzantine, and log that."""
         world = self.world
         self.traitors.add(replica)
         seen = len(self.seen)
@@ -128,7 +127,7 @@ class Stage:
 
     @property
     def world(self) -> StagedWorld:
-        """The world. It starts when it is first needed."""
+        """The simulation, started on first use."""
         if self._world is None:
             self._world = StagedWorld(self.plan, self)
             self._world.start()
@@ -137,13 +136,13 @@ class Stage:
 
     @property
     def broken(self) -> list[str]:
-        """The rules of the protocol that were broken. The world stands still from then on."""
+        """Descriptions of the violated protocol rules. A violation halts the simulation."""
         verdicts = self._world.judge.verdicts if self._world is not None else []
         told = [verdict for verdict in verdicts if verdict.rule not in CONSEQUENCES] or verdicts
         return [f"BROKEN {verdict.rule}: {self._named(verdict.text)}" for verdict in told]
 
     def begin_scene(self) -> None:
-        """The lesson begins here."""
+        """Mark the end of the set-up and the start of the lesson."""
         self.scene = len(self.seen)
         self.down = frozenset(node.address for node in self.world.replicas if node.behaviour is None)
 
@@ -153,13 +152,13 @@ class Stage:
         return Picture(drawn, self.plan.replicas, heading, traitors=self.traitors, down=self.down).draw()
 
     def run(self, milliseconds: int) -> None:
-        """Let time go by."""
+        """Advance virtual time."""
         self.world.advance(self.world.now + milliseconds * MILLISECOND)
 
     # What is seen
 
     def deliver(self, time: int, sender: int, receiver: int, frame: bytes) -> None:
-        """A frame has arrived."""
+        """Log a delivered frame, unless it is hidden."""
         message = message_of(frame)
         if message is None or self.hides(frame):
             return
@@ -178,16 +177,16 @@ class Stage:
         return message is not None and self._opens_session(message, frame) and not self.shows_sessions
 
     def lose(self, loss: Loss) -> None:
-        """A message is lost."""
+        """Log a lost message."""
         if loss.kind != PAPER_NAMES[Status] or self.shows_status:
             self.seen.append(loss)
 
     def note(self, time: int, node: int | None, text: str, kind: NoteKind | None = None) -> None:
-        """Something has happened to a node or to the whole world."""
+        """Log a note about a node, or about the whole simulation."""
         self.seen.append(Note(time, node, text, kind=kind))
 
     def trace(self, time: int, node: int, effect: Trace) -> None:
-        """A replica has traced something."""
+        """Log a replica's trace event, if it is in `SHOWN`."""
         if effect.event not in SHOWN:
             return
         if effect.event == "executed" and effect.details["digest"] in self._openings and not self.shows_sessions:
@@ -203,7 +202,7 @@ class Stage:
         return self._names.setdefault(digest, f"d{len(self._names)}")
 
     def _named(self, text: str) -> str:
-        """A text of the judge with the names that digests have here."""
+        """Replace the digests in a violation's text with their display names."""
         for digest, name in self._names.items():
             text = text.replace(digest.hex()[:8], name)
         return text
@@ -223,7 +222,7 @@ class Stage:
         return isinstance(message, PrePrepare | Prepare | Commit) and message.digest in self._openings
 
     def _tell_of_opening(self, time: int, effect: Trace) -> None:
-        """One line for all that opening a session takes, when the first replica has done it."""
+        """Log a single line for a session opening, when the first replica executes it."""
         requests = effect.details["requests"]
         assert isinstance(requests, list)
         addresses = [self.world.address_of(client) for client, _, _, outcome in requests if outcome != DUPLICATE]
@@ -234,7 +233,7 @@ class Stage:
 
 
 def _remark(effect: Trace) -> str:
-    """What a number does not say about its execution."""
+    """Return a remark for an executed batch that was empty or held only duplicates."""
     requests = effect.details.get("requests")
     if effect.event != "executed" or not isinstance(requests, list):
         return ""

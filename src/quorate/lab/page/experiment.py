@@ -1,4 +1,4 @@
-"""An experiment: a small simulated cluster, and what a visitor does to it.
+"""Experiments of the lab page: a small simulated cluster, and the faults that a visitor injects.
 
 It runs from the beginning each time. Since chance follows from the seed, everything before a new intervention stays as
 it was. All of an experiment fits into a link, and whoever opens that link sees the same messages.
@@ -26,17 +26,16 @@ from quorate.lab.sim.world import World
 
 MILLISECOND: Final = 1_000
 END_MAX: Final = 5_000_000
-"""No experiment runs for longer, in microseconds of its own time."""
+"""Maximum length of an experiment, in microseconds of virtual time."""
 NEVER: Final = 10**12
 BEAT: Final = 16 * MILLISECOND
-"""Clients ask together, and so often. So a viewer sees one round after the other."""
+"""Interval at which all clients send together, so that a viewer sees distinct rounds."""
 FEW: Final = 3
-"""So many requests does a quiet client make."""
+"""Number of requests per client in the `quiet` variant."""
 STEP: Final = 10 * MILLISECOND
-"""After so much time of the experiment somebody looks whether the viewer is still there."""
+"""Virtual time simulated between two reports of the judge's violations."""
 SERIOUS: Final = ("agreement", "equal executions", "linearizability", "exactly once", "equal checkpoints")
-"""The broken promises that a visitor is told of. With more than f traitors the judge also finds broken rules that harm
-nobody yet."""
+"""The violations shown to visitors. With more than f traitors the judge also finds others, which harm nobody yet."""
 SETTINGS: Final = Settings(
     checkpoint_interval=8,
     view_change_timeout_ms=120,
@@ -53,15 +52,15 @@ SETTINGS: Final = Settings(
 
 
 class Deed(Struct, frozen=True, forbid_unknown_fields=True):
-    """Something that a visitor does to a replica or to a client."""
+    """A fault or recovery that a visitor injects at a replica or a client."""
 
     at: Annotated[int, Meta(ge=0, le=END_MAX)]
     what: Literal["lie", "cut", "kill", "pause", "recover"]
     who: Annotated[int, Meta(ge=0, le=16)]
     until: Annotated[int, Meta(ge=0, le=END_MAX)] | None = None
-    """When it ends. None: never. A lie ends only when its replica is made to recover."""
+    """End time, or None for never. Byzantine behaviour ends only when the replica is recovered."""
     how: Annotated[str, Meta(max_length=64)] = ""
-    """The name of the lie."""
+    """Name of the Byzantine strategy."""
 
 
 class Experiment(Struct, frozen=True, forbid_unknown_fields=True):
@@ -88,11 +87,11 @@ LIMITS: Final = {
     "how": "there is no such lie",
     **dict.fromkeys(("at", "until", "end"), f"a time is at most {END_MAX} microseconds"),
 }
-"""By field: what a visitor is told whose link has a wrong value there."""
+"""Error messages for invalid values in an experiment's link, by field."""
 
 
 def decode_experiment(data: bytes) -> Experiment:
-    """The experiment in this JSON. Raises ConfigurationError with the reason if it is none."""
+    """Parse and validate an experiment from JSON. Raises ConfigurationError."""
     try:
         experiment = msgspec.json.decode(data, type=Experiment)
     except msgspec.DecodeError as error:
@@ -133,7 +132,7 @@ def plan_of(experiment: Experiment) -> Plan:
 
 
 def _merged(deeds: Iterable[Deed]) -> list[Deed]:
-    """Faults of one kind that overlap at one replica become one. Else the end of the first would end the second too."""
+    """Merge overlapping faults of one kind at one replica, or the end of the first would also end the second."""
     merged: list[Deed] = []
     for deed in sorted(deeds, key=lambda deed: deed.at):
         for place, first in enumerate(merged):
@@ -162,16 +161,16 @@ def _fault(deed: Deed, replicas: int) -> Fault:
 
 
 class Referee(Judge):
-    """A judge who tells visitors of broken promises only, and of each kind once."""
+    """A `Judge` that reports only `SERIOUS` violations, and each rule only once."""
 
     def accuse(self, rule: str, text: str) -> None:
-        """Note that a promise was broken."""
+        """Record a violation if it is serious and the first of its rule."""
         if rule in SERIOUS and rule not in {verdict.rule for verdict in self.verdicts}:
             self.verdicts.append(Verdict(rule, text))
 
 
 class Stage(World):
-    """The world of an experiment. It goes on when a promise is broken, so that visitors see what follows."""
+    """The simulation of an experiment. It continues after a violation, so that visitors see the consequences."""
 
     waits_for_quorum = False  # as in the paper, a replica that is cut off asks for the next view
 

@@ -20,7 +20,7 @@ from quorate.lab.page.server import static_files
 from quorate.lab.page.tour import SCENES
 
 GENERALS: Final = ((3, 1), (4, 1), (7, 2))
-"""The sizes that `static/generals.js` offers."""
+"""The (n, m) pairs that `static/generals.js` offers."""
 RECORDED: Final = '<script type="application/json" id="recorded">'
 _SCRIPT: Final = re.compile(r'<script type="module" src="([\w-]+\.js)"></script>')
 
@@ -45,7 +45,7 @@ def export_tour(folder: Path) -> Path:
 
 
 def _answers() -> Iterator[tuple[str, str]]:
-    """All questions of the tour as `static/api.js` looks them up, and their answers."""
+    """Yield every API request of the tour, keyed as in `static/api.js`, with its response."""
     questions: list[tuple[str, object]] = [("/about", None), *(("/tour", name) for name in SCENES)]
     for n, m in GENERALS:
         sides = (traitors for count in range(n + 1) for traitors in combinations(range(n), count))
@@ -57,7 +57,7 @@ def _answers() -> Iterator[tuple[str, str]]:
 
 
 def _page(files: dict[str, bytes], name: str, answers: dict[str, str]) -> bytes:
-    """A page that has its modules and these answers inside."""
+    """Return a page with its JavaScript modules and these responses inlined."""
     imports = {
         f"lab/{module}": "data:text/javascript;base64," + b64encode(code.replace(b'from "./', b'from "lab/')).decode()
         for module, code in files.items()

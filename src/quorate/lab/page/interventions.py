@@ -1,4 +1,4 @@
-"""What visitors of the lab page do to the replicas of a running laboratory."""
+"""Fault injection into a live lab cluster, for visitors of the lab page."""
 
 from __future__ import annotations
 
@@ -21,16 +21,16 @@ PAUSE_SECONDS: Final = 5.0
 
 
 class LiveDeed(Struct, frozen=True, forbid_unknown_fields=True):
-    """Something that is done to a replica, or that ends."""
+    """A request to inject a fault at a live replica, or to end its faults."""
 
     what: Literal["lie", "cut", "kill", "pause", "end"]
     who: Annotated[int, Meta(ge=0)]
     how: Annotated[str, Meta(max_length=64)] = ""
-    """The name of the lie."""
+    """Name of the Byzantine strategy."""
 
 
 def decode_deed(body: bytes) -> LiveDeed:
-    """The deed in this JSON."""
+    """Parse a fault request from JSON. Raises ConfigurationError."""
     try:
         return msgspec.json.decode(body, type=LiveDeed)
     except msgspec.DecodeError as error:
@@ -38,8 +38,7 @@ def decode_deed(body: bytes) -> LiveDeed:
 
 
 class Interventions:
-    """Carries out deeds, and knows how to end them. Up to f replicas may be faulty: in a simulated world visitors can
-    have more."""
+    """Injects and ends faults in a live cluster. Unlike in a simulation, at most f replicas may be faulty."""
 
     def __init__(self, folder: Callable[[int], Path], quorums: Quorums) -> None:
         self._quorums = quorums
@@ -49,7 +48,7 @@ class Interventions:
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def do(self, deed: LiveDeed, faulty: set[int]) -> None:
-        """Do it. Raises ConfigurationError if too many replicas would be faulty."""
+        """Inject or end a fault. Raises ConfigurationError if too many replicas would be faulty."""
         if deed.who >= self._quorums.replica_count:
             raise ConfigurationError("the clients of a running cluster are not ours: only its replicas can be broken")
         if deed.what == "end":
@@ -75,7 +74,7 @@ class Interventions:
         await self._hands.resume(replica)
 
     async def _end(self, replica: int) -> None:
-        """End all that was done to a replica. A lie is ended whoever began it."""
+        """End a replica's injected faults, and any Byzantine behaviour, whoever started it."""
         for attack in reversed(self._begun.pop(replica, [])):
             await self._hands.end(attack, [replica])
         try:

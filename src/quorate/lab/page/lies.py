@@ -1,4 +1,4 @@
-"""All lies in plain words: what the liar does, why it does no harm, and what gives it away.
+"""Descriptions of the Byzantine strategies for the lab page: what each does, why it fails, and how it shows.
 
 Each sentence goes on after the liar's name. The exact description is in docs/internals/adversary.md.
 """
@@ -13,14 +13,14 @@ from quorate.lab.page.occasions import NEED_RECOVERIES, occasion_of
 
 
 class Lie(NamedTuple):
-    """One way to lie."""
+    """The description of one Byzantine strategy."""
 
     does: str
     """What the liar does."""
     known: str
     """How the others notice it, or why they need not, as long as no more than f replicas lie."""
     signs: str
-    """What gives it away in a run, the most telling first: names of functions in `static/evidence-*.js`."""
+    """Names of the detectors for it in `static/evidence-*.js`, the most conclusive first."""
 
 
 LEADS: Final[dict[str, Lie]] = {

@@ -1,8 +1,8 @@
-"""A running laboratory on the lab page.
+"""Shows a live lab cluster on the lab page.
 
-Its replicas say what they have seen of a few sequence numbers, and this puts it together. An *episode* is the life of
-one number, or a view change. The page shows an episode in slow motion, and then asks for the newest one. So it
-stays smooth however busy the cluster is.
+Replicas report their events for a sample of sequence numbers, and this module merges them. An *episode* is the events
+of one sequence number, or of a view change. The page plays one in slow motion and then asks for the newest, so it stays
+smooth however busy the cluster is.
 """
 
 from __future__ import annotations
@@ -35,26 +35,26 @@ from quorate.lab.run_file.lines import Line, encode_line, header
 PULL_SECONDS: Final = 0.5
 ANSWER_SECONDS: Final = 2.0
 NUMBERS_A_SECOND: Final = 2
-"""Up to so many sequence numbers a second are looked at, whole. A viewer needs many seconds for one."""
+"""Maximum number of sequence numbers sampled per second. A viewer needs many seconds for each."""
 EVENTS_MAX: Final = 10_000
 VIEWS_MAX: Final = 100
 PATIENCE: Final = 5_000_000
-"""When the page has not asked for so long, in microseconds, nobody asks the replicas."""
+"""Time without a request from the page after which replicas are no longer polled, in microseconds."""
 
 _decode_moment: Final = msgspec.json.Decoder(int | None).decode
 
 
 class Seen(NamedTuple):
-    """What a recording is made of. Times are the machine's."""
+    """A batch of observations for a recording. Times are on the machine's monotonic clock."""
 
     header: Line
     changes: list[Line]
-    """Those of faults and views."""
+    """Changes of the replicas' faults and views."""
     lines: list[Line]
     until: int
     """The moment of the last episode, after which the next one is looked for."""
     settled: int
-    """Until when the replicas have told what they saw."""
+    """Time up to which the replicas' reports are complete."""
 
 
 class LiveCluster:
@@ -72,7 +72,7 @@ class LiveCluster:
         self._begin(load_laboratory(directory))
 
     def _begin(self, laboratory: Laboratory) -> None:
-        """Know nothing but the configuration. All that is set here holds for one incarnation only."""
+        """Reset all state that belongs to one incarnation of the cluster."""
         settings = laboratory.configuration.settings
         self._laboratory = laboratory
         self._quorums = quorums_of(laboratory.configuration.replica_count)
@@ -85,9 +85,9 @@ class LiveCluster:
         self._numbers = Highest(EVENTS_MAX)
         """The sequence number that honest replicas have executed."""
         self._stepped_at = 0
-        """When one of them has last reported an execution, or that it leaves its view."""
+        """When a correct replica last reported an execution or a view change."""
         self._measured = (0.0, 0, 0)
-        """When the speed was measured last, and the highest number and the operations at that time."""
+        """The last throughput sample: (time, highest sequence number, operation count)."""
         self._rate = 0
         self._interventions = Interventions(laboratory.cluster.replica, self._quorums)
         self._visitor = Visitor(laboratory)
@@ -111,12 +111,12 @@ class LiveCluster:
             self._begin(laboratory)
 
     def start(self) -> None:
-        """Begin to watch."""
+        """Start the polling thread."""
         self._loop = asyncio.new_event_loop()
         self._thread.start()
 
     def stop(self) -> None:
-        """End the watch, and close its connections."""
+        """Stop polling, and close the connections."""
         with self._lock:
             self._visitor.leave()
             self._places = []
@@ -124,7 +124,7 @@ class LiveCluster:
         self._loop.close()
 
     def routes(self) -> dict[str, Route]:
-        """What the page can ask for."""
+        """Return the HTTP routes for the live cluster."""
         return {"/live": self._on_live, "/do": self._on_do, "/request": self._on_request}
 
     def _on_request(self, body: bytes) -> Answer:
@@ -142,7 +142,7 @@ class LiveCluster:
         await self._visitor.ask()
 
     def _on_do(self, body: bytes) -> Answer:
-        """Do something to a replica."""
+        """Handle a request to inject or end a fault."""
         with self._lock:
             self._notice_new_start()
             unobserved = {place.replica: place.folder for place in self._places if place.has("unobserved")}
@@ -170,7 +170,7 @@ class LiveCluster:
             self._loop.run_until_complete(asyncio.gather(*map(self._follow, self._places)))
 
     async def _follow(self, place: Place) -> None:
-        """Fetch again and again what one replica has seen, until its incarnation is over."""
+        """Poll one replica for events until the cluster's incarnation ends."""
         why = ""
         while place in self._places:
             if now() > self._wanted_at + PATIENCE:  # nobody looks at the page
@@ -239,7 +239,7 @@ class LiveCluster:
         return [place.replica for place in self._places if place.has_lied_by(moment)]
 
     def _note_silence(self, place: Place, why: str) -> None:
-        """A replica does not answer. What it said last about itself still holds, unless this is another process."""
+        """Record that a replica did not answer. Its last reported faults still hold, unless its process has changed."""
         found = {what: trouble.how for what, trouble in place.history.troubles.items() if what not in SILENT}
         since = place.heard_at and place.heard_at + 1
         if why == "unobserved":
@@ -249,7 +249,7 @@ class LiveCluster:
         place.history.note_troubles({**found, why: ()}, since, max(since, now()))
 
     def _measure(self) -> None:
-        """Once a second: how fast the cluster is, and how few numbers are looked at because of that."""
+        """Measure throughput once a second, and adjust the sampling stride to it."""
         moment = time.monotonic()
         since, number, operations = self._measured
         if moment < since + 1:
@@ -267,7 +267,7 @@ class LiveCluster:
     # -------------------------------------------------------------------------------------------------- episodes
 
     def _on_live(self, body: bytes) -> Answer:
-        """The newest episode after a moment. A page that has just been opened names none, and begins now."""
+        """Serve the newest episode after the requested time. A newly opened page sends none, and starts from now."""
         after = decode_moment(body)
         self._wanted_at = now()
         with self._lock:
@@ -290,7 +290,7 @@ class LiveCluster:
         return [self._header(events) | more | {"proofs": self._proofs.now()}, *shown, end]
 
     def _is_coming(self) -> bool:
-        """Whether something is so recent that the replicas have not yet told all of its episode.
+        """Whether a recent episode has not been fully reported yet.
 
         The page waits for it, since a picture of the present would say that nothing is new."""
         settled = max(0, self._settled() - MARGIN)
@@ -324,7 +324,7 @@ class LiveCluster:
             return Seen(self._header(lines), self._changes(), self._with_numbers(lines), until, self._settled())
 
     def catch_up(self) -> None:
-        """Wait until the replicas have told all that has happened so far. Not for long: they may never do so."""
+        """Wait until the replicas have reported everything up to now, with a timeout, as they may never do so."""
         self._wanted_at = moment = now()
         limit = time.monotonic() + ANSWER_SECONDS + 3 * PULL_SECONDS
         while self._thread.is_alive() and time.monotonic() < limit:
@@ -338,7 +338,8 @@ class LiveCluster:
         return sorted(changes, key=lambda change: change["t"])
 
     def _changes_for(self, events: list[Line]) -> list[Line]:
-        """What changed while a request waited for its number is no part of that number's episode: it holds already."""
+        """Return the fault and view changes for an episode. Those made while its request was queued move to its
+        start."""
         start, begin = events[0]["t"], _begin_of(events)
         return [{**change, "t": start} if change["t"] <= begin else change for change in self._changes()]
 
@@ -357,7 +358,7 @@ class LiveCluster:
         return lines
 
     def _with_numbers(self, lines: Sequence[Line]) -> list[Line]:
-        """Copies of these lines. Those of a view change, and faults during one, say which number had been executed."""
+        """Copy these lines, adding the last executed number to those of a view change and to faults during one."""
         has_change = any(map(is_of_view_change, lines))
         return [
             {**line, "before": self._numbers.at(line["t"])}
@@ -377,7 +378,7 @@ class LiveCluster:
         return header(*sizes, **more)
 
     def _settled(self) -> int:
-        """Until when all running replicas have told what they saw."""
+        """Return the time up to which all running replicas' reports are complete."""
         heard = [place.heard_at for place in self._places if not place.has(*SILENT)]
         return min(heard, default=now()) - SETTLED
 
@@ -394,7 +395,7 @@ class LiveCluster:
 
 
 def silence_of(folder: Path, error: QuorateError) -> str:
-    """Why the replica in this folder has not answered. One that `quorate replica` runs has no socket."""
+    """Classify a silent replica as paused, killed or unobserved: one run by `quorate replica` has no socket."""
     if isinstance(error, NoAnswer):
         return "pause"
     return "unobserved" if is_held(folder) else "kill"

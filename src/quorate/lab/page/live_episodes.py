@@ -1,4 +1,4 @@
-"""Which of the events that the replicas of a running laboratory have reported belong together."""
+"""Groups the events reported by live replicas into episodes."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from quorate.lab.run_file.lines import Line
 
 EPISODE_LINES_MAX: Final = 1_500
 MARGIN: Final = 50_000
-"""So much time around a view change belongs to it, in microseconds."""
+"""Time before and after a view change that its episode includes, in microseconds."""
 TOGETHER_MAX: Final = 3
-"""So many view changes that have followed one another make one picture."""
+"""Maximum number of consecutive view changes shown in one picture."""
 MOVES: Final = ("view-change", "entered-view")
 
 
 class Episode(NamedTuple):
-    """The life of one sequence number in one view, or the attempt to begin one view."""
+    """The events of one sequence number in one view, or of one attempted view change."""
 
     moment: int
-    """Episodes overlap, so this orders them: when an honest replica first committed the number or entered the view.
-    For a view that has not begun, when the last one asked for it."""
+    """Sort key, as episodes overlap: when a correct replica first committed the number or entered the view. For a view
+    that has not begun, when the last one requested it."""
     events: list[Line]
     is_complete: bool
     """Whether the replicas have had the time to report all of it."""
@@ -64,7 +64,7 @@ class Episodes:
     # ---------------------------------------------------------------------------------------------------- numbers
 
     def _numbers(self, after: int) -> Iterator[Episode]:
-        """The numbers that are done, the highest first."""
+        """Yield the episodes of completed sequence numbers, highest first."""
         by_number: defaultdict[int, list[Line]] = defaultdict(list)
         for event in self._events:
             if (number := _slot_of(event)[1]) is not None:
@@ -74,7 +74,8 @@ class Episodes:
                 yield episode
 
     def _life_of(self, number: int, events: list[Line], after: int) -> Episode | None:
-        """A number in the view that has decided it. An earlier primary may have proposed it too, even afterwards."""
+        """Return a sequence number's episode in the view that decided it, or None. An earlier primary may have proposed
+        that number too, even afterwards."""
         done = [event for event in events if event.get("e") in ("committed", "executed") and self._is_honest(event)]
         first = min(done, key=lambda event: event["t"], default=None)
         if first is None or first["t"] <= after:
@@ -106,8 +107,8 @@ class Episodes:
                 yield event
 
     def _is_whole(self, number: int, events: list[Line], unobserved: set[int]) -> bool:
-        """Whether the replicas have looked at a number for all its life. If not, a vote that was counted might be
-        missing from the picture, and one that arrived might be drawn as lost."""
+        """Whether the replicas sampled a sequence number from start to finish. Otherwise the picture might lack a
+        counted vote, or show a delivered one as lost."""
         first, last = min(event["t"] for event in events), max(event["t"] for event in events)
         if any(place.has_left_out(number, first, last + SETTLED) for place in self._places):
             return False
@@ -119,7 +120,7 @@ class Episodes:
     # ----------------------------------------------------------------------------------------------- view changes
 
     def _view_changes(self, after: int) -> list[Episode]:
-        """One for each view that an honest replica has asked for or entered, whether or not it has begun."""
+        """Return an episode for each view that a correct replica requested or entered, whether or not it began."""
         by_view: defaultdict[int, list[Line]] = defaultdict(list)
         for event in self._events:
             if event.get("e") in MOVES:
@@ -131,7 +132,8 @@ class Episodes:
         return found
 
     def _moment_of(self, steps: list[Line]) -> int:
-        """A liar enters the view of its own NEW-VIEW, also if all others refuse that. So only honest steps count."""
+        """Return the time of a view change. Only correct replicas count: a faulty primary enters the view of its own
+        NEW-VIEW even if all others refuse it."""
         honest = list(filter(self._is_honest, steps))
         entries = [step["t"] for step in honest if step["e"] == "entered-view"]
         moment: int = min(entries) if entries else max((step["t"] for step in honest), default=0)

@@ -1,4 +1,4 @@
-"""What became of the messages of a running laboratory. Senders and receivers report apart, and this joins the two."""
+"""Joins the send and receive reports of live replicas, to tell whether each message arrived."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ Key = tuple[Any, ...]
 
 
 def key_of(event: Line) -> Key:
-    """What a message is recognised by, at its sender and at its receiver."""
+    """Return the key that matches a message's send report with its receive reports."""
     return (event["m"], event.get("as"), event.get("v"), event.get("n"), event.get("d"))
 
 
 def join(events: Sequence[Line], reported: Sequence[Line], places: Sequence[Place]) -> list[Line]:
-    """The lines of a run file for these of all *reported* events: a message has one for each of its receivers."""
+    """Convert *events*, a subset of all *reported* ones, to run file lines, with one per receiver of a message."""
     if not events:
         return []
     fates = _Fates(events, reported, places)
@@ -31,13 +31,13 @@ class _Fates:
         self._places = places
         self._tellers = {event["by"] for event in events}
         self._arrivals: defaultdict[Key, list[int]] = defaultdict(list)
-        """By receiver and message."""
+        """Arrival times, by (receiver, message)."""
         self._sendings: defaultdict[Key, list[int]] = defaultdict(list)
-        """By sender, receiver and message."""
+        """Send times, by (sender, receiver, message)."""
         self._refusals: defaultdict[Key, list[Line]] = defaultdict(list)
-        """By sender, receiver and message."""
+        """Refusal events, by (sender, receiver, message)."""
         self._heard: set[Key] = set()
-        """By receiver and message, also after the episode."""
+        """All (receiver, message) pairs delivered, including after the episode."""
         for event in events:
             if event["k"] == "got" and "refused" not in event:
                 self._arrivals[event["by"], key_of(event)].append(event["t"])
@@ -67,7 +67,8 @@ class _Fates:
         return [other for other in range(len(self._places)) if other != message["by"]] if to is None else [to]
 
     def _of_unobserved(self, got: Line) -> Iterator[Line]:
-        """A message of a replica that is not observed, as its receiver has told it. Nobody knows when it was sent."""
+        """Yield the line for a message from an unobserved replica, as its receiver reported it. Its send time is
+        unknown."""
         author, by, t = got.get("as", -1), got["by"], got["t"]
         if "refused" in got or author not in range(len(self._places)) or author == by:
             return
@@ -76,7 +77,7 @@ class _Fates:
             yield {**_plain(got, author), "k": "msg", "t": t - 1, "from": author, "to": by, "at": [t], "heard": True}
 
     def _of_copy(self, message: Line, receiver: int) -> Iterator[Line]:
-        """A message to one receiver, and the step in which that has refused it before the rules saw it."""
+        """Yield the line for a message to one receiver, plus a refusal line if it never reached that replica's core."""
         sender, t = message["by"], message["t"]
         line = {**_plain(message, sender), "from": sender, "to": receiver}
         refusal = self._refusal(sender, receiver, key_of(message), t)
@@ -121,6 +122,6 @@ class _Fates:
 
 
 def _plain(event: Line, sender: int) -> Line:
-    """What a message says, without who has told it. It names its author only if that is not its sender."""
+    """Strip the reporter and the endpoints from a message event. Keep its author only if that is not *sender*."""
     left_out = ("by", "to", "from", *(("as",) if event.get("as") == sender else ()))
     return {key: value for key, value in event.items() if key not in left_out}

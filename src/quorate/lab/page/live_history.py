@@ -1,4 +1,4 @@
-"""What outlasts an episode of a running laboratory: the faults of each replica, and its view.
+"""The history of each live replica's faults and views, which spans episodes.
 
 Both are told as *changes*: the lines `do`, `over` and `view` of a run file. The page and a recording begin each episode
 with the changes that still hold, so neither has to have seen what came before.
@@ -22,13 +22,13 @@ from quorate.lab.run_file.lines import Line
 CHANGES_MAX: Final = 100
 STRIDES_MAX: Final = 1_000
 SETTLED: Final = 300_000
-"""What a replica has seen is complete so long, in microseconds, before its last answer."""
+"""Settling time in microseconds: a replica's report is complete up to this long before its last answer."""
 SILENT: Final = ("kill", "pause", "unobserved")
-"""The troubles with which a replica does not answer. One that is unobserved runs without the laboratory's socket: that
-is no fault, but it lasts and ends like one."""
+"""The conditions in which a replica does not answer. An unobserved one runs without the control socket, which is no
+fault but is tracked like one."""
 
 Holding = dict[tuple[int, str], Line]
-"""The changes that hold at a moment, by replica and subject."""
+"""The fault and view changes in effect at some time, by (replica, fault kind or `view`)."""
 
 
 @dataclass
@@ -41,7 +41,7 @@ class Trouble:
     until: int | None = None
 
     def beginning(self, replica: int) -> Line:
-        """The line of a run file with which it begins."""
+        """Return the run file line for the start of this fault."""
         return {
             "k": "do",
             "t": self.since,
@@ -51,7 +51,7 @@ class Trouble:
         }
 
     def narrow(self, events: Sequence[Line]) -> None:
-        """Leave out the times at which the replica's own events show that it did not have this fault."""
+        """Narrow the fault's interval to exclude times at which the replica's own events show it healthy."""
         if self.what in ("lie", "recover"):  # such a replica sends and hears as others do
             return
         signs = [event["t"] for event in events if self.what != "cut" or event["k"] == "got"]
@@ -60,7 +60,7 @@ class Trouble:
         self.keep_longest_gap(signs)
 
     def keep_longest_gap(self, signs: Sequence[int], known_until: int = 0) -> None:
-        """A fault lay in the longest time without a sign of health. One that goes on has lasted until `known_until`."""
+        """Narrow the fault to the longest gap between *signs* of health. An ongoing one extends to *known_until*."""
         end = known_until if self.until is None else self.until
         if end >= self.since:
             times = sorted([self.since - 1, *(t for t in signs if self.since <= t <= end), end + 1])
@@ -71,7 +71,7 @@ class Trouble:
 
 
 class Highest:
-    """A number that only grows, such as the view of the cluster. Reports of it come in any order."""
+    """The history of a non-decreasing number, such as the cluster's view, built from unordered reports."""
 
     def __init__(self, kept: int) -> None:
         self._kept = kept
@@ -79,14 +79,14 @@ class Highest:
         self._values: list[int] = []
 
     def note(self, moment: int, value: int) -> None:
-        """It was at least so high at this moment."""
+        """Record that the number was at least *value* at *moment*."""
         if value > self.at(moment):
             first, last = bisect_right(self._times, moment), bisect_right(self._values, value)
             self._times[first:last], self._values[first:last] = [moment], [value]
             del self._times[: -self._kept], self._values[: -self._kept]
 
     def at(self, moment: float = math.inf) -> int:
-        """How high it is known to have been by then."""
+        """Return the highest value known at *moment*."""
         known = bisect_right(self._times, moment)
         return self._values[known - 1] if known else 0
 
@@ -97,14 +97,15 @@ class History:
     def __init__(self, replica: int) -> None:
         self.replica = replica
         self.troubles: dict[str, Trouble] = {}
-        """All that is wrong with it now."""
+        """The replica's current faults, by kind."""
         self._past: deque[Trouble] = deque(maxlen=CHANGES_MAX)
         self._views: deque[Line] = deque(maxlen=CHANGES_MAX)
 
     def note_troubles(
         self, found: Mapping[str, tuple[str, ...]], before: int, moment: int, events: Sequence[Line] = ()
     ) -> None:
-        """It has these faults now, each with its lies. It answered last at `before`, and has seen `events` since."""
+        """Update the current faults to *found*, which maps each kind to its strategies. The replica last answered at
+        *before*, and reported *events* since."""
         started = moment
         for what, trouble in list(self.troubles.items()):
             if found.get(what) != trouble.how:
@@ -120,7 +121,7 @@ class History:
                 self.troubles[what].narrow(events)
 
     def note_contacts(self, messages: Sequence[Line], known_until: int) -> None:
-        """A message that got through shows that its link was not cut, from its sending to its arrival."""
+        """Narrow the recorded partitions: a delivered message shows that its link was up while it was in flight."""
         mine = [line for line in messages if line["at"] and self.replica in (line["from"], line["to"])]
         signs = [t for line in mine for t in (line["t"], *line["at"])]
         for trouble in (*self._past, *self.troubles.values()):
@@ -128,7 +129,7 @@ class History:
                 trouble.keep_longest_gap(signs, known_until)
 
     def note_view(self, moment: int, view: int, is_entered: bool, reason: str | None = None) -> None:
-        """It works in this view, or waits for it."""
+        """Record that the replica has entered *view*, or is waiting for it."""
         if not self._views or (self._views[-1]["view"], self._views[-1]["entered"]) != (view, is_entered):
             line = {"k": "view", "t": moment, "who": self.replica, "view": view, "entered": is_entered}
             self._views.append({**line, "reason": reason} if reason else line)
@@ -144,12 +145,12 @@ class History:
         return any(each.since <= moment and (each.until is None or moment < each.until) for each in known)
 
     def holding(self) -> list[Line]:
-        """The changes that hold now."""
+        """Return the run file lines for the current faults and view."""
         faults = [trouble.beginning(self.replica) for trouble in self.troubles.values()]
         return [*faults, self._views[-1]] if self._views else faults
 
     def changes(self) -> Iterator[Line]:
-        """All that is known."""
+        """Yield the run file lines for all recorded fault and view changes."""
         for trouble in (*self._past, *self.troubles.values()):
             yield trouble.beginning(self.replica)
             if trouble.until is not None:
@@ -158,36 +159,36 @@ class History:
 
 
 class Place:
-    """What is known of one replica."""
+    """The watcher's state for one live replica."""
 
     def __init__(self, replica: int, folder: Path) -> None:
         self.replica = replica
         self.folder = folder
         self.after = 0
         self.heard_at = 0
-        """When it has answered last."""
+        """When the replica last answered a poll."""
         self.told: Told | None = None
         self.lied_since: int | None = None
-        """Its process has first lied after this time."""
+        """Earliest time at which the replica's process may have turned Byzantine, or None if it has not."""
         self.history = History(replica)
         self.stride = 1
-        """It was asked last to look at one of so many numbers."""
+        """The sampling stride last requested from the replica."""
         self._strides: deque[tuple[int, int, int]] = deque(maxlen=STRIDES_MAX)
-        """From when until when it has left numbers out, and its stride then."""
+        """Periods in which the replica skipped sequence numbers: (start, end, stride)."""
 
     def note_strides(self, since: int, events: Sequence[Line]) -> None:
-        """Note what it has looked at since its previous answer. In a burst it widens its stride by itself."""
+        """Record the sampling strides used since the previous answer. In a burst the replica widens its own."""
         executed = [event["t"] for event in events if event.get("e") == "executed"]
         for times, begin in enumerate([since, *executed[BURST - 1 :]]):
             if (stride := self.stride * 4**times) > 1:
                 self._strides.append((begin, self.heard_at, stride))
 
     def has_left_out(self, number: int, first: int, last: int) -> bool:
-        """Whether it did not look at this number at some time between these two."""
+        """Whether sampling skipped this sequence number at any time between *first* and *last*."""
         return any(number % stride and begin <= last and first <= end for begin, end, stride in self._strides)
 
     def has(self, *troubles: str) -> bool:
-        """Whether it has one of these troubles."""
+        """Whether the replica currently has any of these faults."""
         return any(trouble in self.history.troubles for trouble in troubles)
 
     def has_lied_by(self, moment: float) -> bool:
@@ -200,7 +201,7 @@ class Place:
 
 
 def holding_at(changes: Iterable[Line], moment: float) -> Holding:
-    """What holds at a moment, after these changes in the order of their times."""
+    """Return the changes in effect at *moment*, given *changes* in time order."""
     holding: Holding = {}
     for change in changes:
         if change["t"] <= moment:
@@ -209,7 +210,8 @@ def holding_at(changes: Iterable[Line], moment: float) -> Holding:
 
 
 def with_changes(events: Sequence[Line], changes: Sequence[Line], start: int, known: Holding) -> list[Line]:
-    """Events and changes from `start` on in the order of their times, for a reader who believes that `known` holds."""
+    """Merge events and changes from *start* on in time order, after lines that bring the reader's *known* up to
+    date."""
     holding = holding_at(changes, start)
     same = {key for key in known if key in holding and {**known[key], "t": 0} == {**holding[key], "t": 0}}
     ended = [

@@ -12,7 +12,7 @@ from quorate.proofs.store import EvidenceStore
 
 
 class Proofs:
-    """Reads the replicas' folders. A liar's is among them, so each file is checked, once."""
+    """Reads evidence from the replicas' folders. Some may be a Byzantine replica's, so each file is verified, once."""
 
     def __init__(self, folders: Iterable[Path], configuration: ClusterConfiguration) -> None:
         self._stores = [EvidenceStore(folder, configuration) for folder in folders]
@@ -20,7 +20,7 @@ class Proofs:
         self._checked: dict[tuple[EvidenceStore, str], Evidence | None] = {}
 
     def now(self) -> list[Line]:
-        """For each piece against a present replica: who it is, its key, and what that has signed."""
+        """Return the evidence against current members: each one's id and key, and what it signed."""
         files = [(store, name) for store in self._stores for name in store.names()]
         self._checked = {
             file: self._checked[file] if file in self._checked else file[0].verified(file[1]) for file in files

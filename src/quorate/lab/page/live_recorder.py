@@ -1,4 +1,4 @@
-"""Writes what is seen of a running laboratory into one run file, which grows as long as it is watched."""
+"""Records a live lab cluster to a run file, for as long as it is watched."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from quorate.lab.run_file.lines import Line, encode_line
 
 LOOK_SECONDS: Final = 1.0
 HELD_BACK: Final = 2_000_000
-"""Lines wait for so long, in microseconds: an episode that is not complete yet may begin before them."""
+"""Delay before lines are written, in microseconds: an incomplete episode may begin before them."""
 
 
 class LiveRecorder:
@@ -34,7 +34,7 @@ class LiveRecorder:
         self._last = 0
         """The time of the last line in the file."""
         self._waiting: dict[tuple[object, ...], Line] = {}
-        """The lines that are held back. A view change that grows comes again, with the lines that it had."""
+        """Unwritten lines by identity, since a growing view change episode repeats its earlier lines."""
         self._known: Holding = {}
         """The faults and views of the replicas, as far as the file says them."""
         self._changes: list[Line] = []
@@ -63,7 +63,7 @@ class LiveRecorder:
             self.look()
 
     def look(self) -> None:
-        """Write what is new. Two threads that looked at once would both write the same lines."""
+        """Fetch and write new episodes. The lock keeps two threads from writing the same lines."""
         with self._looking:
             self._look()
 
@@ -99,5 +99,5 @@ class LiveRecorder:
 
 
 def _identity(line: Line) -> tuple[object, ...]:
-    """What tells a line from all others, whatever becomes known of its arrival and of the numbers before it."""
+    """Return a line's deduplication key, without the fields that later reports may change."""
     return tuple(str(value) for key, value in line.items() if key not in ("at", "before"))

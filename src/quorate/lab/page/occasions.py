@@ -1,4 +1,4 @@
-"""A hint where to look for each lie, and an experiment that gives it that occasion.
+"""For each Byzantine strategy, a hint on when it shows, and an experiment that triggers it.
 
 A lie may show elsewhere too, so a hint names one occasion and rules out no other.
 """

@@ -1,4 +1,4 @@
-"""What the lab page asks for: experiments, the scenes of the tour, the list of lies, the generals, and recordings."""
+"""The lab page's HTTP routes: experiments, tour scenes, strategy descriptions, the generals, and recordings."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ LINES: Final = "application/x-ndjson"
 PART_BYTES: Final = 1 << 16
 REMEMBERED: Final = 16
 AT_ONCE: Final = 2
-"""So many experiments run at a time. Others wait."""
+"""Maximum number of concurrent experiments. Others wait."""
 
 _places: Final = BoundedSemaphore(AT_ONCE)
 
 
 class Question(Struct, frozen=True, forbid_unknown_fields=True):
-    """What the generals are asked: who betrays them, and how many traitors they want to withstand."""
+    """A request to run OM(m) with *n* generals and these traitors."""
 
     n: Annotated[int, Meta(ge=3, le=7)]
     m: Annotated[int, Meta(ge=0, le=2)]
@@ -46,7 +46,7 @@ def experiment(body: bytes) -> Answer:
 
 @lru_cache(maxsize=REMEMBERED)
 def _run(wanted: Experiment) -> bytes:
-    """The run file of an experiment. Equal ones have equal files, and links are opened again."""
+    """Return an experiment's run file. It is cached, since runs are deterministic and links get reopened."""
     lines: list[bytes] = []
     with _places:
         run_experiment(wanted, lines.append)
@@ -63,7 +63,7 @@ def tour(body: bytes) -> Answer:
 
 
 def generals(body: bytes) -> Answer:
-    """What the Byzantine generals say to each other, and what they do."""
+    """Run OM(m) as requested, and return its messages and decisions as JSON."""
     try:
         asked = msgspec.json.decode(body, type=Question)
     except msgspec.DecodeError as error:
@@ -75,14 +75,14 @@ def generals(body: bytes) -> Answer:
 
 
 def routes_of(source: dict[str, str], more: dict[str, Route]) -> dict[str, Route]:
-    """What the page can ask for. *source* says what it shows beside experiments, and *more* answers for that."""
+    """Return the page's routes. *source* describes what it shows besides experiments, and *more* serves that."""
     about = {"lies": describe_lies(), "ordinary": sorted(ORDINARY), "source": source}
     own = {"/experiment": experiment, "/tour": tour, "/generals": generals}
     return {"/about": lambda body: as_json(about), **own, **more}
 
 
 def recording(path: Path) -> Route:
-    """Answers with a run file."""
+    """Return a route that streams the run file at *path*."""
 
     def answer(body: bytes) -> Answer:
         return Answer(LINES, _parts(path))

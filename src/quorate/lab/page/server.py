@@ -32,7 +32,7 @@ NAMES: Final = (LOOPBACK, "localhost")
 BODY_BYTES_MAX: Final = 1 << 16
 CONNECTIONS_MAX: Final = 64
 SECONDS_TO_ASK: Final = 20.0
-"""So long a browser may take to send a request, and to take in a part of the answer."""
+"""Socket timeout for reading a request, and for writing each part of the response."""
 TOKEN_BYTES: Final = 16
 TYPES: Final = {
     "html": "text/html",
@@ -52,14 +52,14 @@ HEADERS: Final = {
 
 
 class Answer(NamedTuple):
-    """What a route answers: its type, and its parts, which may take a while to come."""
+    """An HTTP response: its content type, and a lazily produced body."""
 
     kind: str
     parts: Iterator[bytes]
 
 
 def as_json(value: object) -> Answer:
-    """A value as JSON."""
+    """Return a JSON response."""
     return Answer("application/json", iter([msgspec.json.encode(value)]))
 
 
@@ -82,7 +82,7 @@ class PageServer(ThreadingHTTPServer):
 
     @property
     def link(self) -> str:
-        """What opens the page."""
+        """The page's URL, including the access token."""
         return f"http://{LOOPBACK}:{self.server_port}/#key={self.token}"
 
     def process_request(self, request: Any, client_address: Any) -> None:
@@ -93,14 +93,14 @@ class PageServer(ThreadingHTTPServer):
             self.shutdown_request(request)
 
     def process_request_thread(self, request: Any, client_address: Any) -> None:
-        """Serve a connection, and free its place."""
+        """Serve a connection, then release its slot."""
         try:
             super().process_request_thread(request, client_address)
         finally:
             self._places.release()
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """A browser that goes away is no error."""
+        """Ignore errors: browsers disconnect at will."""
 
 
 def static_files() -> Iterator[tuple[str, bytes]]:
@@ -151,7 +151,7 @@ class _Handler(BaseHTTPRequestHandler):
             self._answer(route, self.rfile.read(int(length)))
 
     def _is_for_us(self) -> bool:
-        """Whether the browser means this machine, and not a name that somebody else gave it."""
+        """Check that the `Host` header names this machine, and refuse the request otherwise."""
         host = self.headers.get("Host", "")
         is_ours = host in {f"{name}:{self.server.server_port}" for name in NAMES}
         if not is_ours:
@@ -178,4 +178,4 @@ class _Handler(BaseHTTPRequestHandler):
             self.wfile.write(part)
 
     def log_message(self, format: str, *args: object) -> None:
-        """The terminal belongs to the user."""
+        """Suppress the access log, to keep the user's terminal clean."""

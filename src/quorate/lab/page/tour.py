@@ -1,4 +1,4 @@
-"""The scenes of the tour: runs of the real rules. `static/tour.js` says what each of them teaches."""
+"""The scenes of the tour, each a run of the real core. `static/tour.js` says what each teaches."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from quorate.messages.records import Record
 BEGIN: Final = 60_000
 """When faults begin: after a few ordinary requests, and just before the next one."""
 SHORT: Final = 79_000
-"""Enough for that request."""
+"""End time of a short scene: enough for the first request after `BEGIN`."""
 
 
 class Unanimous(Stage):
-    """Replicas whose quorum is all of them. No real cluster can be set up so."""
+    """A simulation whose quorum is all replicas. No real cluster can be configured this way."""
 
     def __init__(self, plan: Plan) -> None:
         super().__init__(plan)
@@ -45,7 +45,7 @@ class LostCommits(Stage):
         super().__init__(replace(plan, faults=(Loss(BEGIN, NEVER, ("COMMIT",), links), *plan.faults)))
 
     def tell_event(self, node: int, event: Trace) -> None:
-        """Notice that a view begins."""
+        """Record the event, and stop dropping COMMITs once a new view begins."""
         super().tell_event(node, event)
         if event.event == "entered-view":
             self._losses.faults.clear()

@@ -11,13 +11,13 @@ from quorate.lab.attack.dialects import dialect_of
 from quorate.lab.attack.members import Laboratory
 
 OPERATION: Final = b"write lab-page hello"
-"""It changes one key of its own. A read would not be ordered, so there would be nothing to see."""
+"""The visitor's operation. It writes a dedicated key, since a read is not ordered and would show nothing."""
 PATIENCE_SECONDS: Final = 30.0
-"""Enough for a view change."""
+"""Request timeout, long enough for a view change."""
 
 
 class Visitor:
-    """Connects when it is first needed, and keeps its session."""
+    """The lab page's client. It connects on first use, and keeps its session."""
 
     def __init__(self, laboratory: Laboratory) -> None:
         self._laboratory = laboratory
@@ -25,7 +25,7 @@ class Visitor:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._waiting = 0
         self.answered_at = 0
-        """When a request has got its answer last."""
+        """When a request was last answered."""
 
     async def ask(self) -> None:
         """Have one request executed. Raises QuorateError if the service has no such request, or nobody answers."""

@@ -1,4 +1,4 @@
-"""The lines of a run file: what each message and each step says, as plain values that become JSON."""
+"""Converts messages and trace events to the JSON lines of a run file."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from quorate.messages.reads import ReadReply
 
 VERSION: Final = 1
 TEXT_MAX: Final = 200
-"""So many characters of an operation or a result are kept."""
+"""Maximum number of characters kept of an operation or a result."""
 LISTED: Final = 8
-"""So many requests of a batch are named. Of the others only the number is kept."""
+"""Maximum number of requests listed per batch. The rest are only counted."""
 LARGE: Final = 10_000
-"""Of messages with more bytes the size is kept."""
+"""Size in bytes above which a message's size is recorded."""
 SHORT: Final = 8
-"""So many hexadecimal digits of a digest are kept."""
+"""Number of hexadecimal digits kept of a digest."""
 
 Line = dict[str, Any]
 """One line of the file, before it is JSON."""
@@ -33,7 +33,7 @@ _encode: Final = msgspec.json.Encoder()
 
 
 def encode_line(line: Line) -> bytes:
-    """The line as it stands in the file."""
+    """Encode a line as JSON, with its newline."""
     return _encode.encode(line) + b"\n"
 
 
@@ -71,7 +71,7 @@ class Names:
         return self._numbers[client]
 
     def known(self, beginning: str) -> int | str:
-        """The number of the client whose key begins so. If there is none, the same text."""
+        """Return the number of the client with this hexadecimal key prefix, or the prefix itself if there is none."""
         return next((number for key, number in self._numbers.items() if key.hex().startswith(beginning)), beginning)
 
     def request(self, client: bytes, session: int, timestamp: int) -> str:
@@ -85,8 +85,7 @@ def short(digest: bytes) -> str:
 
 
 def readable(data: bytes | None) -> str:
-    """An operation or a result as text, without what cannot be printed. It is the users' own: whoever shows it has to
-    show it as text."""
+    """Convert an operation or a result to printable text. It is user data, so never render it as markup."""
     if data is None:
         return "error"
     text = data[:TEXT_MAX].decode(errors="ignore")
@@ -94,7 +93,7 @@ def readable(data: bytes | None) -> str:
 
 
 def describe_frame(frame: bytes, names: Names, has_values: bool) -> Line:
-    """What a frame says. One that is no message is called GARBAGE."""
+    """Return the run file fields for a frame. A malformed one gets the type GARBAGE."""
     size = {"size": len(frame)} if len(frame) > LARGE else {}
     try:
         envelope = decode_envelope(frame)
@@ -104,8 +103,7 @@ def describe_frame(frame: bytes, names: Names, has_values: bool) -> Line:
 
 
 def describe_message(message: Message, attachments: Sequence[bytes], names: Names, has_values: bool) -> Line:
-    """What a message says: its name in the paper, and the fields that a reader of the figure needs. *attachments* is
-    what travels beside it."""
+    """Return the run file fields for a message: its name in the paper, and what the diagram needs."""
     line: Line = {"m": PAPER_NAMES.get(type(message), type(message).__name__)}
     for key, field in (("v", "view"), ("n", "sequence_number")):
         if (value := getattr(message, field, None)) is not None:
@@ -166,7 +164,7 @@ def _request_in(frame: bytes, names: Names) -> str:
 
 
 def describe_step(event: str, details: Mapping[str, object], names: Names) -> Line:
-    """A step of a replica: what it traced, with short digests."""
+    """Return the run file fields for a replica's trace event, with short digests."""
     line: Line = {"e": event}
     for key, value in details.items():
         if key == "requests" and isinstance(value, list | tuple):

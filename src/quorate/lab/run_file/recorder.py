@@ -32,11 +32,11 @@ KINDS: dict[type, str] = {
     ClientDeath: "kill",
     Turned: "lie",
 }
-"""What the page draws in a way of its own. Everything else is `trouble`."""
+"""Run file names of the faults that the page draws specially. All others are `trouble`."""
 
 
 class Recorder:
-    """Hears of everything in a world and writes it. Satisfies `world.Recorder`."""
+    """A `world.Recorder` that writes a simulation's events to a run file."""
 
     def __init__(self, world: World, write: Callable[[bytes], object]) -> None:
         self._world = world
@@ -64,7 +64,7 @@ class Recorder:
         self._put({"k": kind, "t": self._world.now, **fields})
 
     def send(self, sender: int, receiver: int, frame: bytes, arrivals: list[int]) -> None:
-        """A node sends a frame."""
+        """Write the line for a sent frame."""
         if frame is not self._last[0]:
             self._last = (frame, describe_frame(frame, self._names, True))
         line = self._last[1]
@@ -73,8 +73,8 @@ class Recorder:
         self._say("msg", **{"from": sender}, to=receiver, at=arrivals, **line)
 
     def deliver(self, time: int, sender: int, receiver: int, frame: bytes) -> None:
-        """A frame has arrived, which was written when it was sent. But what comes from a liar may be not authentic. Of
-        that the rules never hear."""
+        """Write a refusal if a Byzantine node's frame fails authentication, since the core never sees it. The frame
+        itself was written when it was sent."""
         if receiver >= self._world.plan.replicas or not self._lies(sender):
             return
         try:
@@ -88,7 +88,7 @@ class Recorder:
         return not (world.replicas[node] if node < replicas else world.clients[node - replicas]).is_correct
 
     def note(self, time: int, node: int | None, text: str, kind: NoteKind | None = None) -> None:
-        """Something has happened to a node, or a client says something."""
+        """Write a note about a node, and the takeover or recovery that it signals."""
         if node is None:
             return
         self._say("say", who=node, text=text[:TEXT_MAX])
@@ -100,7 +100,7 @@ class Recorder:
                 self._say("do", what="recover", who=node)
 
     def trace(self, time: int, node: int, effect: Trace) -> None:
-        """A replica has done a step."""
+        """Write a replica's trace event."""
         self._say("step", by=node, **describe_step(effect.event, effect.details, self._names))
 
     def judge(self) -> None:
@@ -116,7 +116,7 @@ class Recorder:
 
 
 def record_run(plan: Plan, write: Callable[[bytes], object]) -> Outcome:
-    """Run a world to its end, and write all of it."""
+    """Run a plan to its end, and write its run file."""
     world = World(plan)
     recorder = Recorder(world, write)
     outcome = world.run()
@@ -125,7 +125,7 @@ def record_run(plan: Plan, write: Callable[[bytes], object]) -> Outcome:
 
 
 def _interventions(plan: Plan) -> Iterator[Line]:
-    """What is done to the nodes: lies and faults, with the time at which each begins."""
+    """Yield a run file line for the start of each Byzantine strategy and fault in a plan."""
     for traitor in plan.traitors:
         yield {"k": "do", "t": 0, "what": "lie", "who": traitor.replica, "how": traitor.strategies}
     for at, client in enumerate(plan.clients):

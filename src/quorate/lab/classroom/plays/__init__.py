@@ -1,4 +1,4 @@
-"""The plays that come with Quorate. Each file is a script, with what is seen of it."""
+"""The bundled lessons. Each file is a script with its expected output."""
 
 from __future__ import annotations
 
