@@ -1,7 +1,7 @@
-"""The Byzantine generals, playable: OM(m) and SM(m) of Lamport, Shostak and Pease (TOPLAS 4(3), 1982).
+"""The Byzantine Generals algorithms OM(m) and SM(m) of Lamport, Shostak and Pease (TOPLAS 4(3), 1982; "L82").
 
-Pure functions from a problem and a strategy of its traitors to a run. Nothing here reads a clock, a
-file or an unseeded die, and nothing here knows of PBFT. `docs/concepts/generals.md` tells the story.
+Pure functions map a problem and a traitor strategy to a run. They use no clock, file or unseeded randomness, and are
+independent of PBFT. See `docs/concepts/generals.md`.
 """
 
 from quorate.generals.errors import GeneralsError

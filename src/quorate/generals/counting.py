@@ -1,4 +1,4 @@
-"""How many messages: the closed formulas, and the refusal of what would not fit (L82 section 3).
+"""Closed formulas for message counts, and limits on the size of a run (L82 section 3).
 
 L82 quotes "up to (n-1)(n-2)...(n-m-1)" messages for OM(m) and SM(m). For OM that is the last round
 alone; the total is the sum of such products over the rounds. SM sends each order once a lieutenant,
@@ -11,17 +11,17 @@ from collections.abc import Iterator
 from quorate.generals.errors import GeneralsError
 
 ORAL_MESSAGES_MAX = 20_000_000
-"""A message of OM takes three bytes and well under a microsecond."""
+"""Message limit for OM(m). Each message takes three bytes and well under a microsecond."""
 
 RECORDED_MESSAGES_MAX = 200_000
-"""Where every message is an object of its own: SM, OM on graphs, and searches."""
+"""Message limit where each message is a separate object: SM, OM on graphs, and searches."""
 
 COUNTED_MAX = 10**18
-"""Beyond this an exact count says no more than "too many"."""
+"""Largest message count that is computed exactly. Beyond it, "too many" is enough."""
 
 
 def oral_rounds(n: int, m: int) -> Iterator[int]:
-    """Messages of OM(m) round by round: (n-1), (n-1)(n-2), ... until nobody is left to tell."""
+    """Yield the message count of each round of OM(m): (n-1), (n-1)(n-2), ... while receivers remain."""
     messages = 1
     for depth in range(min(m, n - 2) + 1):
         messages *= n - 1 - depth
@@ -29,7 +29,7 @@ def oral_rounds(n: int, m: int) -> Iterator[int]:
 
 
 def oral_total(n: int, m: int) -> int:
-    """All messages of OM(m): the sum over k = 0..m of (n-1)(n-2)...(n-1-k)."""
+    """Return the total message count of OM(m): the sum over k = 0..m of (n-1)(n-2)...(n-1-k)."""
     return sum(oral_rounds(n, m))
 
 
@@ -42,12 +42,12 @@ def paper_product(n: int, m: int) -> int:
 
 
 def signed_total_all_loyal(n: int, m: int) -> int:
-    """SM(m) without traitors: the commander's n-1, then each lieutenant relays the order once."""
+    """Return the message count of SM(m) without traitors: the commander's n-1, plus one relay by each lieutenant."""
     return (n - 1) + ((n - 1) * (n - 2) if m > 0 else 0)
 
 
 def require_affordable_oral(n: int, m: int, limit: int = ORAL_MESSAGES_MAX) -> None:
-    """Refuse OM(m) before the first message if its tree is too large."""
+    """Raise GeneralsError if OM(m) would send more than *limit* messages."""
     total = 0
     for messages in oral_rounds(n, m):
         total += messages

@@ -2,4 +2,4 @@
 
 
 class GeneralsError(ValueError):
-    """A question that cannot be put to the generals; the message says what is wrong and what would do."""
+    """Invalid or oversized parameters. The message says what is wrong and how to fix it."""

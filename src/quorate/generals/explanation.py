@@ -1,4 +1,4 @@
-"""The majorities inside OM's majority: what one lieutenant makes of each word that he hears (L82 section 3)."""
+"""Breaks a lieutenant's decision in OM(m) down into its nested majorities (L82 section 3)."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -11,18 +11,18 @@ from quorate.generals.problem import Problem
 
 @dataclass(frozen=True)
 class Word:
-    """What the lieutenant makes of what one colleague says that the commander told him."""
+    """One colleague's report of the commander's order, and the vote that a lieutenant derives from it."""
 
     colleague: int
     said: Utterance
-    """What the colleague says himself."""
+    """The colleague's direct report."""
     others: Mapping[int, Order]
-    """What the others say that he said, as the lieutenant takes it. Empty in OM(1), where nobody asks."""
+    """The colleague's report as relayed by each other lieutenant, after majority voting. Empty in OM(1)."""
     counts_as: Order
 
     @property
     def tally(self) -> tuple[int, int]:
-        """How many votes are for what it counts as, and how many are not."""
+        """The number of votes for and against `counts_as`."""
         votes = [obeyed(self.said), *self.others.values()]
         agreeing = votes.count(self.counts_as)
         return agreeing, len(votes) - agreeing
@@ -34,18 +34,18 @@ class Explanation:
 
     lieutenant: int
     told: Utterance
-    """What the commander told him."""
+    """The order received directly from the commander."""
     words: tuple[Word, ...]
     decision: Order
 
     @property
     def votes(self) -> list[Order]:
-        """The outermost votes: his own, and what each colleague's word counts as."""
+        """The top-level votes: the lieutenant's own, and one per colleague."""
         return [obeyed(self.told), *(word.counts_as for word in self.words)]
 
 
 def explain(run: OralRun, lieutenant: int) -> Explanation:
-    """What a loyal lieutenant makes of every word. Raises GeneralsError for everybody else."""
+    """Explain a loyal lieutenant's decision. Raises GeneralsError for any other general."""
     problem = run.problem
     if lieutenant not in problem.loyal_lieutenants:
         listed = ", ".join(map(str, problem.loyal_lieutenants)) or "there is none"

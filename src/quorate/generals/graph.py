@@ -1,4 +1,4 @@
-"""Who can send messages to whom, when not everybody can (L82 section 5)."""
+"""Communication graphs, for generals who are not fully connected (L82 section 5)."""
 
 import re
 from collections import deque
@@ -45,7 +45,7 @@ class Graph:
         return self.only(frozenset(self.adjacency) - {general})
 
     def distances(self, start: int) -> dict[int, int]:
-        """How many arcs away everybody is who can be reached at all."""
+        """Return the hop count from *start* to each reachable general."""
         distances = {start: 0}
         queue = deque([start])
         while queue:
@@ -57,7 +57,7 @@ class Graph:
         return distances
 
     def diameter(self) -> int | None:
-        """The smallest d such that d arcs join any two; None where some cannot reach each other."""
+        """Return the longest distance between two generals, or None if the graph is disconnected."""
         longest = 0
         for general in self.adjacency:
             distances = self.distances(general)
@@ -89,7 +89,7 @@ def line_graph(n: int) -> Graph:
 
 
 def circulant_graph(n: int, steps: Iterable[int]) -> Graph:
-    """Generals in a circle, each joined to those so many places away."""
+    """Return a ring of generals, each connected to those at the distances in *steps*."""
     steps = tuple(steps)
     for step in steps:
         if not 0 < step < n:

@@ -26,7 +26,7 @@ UTTERANCES_MAX = 256
 
 
 class OralMessage(NamedTuple):
-    """One message. On a graph `receiver` may only be a station on the way to `target`."""
+    """An unsigned message. On a graph, `receiver` may be just a relay on the way to `target`."""
 
     round: int
     path: Path
@@ -36,7 +36,7 @@ class OralMessage(NamedTuple):
 
 
 class Codebook:
-    """Gives every different utterance of a run a byte."""
+    """Assigns a one-byte code to each distinct message value of a run."""
 
     def __init__(self) -> None:
         self.utterances: list[Utterance] = []
@@ -54,7 +54,7 @@ class Codebook:
         return code
 
     def as_obeyed(self, said: bytes) -> bytes:
-        """What the receivers take these messages for: silence and lateness become RETREAT."""
+        """Map encoded messages to the orders that their receivers use: missing and late ones become RETREAT."""
         table = bytes(
             code if isinstance(utterance, str) else self.retreat for code, utterance in enumerate(self.utterances)
         )
@@ -66,9 +66,9 @@ class OralRun(Run):
     """A run of OM(m); its messages are kept as bytes and become objects when asked for."""
 
     levels: tuple[bytes, ...] = field(repr=False)
-    """What was said, a string a round."""
+    """The encoded messages, one byte string per round."""
     obtained: tuple[bytes, ...] = field(repr=False)
-    """What each receiver made of each path in step (3), in the places of `levels`."""
+    """Each receiver's result of step (3) for each path, laid out like `levels`."""
     utterances: tuple[Utterance, ...] = field(repr=False)
 
     def owed(self) -> Iterator[OralMessage]:
@@ -81,24 +81,24 @@ class OralRun(Run):
                 yield OralMessage(depth + 1, (commander, *relays), receiver, receiver, said)
 
     def messages(self) -> Iterator[OralMessage]:
-        """Those of them that were sent, be it late."""
+        """Yield the messages that were actually sent, including late ones."""
         return (message for message in self.owed() if message.said is not None)
 
     def said(self, round_: int) -> Counter[Utterance]:
-        """How often each thing was said in a round."""
+        """Count the messages of a round by value."""
         level = self.levels[round_ - 1]
         return Counter({utterance: level.count(code) for code, utterance in enumerate(self.utterances)})
 
     def heard(self, relays: Path, receiver: int) -> Utterance:
-        """What the receiver was told by the last of those who passed the order on; by the commander if nobody did."""
+        """Return the value that *receiver* got by way of *relays*, or from the commander if there are none."""
         return self.utterances[self.levels[len(relays)][self._place(relays, receiver)]]
 
     def taken_for(self, relays: Path, receiver: int) -> Order:
-        """What the receiver made of that in step (3), after he had asked around."""
+        """Return the order that *receiver* derived for this relay path by the majority of step (3)."""
         return obeyed(self.utterances[self.obtained[len(relays)][self._place(relays, receiver)]])
 
     def _place(self, relays: Path, receiver: int) -> int:
-        """Where a message stands in its round, which lists the permutations of the lieutenants in order."""
+        """Return a message's index in its round, which lists the permutations of the lieutenants in order."""
         left = list(self.problem.lieutenants)
         place = 0
         for general in (*relays, receiver):
@@ -140,7 +140,7 @@ def oral_messages(problem: Problem, strategy: OralStrategy) -> OralRun:
 
 
 def oral_bound(problem: Problem) -> str:
-    """Why Theorem 1 says nothing here: it asks for more than 3m generals and at most m traitors.
+    """Return why Theorem 1 does not apply, or "" if it does. It needs more than 3m generals and at most m traitors.
 
     Two generals are the footnote's exception: one lieutenant cannot disagree with himself (section 2).
     """
@@ -177,7 +177,7 @@ def _send_round(problem: Problem, strategy: OralStrategy, book: Codebook, depth:
 
 
 def _resolve(problem: Problem, levels: list[bytes], book: Codebook) -> list[bytes]:
-    """Step (3), from the leaves up: what every lieutenant makes of every path."""
+    """Step (3): compute every lieutenant's majority for every path, from the leaves up."""
     obtained = [book.as_obeyed(level) for level in levels]
     resolver = _Resolver(book, problem.choice)
     for depth in range(len(levels) - 2, -1, -1):
@@ -187,7 +187,7 @@ def _resolve(problem: Problem, levels: list[bytes], book: Codebook) -> list[byte
 
 
 class _Resolver:
-    """Applies the choice function to votes in bytes, each different vote once."""
+    """Applies the choice function to encoded votes, with memoisation."""
 
     def __init__(self, book: Codebook, choice: Choice) -> None:
         self._book = book
@@ -195,7 +195,7 @@ class _Resolver:
         self._known: dict[bytes, int] = {}
 
     def resolve_round(self, direct: bytes, below: bytes, width: int) -> bytes:
-        """One round: `direct` what was heard on its paths, `below` what was made of the next round's.
+        """Compute one round's majorities from its messages, `direct`, and the next round's majorities, `below`.
 
         The block below a path is a table: row a is what the a-th receiver told the others, so
         receiver b is column b in the rows above a = b and column b-1 in those below it.

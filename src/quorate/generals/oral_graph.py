@@ -18,7 +18,7 @@ from quorate.generals.regular_sets import RegularSet, Route, find_regular_set, r
 from quorate.generals.traitors import Occasion, OralStrategy, Path
 
 GENERALS_MAX = 24
-"""Checking regularity takes a maximum flow for every pair of generals."""
+"""Maximum number of generals, since checking regularity takes a maximum flow for every pair."""
 
 
 @dataclass(frozen=True)
@@ -58,7 +58,7 @@ def oral_messages_on_graph(
 
 
 def messages_at_least(n: int, m: int, p: int) -> int:
-    """The messages of OM(m, p) if every path were a single hop, which is OM(m)'s total at n = p+1."""
+    """Return the message count of OM(m, p) if every path were one hop. At n = p+1 it equals OM(m)'s total."""
     total, commands = 0, 1
     for depth in range(m):
         commands *= p - depth
@@ -94,7 +94,8 @@ class _Campaign:
         self._regular_sets: dict[tuple[frozenset[int], int], RegularSet] = {}
 
     def command(self, graph: Graph, path: Path, order: Order, m: int, p: int) -> dict[int, Order]:
-        """OM(m, p) with the last general on the path as the commander; what all others obtain."""
+        """Run OM(m, p) with the last general on *path* as commander. Return the order that each other general
+        obtains."""
         chosen = self._regular_set(graph, path, p)
         rest = graph.without(path[-1])
         used = {i: obeyed(self._send(path, i, i, order)) for i in chosen.members}
@@ -111,7 +112,7 @@ class _Campaign:
         }
 
     def _carry(self, path: Path, route: Route, order: Order) -> Order:
-        """Step (2A): the order goes from hand to hand; a loyal station hands on what it was handed."""
+        """Step (2A): relay an order along a route. Loyal relays forward it unchanged."""
         said: Utterance = order
         for hop, receiver in enumerate(route[1:], start=1):
             in_hand = said if isinstance(said, str) else None
@@ -119,7 +120,7 @@ class _Campaign:
         return obeyed(said)
 
     def _send(self, path: Path, receiver: int, target: int, honest: Utterance) -> Utterance:
-        """One hop, in the round that the length of its path tells."""
+        """Send one hop and return the value sent. Its round is the length of *path*."""
         said = honest
         if path[-1] in self.problem.traitors:
             said = self._strategy(self.problem, Occasion(path, receiver, target, obeyed(honest)))

@@ -1,4 +1,4 @@
-"""Orders, and how a general makes one order out of many (L82 sections 3 and 4).
+"""Orders, and the choice functions that reduce many orders to one (L82 sections 3 and 4).
 
 The papers' citations are to Lamport, Shostak and Pease, "The Byzantine Generals Problem",
 ACM TOPLAS 4(3), 1982: L82 for short, everywhere in this package.
@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from types import MappingProxyType
 
 Order = str
-"""Any short text. Where the median is asked for, orders are ranked alphabetically."""
+"""An order: any short text. The median ranks orders alphabetically."""
 
 ATTACK: Order = "attack"
 RETREAT: Order = "retreat"
-"""What a general does who was told nothing (L82 section 3)."""
+"""The default order, used when none was received (L82 section 3)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,16 +28,16 @@ Utterance = Order | Late | None
 """What one general says to another in one round; None is silence."""
 
 Choice = Callable[[Collection[Order]], Order]
-"""OM's `majority` and SM's `choice`: fixed, deterministic, blind to the order of its arguments."""
+"""OM's `majority` and SM's `choice`: a deterministic function that ignores the order of its inputs."""
 
 
 def obeyed(utterance: Utterance) -> Order:
-    """What the receiver takes an utterance for: silence and lateness are RETREAT (L82 section 3)."""
+    """Return the order that a receiver uses: RETREAT for a missing or late message (L82 section 3)."""
     return utterance if isinstance(utterance, str) else RETREAT
 
 
 def majority(orders: Collection[Order]) -> Order:
-    """The order that more than half of them are, else RETREAT (L82 section 3, choice 1)."""
+    """Return the order with a strict majority, or else RETREAT (L82 section 3, choice 1)."""
     for order, count in Counter(orders).items():
         if 2 * count > len(orders):
             return order
@@ -45,7 +45,7 @@ def majority(orders: Collection[Order]) -> Order:
 
 
 def median(orders: Collection[Order]) -> Order:
-    """The middle one, the lower of two middle ones, RETREAT of none (L82 section 3, choice 2; section 4).
+    """Return the lower median of the orders, or RETREAT if there are none (L82 section 3, choice 2; section 4).
 
     A majority stands in the middle of the sorted orders, so this is a `majority` too.
     """

@@ -36,7 +36,7 @@ KEY = "Each mark below the commander is a message: its number is the receiver's,
 KEY_ON_GRAPHS = "Small words: for whom the message is on its way."
 NUMBER_INSIDE_RADIUS_MIN = 9.0
 TARGET_RADIUS_MIN = 16.0
-"""On smaller marks there is no room to say for whom the message is."""
+"""Minimum radius at which a mark has room for a label with the message's final target."""
 NUMBER_BELOW_RADIUS_MIN = 3.6
 
 
@@ -48,11 +48,11 @@ class Scene:
     heading: str
     conclusion: str
     graph: Graph | None = None
-    """Who can reach whom, if not everybody everybody."""
+    """The communication graph, or None if it is complete."""
 
 
 def slide(scene: Scene) -> str:
-    """One run as a slide."""
+    """Render one run as an SVG slide."""
     run = scene.run
     nodes = tree_of(run, LEAVES_MAX)
     palette = Palette(node.said for node in nodes)
@@ -78,7 +78,7 @@ def slide(scene: Scene) -> str:
 
 
 def slide_side_by_side(scenes: Sequence[Scene], heading: str, subtitle: str) -> str:
-    """Several runs beside one another."""
+    """Render several runs side by side as an SVG slide."""
     trees = [tree_of(scene.run, LEAVES_MAX // len(scenes)) for scene in scenes]
     nodes = [node for tree in trees for node in tree]
     palette = Palette(node.said for node in nodes)
@@ -128,7 +128,7 @@ def _is_heard(node: Node) -> bool:
 
 
 def _general(spot: Spot, number: int, fill: str, ink: str, is_traitor: bool) -> Iterator[str]:
-    """A circle for the loyal; for a traitor a square with a red border, to be told apart without colour."""
+    """Draw a general: a circle if loyal, or else a red-bordered square, which is distinct even without colour."""
     if is_traitor:
         yield shape(Shape.SQUARE, spot, fill, ALARM, max(1.5, min(5.0, spot.radius / 4)))
     else:
@@ -143,7 +143,7 @@ def _general(spot: Spot, number: int, fill: str, ink: str, is_traitor: bool) -> 
 
 
 def _map(graph: Graph, traitors: frozenset[int]) -> Iterator[str]:
-    """The generals in a ring, and a line between any two who can reach each other."""
+    """Draw the communication graph, with the generals in a ring."""
     count = len(graph.adjacency)
     turns = {general: 2 * pi * general / count - pi / 2 for general in graph.adjacency}
     radius = min(11.0, 200 / count)

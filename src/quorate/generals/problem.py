@@ -1,4 +1,4 @@
-"""The question that is put to the generals, and the verdict on what they did (L82 section 1)."""
+"""An instance of the Byzantine Generals problem, and the outcome of a run (L82 section 1)."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ ORDER_LENGTH_MAX = 40
 
 @dataclass(frozen=True)
 class Problem:
-    """n generals, numbered from 0, one of them the commander; an algorithm that should survive m traitors.
+    """A problem instance: n generals, numbered from 0, including the commander, and m traitors to tolerate.
 
     A traitorous commander has an `order` as well: the one that he would send if he were loyal.
     """
@@ -60,13 +60,13 @@ class Problem:
 
     @property
     def lie(self) -> Order:
-        """The other order: what the traitors' strategies say when they do not say `order`."""
+        """The false order that traitor strategies send instead of `order`."""
         return ATTACK if self.order == RETREAT else RETREAT
 
 
 @dataclass(frozen=True)
 class Run:
-    """What happened, whatever the algorithm. Traitors decide nothing that anybody could rely on."""
+    """The outcome of any of the algorithms. It has decisions for loyal generals only, as traitors' mean nothing."""
 
     problem: Problem
     algorithm: str
@@ -74,7 +74,7 @@ class Run:
     sent_by_round: tuple[int, ...]
     decisions: Mapping[int, Order]
     outside_bound: str
-    """Why the algorithm promises nothing here; empty when it promises IC1 and IC2."""
+    """Why the algorithm's guarantees do not apply; empty if it guarantees IC1 and IC2."""
 
     @property
     def total_messages(self) -> int:
@@ -86,12 +86,12 @@ class Run:
 
     @property
     def ic1(self) -> bool:
-        """All loyal lieutenants obey the same order."""
+        """Whether IC1 holds: all loyal lieutenants obey the same order."""
         return len({self.decisions[general] for general in self.problem.loyal_lieutenants}) <= 1
 
     @property
     def ic2(self) -> bool:
-        """Every loyal lieutenant obeys a loyal commander; demands nothing when the commander is a traitor."""
+        """Whether IC2 holds: if the commander is loyal, every loyal lieutenant obeys his order."""
         problem = self.problem
         return not problem.is_commander_loyal or all(
             self.decisions[general] == problem.order for general in problem.loyal_lieutenants
@@ -111,7 +111,7 @@ def decisions_of(problem: Problem, obtained: Mapping[int, Order]) -> dict[int, O
 
 
 def too_many_traitors(problem: Problem) -> str:
-    """The clause that every theorem of L82 shares: at most m traitors."""
+    """Return a reason if there are more than m traitors, which every theorem of L82 excludes, or else ""."""
     count = len(problem.traitors)
     traitors = "1 traitor is" if count == 1 else f"{count} traitors are"
     return f"{traitors} more than m = {problem.m}" if count > problem.m else ""

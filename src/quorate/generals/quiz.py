@@ -1,4 +1,4 @@
-"""A riddle: what a lieutenant of OM(1) hears while one of the others lies, and which worlds sound like that."""
+"""A quiz: given the messages that a lieutenant receives in OM(1), what should he obey, and who may be the traitor?"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -11,13 +11,13 @@ from quorate.generals.problem import Problem
 from quorate.generals.traitors import Occasion
 
 YOU = 1
-"""The student is this lieutenant."""
+"""The number of the lieutenant whom the student plays."""
 N_MIN, N_MAX = 4, 10
 
 
 @dataclass(frozen=True)
 class Riddle:
-    """What the student hears."""
+    """A quiz question: the messages that the student's lieutenant receives."""
 
     n: int
     told: Order
@@ -28,7 +28,7 @@ class Riddle:
 
 @dataclass(frozen=True)
 class Answer:
-    """What to obey, and every world that sounds like this."""
+    """A quiz solution: the order to obey, and the runs consistent with the question."""
 
     order: Order
     votes: tuple[Order, ...]
@@ -37,7 +37,7 @@ class Answer:
 
 
 def riddle(n: int, seed: int) -> Riddle:
-    """Draw a riddle. Somebody contradicts the commander in it, or there would be nothing to think about."""
+    """Generate a question. At least one report contradicts the commander, or it would be trivial."""
     if not N_MIN <= n <= N_MAX:
         raise GeneralsError(
             f"n is {n}, but the quiz is for {N_MIN} to {N_MAX} generals: fewer cannot withstand a traitor."
@@ -58,7 +58,7 @@ def answer(question: Riddle) -> Answer:
 
 
 def _run(question: Riddle, traitor: int) -> OralRun:
-    """The world in which this general lies as the riddle needs it."""
+    """Run OM(1) with this traitor sending the messages that the question needs."""
 
     def says(problem: Problem, occasion: Occasion) -> Utterance:
         if traitor == 0:

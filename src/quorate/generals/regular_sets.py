@@ -17,10 +17,10 @@ Route = tuple[int, ...]
 """A path through the graph, both ends included."""
 
 CANDIDATES_MAX = 1_000
-"""How many sets of neighbours are tried for one general. Finding the right one has no quick way."""
+"""Maximum number of neighbour sets tried per general. There is no fast way to find a regular one."""
 
 _Side = tuple[int, int]
-"""A general's way in (0) or way out (1): the arc between them lets one path pass."""
+"""A flow network vertex: a general's entry (0) or exit (1). The arc between them has capacity one."""
 
 _SOURCE: _Side = (-1, 1)
 
@@ -70,9 +70,9 @@ def require_regular(graph: Graph, p: int) -> None:
 
 
 def disjoint_routes(graph: Graph, starts: tuple[int, ...], k: int) -> dict[int, Route]:
-    """As many paths as possible from the starts to k, no two with a general in common other than k.
+    """Return a maximum set of paths from *starts* to k that share no general but k.
 
-    Maximum flow by shortest augmenting paths (Edmonds and Karp) over generals who let one path pass.
+    This is a maximum flow with unit vertex capacities, by shortest augmenting paths (Edmonds and Karp).
     """
     residual: dict[_Side, set[_Side]] = {_SOURCE: {(start, 0) for start in starts if start != k}}
     for general in graph.adjacency:

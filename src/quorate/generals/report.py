@@ -20,7 +20,7 @@ Document = dict[str, Any]
 
 
 def run_document(run: Run, *, with_trace: bool) -> Document:
-    """Any run. `messages` counts what was sent; silent traitors make it less than the closed formula."""
+    """Convert a run to JSON data. `messages` counts those sent, so silent traitors put it below the closed formula."""
     document: Document = {
         "algorithm": run.algorithm,
         **_problem(run.problem),
@@ -59,7 +59,7 @@ def trace(run: Run) -> list[Document]:
 
 
 def explanation_document(explanation: Explanation) -> Document:
-    """What a lieutenant makes of each word."""
+    """Convert the explanation of a lieutenant's decision to JSON data."""
     return {
         "lieutenant": explanation.lieutenant,
         "told": spoken(explanation.told),
@@ -108,7 +108,7 @@ def search_document(result: SearchResult, *, with_trace: bool) -> Document:
 
 
 def worlds_document(worlds: Iterable[World], same_views: Mapping[int, tuple[int, int]]) -> Document:
-    """`same_views`: for each general the two worlds, counted from 1, that he cannot tell apart."""
+    """Convert the three worlds to JSON data. `same_views` has the two (from 1) that each general cannot tell apart."""
     listed = list(worlds)
     return {
         "worlds": [{"demand": demand(world), **run_document(world.run, with_trace=False)} for world in listed],
@@ -150,7 +150,7 @@ def _problem(problem: Problem) -> Document:
 
 
 def _formulas(problem: Problem) -> Document:
-    """What OM(m) sends if nobody keeps silent, and the part of it that L82 quotes."""
+    """Return the message counts of OM(m) if nobody is silent: the total, and the last round, which L82 quotes."""
     return {
         "formula_total": oral_total(problem.n, problem.m),
         "formula_last_round": paper_product(problem.n, problem.m),

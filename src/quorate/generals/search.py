@@ -1,4 +1,4 @@
-"""The search for the worst that traitors can do to OM(m): a run that breaks IC1 or IC2, or what was tried.
+"""Searches for traitor behaviour that makes OM(m) violate IC1 or IC2.
 
 Small spaces are searched whole. A traitor's message to a traitor changes nothing, and silence and
 lateness are RETREAT to a receiver, so with two orders each message from a traitor to a loyal general
@@ -23,16 +23,16 @@ from quorate.generals.traitors import ORAL_STRATEGIES, Occasion, OralStrategy, P
 
 RUNS_MIN, RUNS_MAX = 30, 2_000
 MESSAGES_MAX = 20_000_000
-"""How much is searched unless the caller says otherwise: runs, and messages in all of them."""
+"""Default search budget, in messages over all runs. `RUNS_MIN` and `RUNS_MAX` bound the number of runs."""
 
 SLOTS_COUNTED_MAX = 60
-"""2 to the power of more is no number of runs that anybody could ask for."""
+"""Cap on the exponent when sizing the search space: no budget could cover more runs."""
 
 STEPS_WITHOUT_PROGRESS = 40
-"""After so many changes that did not help, hill climbing starts anew."""
+"""Number of steps without improvement after which hill climbing restarts."""
 
 LEANINGS = (0.0, 0.5, 1.0)
-"""How likely a traitor says attack to one receiver."""
+"""The probabilities with which a traitor may say attack to a given receiver."""
 
 Slot = tuple[Path, int]
 """A message that a traitor owes to a loyal lieutenant: its path and its receiver."""
@@ -42,7 +42,7 @@ Lies = Mapping[Slot, Order]
 
 @dataclass(frozen=True)
 class Attempt:
-    """A run, and where its traitors had their plan from."""
+    """A run, and the name of the search method that produced it."""
 
     run: Run
     plan: str
@@ -56,7 +56,7 @@ class SearchResult:
     runs: int
     is_exhaustive: bool
     space: str
-    """What was searched, wholly or until the violation was found."""
+    """Description of the search space."""
 
 
 def search_oral(
@@ -90,7 +90,8 @@ def first_violation(attempts: Iterator[Attempt], runs_max: int, space: str, *, i
 
 
 def traitor_sets(n: int, m: int, traitor_count: int, choice: Choice, seed: int) -> Iterator[Problem]:
-    """The two sets of traitors that stand for all, each with both orders."""
+    """Yield the problems to search: traitors with and without the commander, each with both orders. By symmetry these
+    cover all sets of traitors."""
     with_commander = frozenset(range(traitor_count))
     without_commander = frozenset(range(1, traitor_count + 1)) if traitor_count < n else with_commander
     for traitors in dict.fromkeys((with_commander, without_commander)):
@@ -99,7 +100,7 @@ def traitor_sets(n: int, m: int, traitor_count: int, choice: Choice, seed: int) 
 
 
 def _is_distinct(problem: Problem) -> bool:
-    """The order that a traitorous commander does not send makes no difference to his lies."""
+    """Whether a problem is not redundant: a traitorous commander's nominal order does not affect his lies."""
     return problem.is_commander_loyal or problem.order == ATTACK
 
 
@@ -112,7 +113,7 @@ def slots_of(problem: Problem) -> Iterator[Slot]:
 
 
 def follow(lies: Lies) -> OralStrategy:
-    """The strategy that a table of lies describes; the truth where it says nothing."""
+    """Return a strategy that sends the orders in *lies*, and is truthful elsewhere."""
 
     def say(problem: Problem, occasion: Occasion) -> Utterance:
         return lies.get((occasion.path, occasion.receiver), occasion.honest)
@@ -147,7 +148,7 @@ def _hill_climbing(spaces: Mapping[Problem, tuple[Slot, ...]], random: Random) -
 
 
 def climb(problem: Problem, slots: tuple[Slot, ...], random: Random) -> Iterator[OralRun]:
-    """Each traitor leans to attack or to retreat towards each loyal lieutenant, or to neither and throws a coin.
+    """Yield the runs of one hill climb over leanings: each traitor's chance of saying attack to each loyal lieutenant.
 
     One leaning changes at a time, and stays changed unless it brings the loyal closer together. Leanings find
     violations in fewer runs than single lies do: most single lies are outvoted, and nothing is learnt.
@@ -171,7 +172,7 @@ def climb(problem: Problem, slots: tuple[Slot, ...], random: Random) -> Iterator
 
 
 def discord(run: OralRun) -> int:
-    """How far the loyal lieutenants' votes are from what IC1 and IC2 want.
+    """Score a run for hill climbing: how far the loyal lieutenants' votes are from satisfying IC1 and IC2.
 
     Counted over the votes of step (3): under a loyal commander those that differ from his order,
     otherwise, for each lieutenant who is voted on, those of the smaller party.

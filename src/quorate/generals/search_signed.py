@@ -1,4 +1,4 @@
-"""The search for the worst that traitors can do to SM(m).
+"""Searches for traitor behaviour that makes SM(m) violate IC1 or IC2.
 
 Under a loyal commander the only properly signed order is his, and he gives it to everybody: the named
 strategies are run all the same. Under a traitorous one all that matters is which orders, signed by
@@ -58,7 +58,7 @@ def showings_of(problem: Problem) -> Iterator[Showing]:
 
 
 def show(schedule: Schedule) -> SignedStrategy:
-    """Traitors under a traitorous commander show what the schedule says, signed by as many as fit."""
+    """Return a strategy that sends the scheduled orders, signed by one traitor per round, the commander first."""
 
     def letters(vantage: Vantage) -> Iterator[Letter]:
         problem = vantage.problem

@@ -1,4 +1,4 @@
-"""Runs as tables of words, for people; whoever prints them chooses lines and colours."""
+"""Formats runs as text tables. The caller chooses borders and colours."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -23,11 +23,11 @@ class Sheet:
     columns: tuple[str, ...]
     rows: tuple[tuple[str, ...], ...]
     numeric: frozenset[str] = frozenset()
-    """The columns of numbers, which stand flush right."""
+    """Names of the numeric columns, which are right-aligned."""
 
 
 def run_sheets(run: Run, *, with_trace: bool) -> Iterator[Sheet]:
-    """The rounds of a run, if asked for every message, and what everybody holds at the end."""
+    """Yield a run's tables: its rounds, every message if *with_trace*, and the final decisions."""
     yield _rounds_sheet(run)
     if with_trace:
         yield from trace_sheets(run)
@@ -35,7 +35,7 @@ def run_sheets(run: Run, *, with_trace: bool) -> Iterator[Sheet]:
 
 
 def trace_sheets(run: Run) -> Iterator[Sheet]:
-    """Every message, a table a round."""
+    """Yield one table of messages per round."""
     match run:
         case OralRun():
             yield from _oral_trace(run.problem, run.owed())
@@ -46,7 +46,7 @@ def trace_sheets(run: Run) -> Iterator[Sheet]:
 
 
 def explanation_sheet(explanation: Explanation, problem: Problem) -> Sheet:
-    """What a lieutenant makes of each word: a majority for each colleague. In OM(1) nobody asks what others say."""
+    """Tabulate a lieutenant's majority for each colleague's report. OM(1) has no second-hand reports."""
     traitors = problem.traitors
     told = (str(explanation.lieutenant), f"(told by {_named(problem.commander, traitors)})")
     if not any(word.others for word in explanation.words):
@@ -74,7 +74,7 @@ def vector_sheet(vector: VectorRun) -> Sheet:
 
 
 def worlds_sheet(worlds: Sequence[World]) -> Sheet:
-    """The three worlds; where there are only three generals, also what the lieutenants hear."""
+    """Tabulate the three worlds. With only three generals, include the messages that the lieutenants receive."""
     shows_hearing = worlds[0].run.problem.n == 3
     rows = []
     for place, world in enumerate(worlds, start=1):
@@ -134,7 +134,7 @@ def _said_by_round(run: Run) -> list[Counter[Utterance]]:
 
 
 def _end_sheet(run: Run) -> Sheet:
-    """What each loyal lieutenant obeys, and from what he concluded it."""
+    """Tabulate each loyal lieutenant's decision and its inputs."""
     lieutenants = run.problem.loyal_lieutenants
     obeyed = [(str(lieutenant), run.decisions[lieutenant]) for lieutenant in lieutenants]
     match run:
@@ -156,7 +156,7 @@ def _grouped(votes: Mapping[int, Order], traitors: frozenset[int] = frozenset())
 
 
 def _oral_trace(problem: Problem, messages: Iterable[OralMessage]) -> Iterator[Sheet]:
-    """A row for each path, a column for each thing that was said, and in it to whom."""
+    """Yield a table per round, with a row per path, a column per value, and the receivers in the cells."""
     for round_, in_round in groupby(messages, key=lambda message: message.round):
         told: dict[tuple[int, ...], dict[Utterance, list[str]]] = {}
         for message in in_round:
@@ -171,7 +171,7 @@ def _oral_trace(problem: Problem, messages: Iterable[OralMessage]) -> Iterator[S
 
 
 def _signed_trace(problem: Problem, messages: Sequence[SignedMessage]) -> Iterator[Sheet]:
-    """A row for each chain that a general sent and each thing that became of it."""
+    """Yield a table per round, with a row per sender, signature chain and outcome."""
 
     def alike(message: SignedMessage) -> tuple[int, int, str, str, str]:
         return message.round, message.sender, str(message.signed_order), message.fate.value, message.reason

@@ -21,7 +21,7 @@ _DOMAIN = b"quorate generals SM 1\0"
 
 @dataclass(frozen=True)
 class SignedOrder:
-    """An order and who signed it, the commander first; `signatures` stand beside `signers`."""
+    """An order with its chain of signers, the commander first. `signatures` is parallel to `signers`."""
 
     order: Order
     signers: tuple[int, ...] = ()
@@ -40,7 +40,7 @@ class SignedOrder:
         return _DOMAIN + len(order).to_bytes(4) + order + b"".join(links)
 
     def to_sign(self, signer: int) -> bytes:
-        """What `signer` puts his signature to when he adds himself to this chain."""
+        """Return the bytes that `signer` signs to extend this chain."""
         return self.encoded + signer.to_bytes(4)
 
     def with_signature(self, signer: int, signature: bytes) -> "SignedOrder":
@@ -75,13 +75,13 @@ class Keyring:
         return signed_order.with_signature(signer, signature)
 
     def forge(self, signed_order: SignedOrder, victim: int, forger: int) -> SignedOrder:
-        """Put the victim's name under the order, with the only signature that the forger can make."""
+        """Append *victim* as a signer, with an invalid signature made with the forger's key."""
         forged = self.sign(signed_order, forger).signatures[-1]
         return signed_order.with_signature(victim, forged)
 
 
 class Verifier:
-    """Checks whole chains. A prefix that was checked before costs one look-up: verification is pure."""
+    """Verifies signature chains, and caches the result for each prefix."""
 
     def __init__(self, seed: int, n: int) -> None:
         self._seed = seed
@@ -90,7 +90,7 @@ class Verifier:
         self._known: dict[SignedOrder, bool] = {}
 
     def is_genuine(self, signed_order: SignedOrder) -> bool:
-        """Every signature of the chain is that of the general whose number stands beside it."""
+        """Whether every signature in the chain is valid for its claimed signer."""
         return all(self._is_last_genuine(prefix) for prefix in signed_order.prefixes())
 
     def _is_last_genuine(self, signed_order: SignedOrder) -> bool:
@@ -114,7 +114,7 @@ class Verifier:
 
 
 def public_key(seed: int, general: int) -> VerifyKey:
-    """With this anybody can verify what the general signed (A4b)."""
+    """Return a general's public key, with which anybody can verify his signatures (A4b)."""
     return _signing_key(seed, general).verify_key
 
 

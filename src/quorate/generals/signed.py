@@ -83,7 +83,8 @@ def signed_messages(
 
 
 def signed_depth(problem: Problem, graph: Graph | None) -> int:
-    """m on a complete graph; m+d-1 on another (Theorem 4), n-2 where no d exists (its corollary's)."""
+    """Return the depth that SM needs: m on a complete graph, otherwise m+d-1 for loyal diameter d (Theorem 4), or n-2
+    if no d exists (its corollary)."""
     if graph is None:
         return problem.m
     diameter = _loyal_diameter(problem, graph)
@@ -91,7 +92,7 @@ def signed_depth(problem: Problem, graph: Graph | None) -> int:
 
 
 def signed_bound(problem: Problem, graph: Graph | None, depth: int) -> str:
-    """Why Theorems 2 and 4 say nothing here; empty where they promise IC1 and IC2."""
+    """Return why Theorems 2 and 4 do not apply, or "" if they guarantee IC1 and IC2."""
     if graph is not None and _loyal_diameter(problem, graph) is None:
         return "the loyal generals are not connected with one another"
     needed = signed_depth(problem, graph)
@@ -128,13 +129,13 @@ def refusal(signed_order: SignedOrder, receiver: int, round_: int, problem: Prob
 
 
 def _place_in_round(posted: tuple[int, Letter]) -> tuple[object, ...]:
-    """Messages of one round arrive together; they are looked at in an order that hangs on nothing else."""
+    """Sort key that gives a round's simultaneous messages a deterministic order."""
     sender, (receiver, signed_order) = posted
     return receiver, signed_order.signers, sender, signed_order.order, signed_order.signatures
 
 
 class _Campaign:
-    """The state of one run: who holds which orders, and which letters leave next."""
+    """The state of one SM run: each lieutenant's orders, and the next round's messages."""
 
     def __init__(self, problem: Problem, strategy: SignedStrategy, graph: Graph, depth: int) -> None:
         self.problem = problem
@@ -150,7 +151,7 @@ class _Campaign:
         self._outbox: list[tuple[int, Letter]] = []
 
     def run(self) -> None:
-        """All rounds, and one more in which traitors can only be late.
+        """Run all rounds, plus one for the traitors' late messages.
 
         A chain of n different signers leaves nobody to read it, so later rounds are empty.
         """

@@ -1,4 +1,4 @@
-"""What traitors send when orders are signed: one small function a strategy (L82 section 4).
+"""Traitor strategies for signed messages, one function each (L82 section 4).
 
 A traitor holds the keys of all traitors, so they may sign for one another, and every signed order
 that reached him. He may withhold, delay, split, build chains of traitors only, and try what A4 rules
@@ -30,9 +30,9 @@ class Vantage:
     last_round: int
     traitor: int
     neighbours: tuple[int, ...]
-    """The lieutenants whom he can reach."""
+    """The lieutenants that this traitor can reach."""
     heard: Mapping[int, tuple[SignedOrder, ...]]
-    """What reached him, by round."""
+    """The signed orders that this traitor received, by round."""
     keyring: Keyring
 
     @property
@@ -40,11 +40,11 @@ class Vantage:
         return self.traitor == self.problem.commander
 
     def issue(self, order: Order) -> SignedOrder:
-        """An order under the commander's signature, if the commander is one of us."""
+        """Sign an order as the commander, who must be a traitor."""
         return self.keyring.sign(SignedOrder(order), self.problem.commander)
 
     def news(self, round_: int) -> Iterator[SignedOrder]:
-        """For each order that reached him first in that round, one chain that he may extend."""
+        """Yield one extendable chain for each order that this traitor first received in that round."""
         known = {each.order for earlier in range(1, round_) for each in self.heard.get(earlier, ())}
         for signed_order in self.heard.get(round_, ()):
             if signed_order.order not in known and self.traitor not in signed_order.signers:
@@ -57,7 +57,7 @@ class Vantage:
             yield from self.to_others(self.keyring.sign(signed_order, self.traitor))
 
     def to_others(self, signed_order: SignedOrder) -> Iterator[Letter]:
-        """To every reachable lieutenant who has not signed it."""
+        """Address a signed order to every reachable lieutenant who has not signed it."""
         for receiver in self.neighbours:
             if receiver not in signed_order.signers:
                 yield Letter(receiver, signed_order)
@@ -72,25 +72,25 @@ def silent(vantage: Vantage) -> Iterator[Letter]:
 
 
 def constant(vantage: Vantage) -> Iterator[Letter]:
-    """A commander orders the lie; a lieutenant passes on the lie and nothing else."""
+    """As commander, sends the false order. As lieutenant, relays only the false order."""
     yield from _steer(vantage, lambda receiver, path: vantage.problem.lie)
 
 
 def split(vantage: Vantage) -> Iterator[Letter]:
-    """The order for even generals, the lie for odd ones."""
+    """Sends the true order to even-numbered generals, and the false one to odd-numbered ones."""
     problem = vantage.problem
     yield from _steer(vantage, lambda receiver, path: problem.lie if receiver % 2 else problem.order)
 
 
 def random(vantage: Vantage) -> Iterator[Letter]:
-    """Order, lie or nothing for each receiver, drawn from the seed."""
+    """Sends each receiver the true order, the false one or nothing, chosen by the seed."""
     problem = vantage.problem
     sides = (problem.order, problem.lie, None)
     yield from _steer(vantage, lambda receiver, path: sides[draw(problem.seed, (receiver, path), 3)])
 
 
 def path_dependent(vantage: Vantage) -> Iterator[Letter]:
-    """The lie where signers and receiver add up to an odd number, the order elsewhere."""
+    """Sends the false order if the signers' and receiver's numbers have an odd sum, and otherwise the true one."""
     problem = vantage.problem
     yield from _steer(vantage, lambda receiver, path: problem.lie if (sum(path) + receiver) % 2 else problem.order)
 
@@ -145,7 +145,7 @@ def late(vantage: Vantage) -> Iterator[Letter]:
 
 
 def forged(vantage: Vantage) -> Iterator[Letter]:
-    """Puts the lie into the mouth of a loyal general, whose signature he has to fake.
+    """Sends the false order under a loyal general's forged signature.
 
     The victim is a loyal commander, else the first loyal lieutenant; a traitorous commander first
     sends his order as he should.
@@ -189,7 +189,7 @@ def repeated_signer(vantage: Vantage) -> Iterator[Letter]:
 
 
 def truncated_chain(vantage: Vantage) -> Iterator[Letter]:
-    """Tears the commander's signature off, and with it the proof of who gave the order."""
+    """Removes the commander's signature, and with it the proof of who gave the order."""
     if vantage.is_commander:
         chains = [SignedOrder(vantage.problem.order)] if vantage.round == 1 else []
     else:

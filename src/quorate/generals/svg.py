@@ -8,11 +8,11 @@ from xml.sax.saxutils import escape
 from quorate.generals.orders import ATTACK, RETREAT, Late, Order, Utterance
 
 WIDTH, HEIGHT, MARGIN = 1600, 900, 60
-"""A slide, 16:9. The ground is drawn, so the picture looks the same on dark pages."""
+"""Dimensions of a 16:9 slide. The background is drawn, so the picture looks the same on dark pages."""
 
 WORDS_MAX = 60
 WIDTH_OF_LETTER = 0.66
-"""Of a wide typeface, bold, as a part of its size."""
+"""Character width of a wide bold typeface, as a fraction of the font size."""
 
 INK, QUIET, ALARM, GROUND, SILENCE = "#1f2937", "#6b7280", "#c01622", "#ffffff", "#9ca3af"
 
@@ -36,7 +36,7 @@ class Spot:
 
 @dataclass(frozen=True)
 class Mark:
-    """A small sign and what it means."""
+    """A legend entry: a symbol and its label."""
 
     shape: Shape
     colour: str
@@ -70,7 +70,7 @@ def text(
 
 
 def fitting(words: str, size: float, width: float) -> float:
-    """The size at which the words are no wider than that."""
+    """Return the largest font size, up to *size*, at which the text fits in *width*."""
     return min(size, width / (WIDTH_OF_LETTER * max(len(words), 1)))
 
 
@@ -100,7 +100,7 @@ def curve(above: Spot, below: Spot, colour: str, width: float, *, is_dashed: boo
 
 
 def row_of_marks(marks: Sequence[Mark], left: float, y: float, size: float = 22) -> Iterator[str]:
-    """Marks with their words, one after another."""
+    """Draw a row of legend entries."""
     for mark in marks:
         is_filled = mark.shape is Shape.CIRCLE
         fill = mark.colour if is_filled else GROUND

@@ -28,7 +28,8 @@ class Cell:
     oral: SearchResult
     signed: SearchResult
     signed_one_more: SearchResult | None
-    """None where fewer than two lieutenants would be loyal: then nothing can be broken (section 4)."""
+    """The search of SM(m) with m + 1 traitors. None if under two lieutenants are loyal: nothing can break (section
+    4)."""
 
     @property
     def rounds(self) -> int:
@@ -52,12 +53,12 @@ class Cell:
 
     @property
     def is_defect(self) -> bool:
-        """A theorem says that it holds, and it was broken."""
+        """Whether a search found a violation that a theorem rules out."""
         return self.signed.found is not None or (self.is_inside_oral_bound and self.oral.found is not None)
 
 
 def table(n_max: int, m_max: int, choice: Choice = majority, seed: int = 0) -> Iterator[Cell]:
-    """Every n from 3 to n_max with every m from 1 to m_max that leaves two generals loyal."""
+    """Yield a cell for each n from 3 to n_max, and each m from 1 to m_max that leaves two generals loyal."""
     require_affordable_oral(n_max, min(m_max, n_max - 2), RECORDED_MESSAGES_MAX)
     for n in range(3, n_max + 1):
         for m in range(1, min(m_max, n - 2) + 1):

@@ -41,7 +41,7 @@ COPY_IN_WORLD: Mapping[str, Mapping[str, int]] = {
 
 @dataclass(frozen=True)
 class World:
-    """One of the three: who betrays, and the run that follows."""
+    """One scenario of the impossibility proof: the traitorous camp, and the resulting run."""
 
     traitorous_camp: str
     run: OralRun
@@ -52,7 +52,7 @@ class World:
 
 
 def camps(n: int) -> dict[int, str]:
-    """Three camps of as equal size as can be, the commander 0 in A."""
+    """Assign the generals to three camps of nearly equal size, with the commander, 0, in A."""
     if n < 3:
         raise GeneralsError(f"n is {n}, but three camps take three generals: give n >= 3.")
     return {general: "ABC"[3 * general // n] for general in range(n)}
@@ -77,7 +77,7 @@ def _world(n: int, m: int, choice: Choice, traitorous_camp: str) -> World:
 
 
 def ring_strategy(camp_of: Mapping[int, str], traitorous_camp: str) -> OralStrategy:
-    """The traitors of one camp play the part of the ring that the loyal camps are not."""
+    """Return the strategy with which one camp simulates the rest of the six-camp ring for the two loyal camps."""
     copies = COPY_IN_WORLD[traitorous_camp]
 
     def play(problem: Problem, occasion: Occasion) -> Utterance:
@@ -90,7 +90,7 @@ def ring_strategy(camp_of: Mapping[int, str], traitorous_camp: str) -> OralStrat
 
 
 def _order_in_ring(camp_of: Mapping[int, str], path: Path, receiver: int, copy: int) -> Order:
-    """Walk the path back from that copy of the receiver to the commander it leads to."""
+    """Return the order of the commander copy that is reached by walking *path* back from this copy of the receiver."""
     nearer = receiver
     for sender in reversed(path):
         if {camp_of[sender], camp_of[nearer]} == {"A", "C"}:
@@ -111,7 +111,7 @@ def same_views(worlds: Sequence[World]) -> dict[int, tuple[int, int]]:
 
 
 def views(run: OralRun) -> dict[int, list[tuple[Path, Utterance]]]:
-    """All that each lieutenant ever hears."""
+    """Return all messages that each lieutenant receives."""
     heard: dict[int, list[tuple[Path, Utterance]]] = {each: [] for each in run.problem.lieutenants}
     for message in run.owed():
         heard[message.receiver].append((message.path, message.said))

@@ -1,4 +1,4 @@
-"""What traitors say when messages are oral: one small function a strategy (L82 section 3).
+"""Traitor strategies for oral messages, one function each (L82 section 3).
 
 A strategy is asked once for every message that a traitor owes and may say anything, late or never.
 It sees the whole problem, so traitors may conspire; it has no state, so a run is a function of its
@@ -14,7 +14,7 @@ from quorate.generals.orders import Late, Order, Utterance
 from quorate.generals.problem import Problem
 
 Path = tuple[int, ...]
-"""Who passed an order on: the commander first, the general who speaks now last."""
+"""An order's relay path: the commander first, the current sender last."""
 
 
 class Occasion(NamedTuple):
@@ -23,7 +23,7 @@ class Occasion(NamedTuple):
     path: Path
     receiver: int
     target: int
-    """Whom it is for; differs from the receiver only where a graph makes it travel (section 5)."""
+    """The final destination. It differs from the receiver only when relayed through a graph (section 5)."""
     honest: Order
     """What a loyal general would say in his place."""
 
@@ -42,12 +42,12 @@ def constant(problem: Problem, occasion: Occasion) -> Utterance:
 
 
 def split(problem: Problem, occasion: Occasion) -> Utterance:
-    """Tells even generals the order and odd generals the lie."""
+    """Sends the true order to even-numbered generals, and the false one to odd-numbered ones."""
     return problem.lie if occasion.target % 2 else problem.order
 
 
 def random(problem: Problem, occasion: Occasion) -> Utterance:
-    """Order, lie or silence, drawn from the seed for each message on its own."""
+    """Sends the true order, the false one or nothing, chosen by the seed for each message."""
     return (problem.order, problem.lie, None)[draw(problem.seed, occasion, 3)]
 
 
@@ -70,12 +70,12 @@ def colluding(problem: Problem, occasion: Occasion) -> Utterance:
 
 
 def late(problem: Problem, occasion: Occasion) -> Utterance:
-    """Tells the truth when the round is over."""
+    """Sends the correct order after its round has ended."""
     return Late(occasion.honest)
 
 
 def draw(seed: int, occasion: object, sides: int) -> int:
-    """A die with that many sides, thrown by the seed for this occasion."""
+    """Return a pseudo-random number below *sides*, determined by *seed* and *occasion*."""
     digest = blake2b(f"{seed} {occasion}".encode(), digest_size=8).digest()
     return int.from_bytes(digest) % sides
 

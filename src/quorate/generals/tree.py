@@ -1,4 +1,4 @@
-"""A run as a tree: each message hangs under the message that its sender passed on."""
+"""Lays out a run as a tree, in which a message's parent is the message that it relays."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -21,18 +21,18 @@ class Node:
     """One message, drawn as its receiver. Parents stand before their children."""
 
     parent: int | None
-    """The place of the message passed on; None for what hangs under the commander himself."""
+    """Index of the relayed message, or None for a child of the commander."""
     round: int
     receiver: int
     is_traitor: bool
     said: Utterance
     is_dropped: bool = False
     target: int | None = None
-    """For whom it is, where the receiver may only be a station on the way."""
+    """The final destination, if the receiver may be just a relay."""
 
 
 def tree_of(run: Run, leaves_max: int) -> Sequence[Node]:
-    """As many whole rounds of a run as have room for their leaves beside one another."""
+    """Build the message tree of as many whole rounds as fit within *leaves_max* leaves."""
     match run:
         case OralRun():
             # The tree is full, so a round's leaves are its messages; most of a large one is never built.
@@ -62,7 +62,7 @@ def oral_tree(problem: Problem, owed: Iterable[OralMessage]) -> list[Node]:
 
 
 def signed_tree(problem: Problem, messages: Iterable[SignedMessage]) -> list[Node]:
-    """The tree of signature chains; a chain out of thin air hangs under its longest known beginning."""
+    """Build the tree of signature chains. A fabricated chain is attached to its longest known prefix."""
     nodes: list[Node] = []
     places: dict[tuple[tuple[int, ...], int], int] = {}
     for place, message in enumerate(messages):
@@ -106,7 +106,7 @@ def _first_rounds(nodes: Sequence[Node], leaves_max: int) -> Sequence[Node]:
 
 
 def spots(nodes: Sequence[Node], box: Box) -> list[Spot]:
-    """Leaves evenly from left to right, parents above the middle of their children, a row a round."""
+    """Position the nodes: leaves evenly spaced, parents centred above their children, one row per round."""
     columns = _columns(nodes)
     pitch = box.width / (max(columns, default=0.0) + 1)
     last_round = max((node.round for node in nodes), default=1)
@@ -139,7 +139,7 @@ def _columns(nodes: Sequence[Node]) -> list[float]:
 
 
 def _radii(nodes: Sequence[Node], columns: Sequence[float], pitch: float) -> dict[int, float]:
-    """For each round the largest circles that do not touch."""
+    """Return for each round the largest radius at which its circles do not touch."""
     taken: dict[int, list[float]] = {}
     for node, column in zip(nodes, columns, strict=True):
         taken.setdefault(node.round, []).append(column)

@@ -1,4 +1,4 @@
-"""Interactive consistency: every general a commander once (L82 section 1).
+"""Interactive consistency: one run with each general as the commander (L82 section 1).
 
 The generals want one vector that holds each general's own order, the same at every loyal general.
 n runs of a Byzantine generals algorithm give it; any fixed function of it then is a common plan.
@@ -14,13 +14,13 @@ from quorate.generals.problem import Problem, Run
 
 @dataclass(frozen=True)
 class VectorRun:
-    """n runs, one a commander, and what every loyal general makes of them."""
+    """The outcome of interactive consistency: one run per commander, and each loyal general's vector."""
 
     problem: Problem
     orders: tuple[Order, ...]
     runs: tuple[Run, ...] = field(repr=False)
     vectors: Mapping[int, tuple[Order, ...]]
-    """For each loyal general: what he holds for general 0, 1, ..."""
+    """Each loyal general's vector of decided orders, indexed by commander."""
 
     @property
     def plans(self) -> dict[int, Order]:
@@ -29,12 +29,12 @@ class VectorRun:
 
     @property
     def is_consistent(self) -> bool:
-        """All loyal generals hold the same vector (condition 1 of section 1)."""
+        """Whether all loyal generals hold the same vector (condition 1 of section 1)."""
         return len(set(self.vectors.values())) <= 1
 
     @property
     def is_valid(self) -> bool:
-        """A loyal general's entry is his own order at every loyal general (condition 2)."""
+        """Whether every loyal general's vector has each loyal general's true order (condition 2)."""
         return all(
             vector[general] == self.orders[general] for vector in self.vectors.values() for general in self.vectors
         )

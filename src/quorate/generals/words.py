@@ -1,4 +1,4 @@
-"""What is said about runs in words: headings, verdicts, what a search covered."""
+"""Sentences that describe runs: headings, verdicts and search summaries."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
@@ -15,7 +15,7 @@ from quorate.wording import counted
 
 
 def numbers(generals: Iterable[int]) -> str:
-    """As in "1, 2 and 4"."""
+    """Format numbers as a list, such as "1, 2 and 4"."""
     words = [str(general) for general in generals]
     return f"{', '.join(words[:-1])} and {words[-1]}" if len(words) > 1 else "".join(words)
 
@@ -31,7 +31,7 @@ def spoken(utterance: Utterance) -> str:
 
 
 def headline(run: Run, strategy: str) -> str:
-    """What was run."""
+    """Return a run's heading: its algorithm, size and traitors."""
     problem = run.problem
     traitors = sorted(problem.traitors)
     named = f"traitor{'s' if len(traitors) > 1 else ''} {numbers(traitors)}: {strategy}"
@@ -39,14 +39,14 @@ def headline(run: Run, strategy: str) -> str:
 
 
 def verdict_line(run: Run) -> str:
-    """The verdicts, the bound and the count, for a picture."""
+    """Summarise IC1, IC2, the fault bound and the message count in one line, for a picture."""
     verdicts = f"IC1 {'holds' if run.ic1 else 'is broken'}, IC2 {'holds' if run.ic2 else 'is broken'}"
     bound = f"outside the bound ({run.outside_bound})" if run.outside_bound else "inside the bound"
     return f"{verdicts}, {bound}: {counted(run.total_messages, 'message')} in {counted(run.rounds, 'round')}"
 
 
 def verdict_lines(run: Run) -> list[str]:
-    """The verdicts, the count and the bound, a sentence each."""
+    """Return one sentence each on IC1, IC2, the message count and the fault bound."""
     return [
         _ic1_line(sorted({run.decisions[general] for general in run.problem.loyal_lieutenants})),
         _ic2_line(run),
@@ -80,7 +80,7 @@ def _count_line(run: Run) -> str:
 
 
 def explanation_line(explanation: Explanation) -> str:
-    """The outermost majority."""
+    """Describe a lieutenant's top-level vote and decision."""
     counts = Counter(explanation.votes).most_common()
     tally = ", ".join(f"{order} {count}" for order, count in counts)
     is_majority = 2 * explanation.votes.count(explanation.decision) > len(explanation.votes)
@@ -88,7 +88,7 @@ def explanation_line(explanation: Explanation) -> str:
 
 
 def vector_lines(vector: VectorRun) -> list[str]:
-    """Whether the loyal hold equal vectors, with their own orders in them, and what it took."""
+    """Describe the consistency, validity and message count of an interactive consistency run."""
     consistency = "The loyal generals hold the same vector" if vector.is_consistent else "The vectors differ"
     validity = "" if vector.is_valid else "not "
     bound = f"Outside the bound: {vector.outside_bound}." if vector.outside_bound else "Inside the bound."
@@ -100,7 +100,7 @@ def vector_lines(vector: VectorRun) -> list[str]:
 
 
 def demand(world: World) -> str:
-    """Which condition of section 1 the argument of section 2 appeals to in this world, and for whom."""
+    """Describe the condition (IC1 or IC2) that the proof of section 2 applies in this world, and to whom."""
     loyal = numbers(world.run.problem.loyal_lieutenants)
     match world.traitorous_camp:
         case "C":
@@ -116,7 +116,7 @@ def conclusion(world: World) -> str:
 
 
 def views_line(views: Mapping[int, tuple[int, int]]) -> str:
-    """Who cannot tell which worlds apart."""
+    """Describe which worlds each lieutenant cannot tell apart."""
     lieutenants: dict[tuple[int, int], list[int]] = {}
     for lieutenant, pair in views.items():
         lieutenants.setdefault(pair, []).append(lieutenant)
