@@ -1,21 +1,21 @@
 """Replicated objects: Python classes whose methods run at all replicas.
 
-What users write and hold:
+The user's interface:
 
-- `classes`, `methods`: `@quorate.replicated` and `@quorate.reads`, and what Quorate learns of a class.
+- `classes`, `methods`: `@quorate.replicated`, `@quorate.reads`, and class metadata.
 - `containers`: `quorate.Map` and `quorate.Log`.
-- `surroundings`: `quorate.now()`, other objects, timers and the rest of what a method may use.
-- `opened`: what `cluster.open(Account, "alice")` returns.
+- `surroundings`: the API available inside a method, such as `quorate.now()`, other objects and timers.
+- `opened`: the proxies that `cluster.open(Account, "alice")` returns.
 
-How values are written:
+Serialization:
 
-- `codec`, with `forms` for the standard library's types, `instances` and `scopes` for users' classes, and `exceptions`.
-- `hints`: what annotations say about values. `keys`: which keys of a Map are equal.
-- `calls`: how calls and their answers travel.
+- `values`: the codec, type annotations, and equality of Map keys.
+- `calls`, `exceptions`: the wire format of calls, answers and exceptions.
 
-What replicas do, for `quorate.services.objects`:
+The replica's side, used by `quorate.services.objects`:
 
-- `execution` runs an operation, on the classes of `served`. `direct` is the native extension's way.
-- `stored`, `rows`, `names`, `timers`: what is in the state. `migrations`: what it remembers of earlier versions.
-- `format_2`: all this as older clusters do it.
+- `execution` runs an operation on the classes of `served`. `direct` is the native fast path.
+- `stored`, `rows`, `names`, `timers`: the layout of the state.
+- `code`: stored code versions. `evolution`: migrations between them. `checks`: determinism checks.
+- `format_2`: the frozen implementation for state formats 1 and 2.
 """

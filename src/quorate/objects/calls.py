@@ -1,8 +1,8 @@
-"""How calls and their answers travel: as msgpack. Nothing is ever unpickled.
+"""The msgpack wire format of calls and answers. Nothing is ever unpickled.
 
-An operation is a list of calls. If it begins with `WITH_TYPES`, arguments travel by name, and they and the results are
-written by `objects.values.codec`. Replicas refuse that while the state has format 1 or 2, and older clients do not know
-it. For these, arguments travel by position, and values are written without their types (`encode`).
+An operation is a list of calls. If it begins with `WITH_TYPES`, arguments are sent by name, and arguments and results
+are encoded by `objects.values.codec`. State formats 1 and 2 and older clients do not support that. They send arguments
+by position, and values without their types (`encode`).
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ from quorate.objects.values.instances import (
 from quorate.objects.values.scopes import Scope
 
 PLAIN: Final = frozenset({int, str, bytes, float, bool, type(None), datetime, date, time, timedelta, Decimal, UUID})
-"""Types whose values have no set inside."""
+"""Scalar types, which cannot contain a set and so need no sorting."""
 
 encode_plain: Final = msgspec.msgpack.Encoder().encode
-"""The bytes of a value that has no set inside."""
+"""Encodes a value that contains no set."""
 
 
 class Call(msgspec.Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -52,13 +52,13 @@ class Call(msgspec.Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class Returned(msgspec.Struct, array_like=True, frozen=True, tag=0):
-    """All calls have returned."""
+    """The answer to an operation whose calls all returned."""
 
     values: list[msgspec.Raw]
 
 
 class Raised(msgspec.Struct, array_like=True, frozen=True, tag=1):
-    """A call has raised, and none of them has changed anything."""
+    """The answer to an operation whose call at *index* raised. All its calls were rolled back."""
 
     index: int
     kind: str
@@ -67,23 +67,23 @@ class Raised(msgspec.Struct, array_like=True, frozen=True, tag=1):
 
 
 class ReturnedWithTypes(Returned, frozen=True, tag=2):
-    """The same as `Returned`, for an operation with types."""
+    """The successful answer to a `WITH_TYPES` operation."""
 
 
 class RaisedWithTypes(msgspec.Struct, array_like=True, frozen=True, tag=3):
-    """The same as `Raised`, for an operation with types."""
+    """The error answer to a `WITH_TYPES` operation."""
 
     index: int
     error: msgspec.Raw
-    """See `objects.exceptions`."""
+    """The exception, as encoded by `objects.exceptions`."""
 
 
 Frame = tuple[str, int, str]
-"""A module, a line and a function."""
+"""A traceback frame: module, line and function."""
 
 
 class RaisedWithFrames(RaisedWithTypes, frozen=True, tag=3):
-    """The same with a traceback (`objects.tracebacks`). Older clients ignore the extra field."""
+    """An error answer with a traceback (`objects.tracebacks`). Older clients ignore the extra field."""
 
     frames: list[Frame] = []
 
@@ -95,19 +95,20 @@ decode_answer: Final = msgspec.msgpack.Decoder(Returned | Raised | ReturnedWithT
 
 
 def encode(value: Any) -> bytes:
-    """The bytes of a value, without its types. The elements of a set are written in the order of their bytes. Raises
-    TypeError or OverflowError if it cannot be written."""
+    """Encode a value without type information. Set elements are sorted by their encoding. Raises TypeError or
+    OverflowError for an unsupported value."""
     return encode_plain(value if type(value) in PLAIN else _without_sets(value))
 
 
 def encode_all(value: Any, parts: Iterable[Any]) -> bytes:
-    """The same for a value that consists of *parts*. It is quicker if these are plain."""
+    """Like `encode`, with a fast path if all the value's *parts* are scalars."""
     return encode_plain(value) if PLAIN.issuperset(map(type, parts)) else encode(value)
 
 
 def stands_for(stored: Any, given: Any) -> bool:
-    """Whether *given* is *stored* as a client reads it. The two need not be equal: a client restores the types that
-    state format 2 has dropped. A record with further fields is another one, as only the client knows their defaults."""
+    """Whether a client that read *stored* would get *given*. The two need not be equal, because a client restores the
+    types that state format 2 dropped. A record with extra fields does not match, as only the client knows their
+    defaults."""
     if stored == given:
         return not _has_other_member(stored, given)
     if isinstance(given, UnknownRecord) and isinstance(stored, dict) and (stored or isinstance(stored, StandIn)):
@@ -138,12 +139,12 @@ def _has_other_member(stored: Any, given: Any) -> bool:
 
 
 class _Members(Scope):
-    """The members of enums at any depth of a value."""
+    """Collects the enum members nested in a value."""
 
     def __init__(self, value: Any) -> None:
         super().__init__()
         self.names: Final[dict[bytes, set[str]]] = {}
-        """By their written values."""
+        """The member names, by encoded value."""
         with suppress(TypeError):  # a method may expect what cannot be stored
             codec.read(codec.write(value), self)
 
@@ -168,7 +169,7 @@ def _has_instances(value: Any) -> bool:
 
 
 def _without_sets(value: Any) -> Any:
-    """The value, with a sorted list in the place of each set. It is copied only if there is a set in it."""
+    """Replace each nested set with a sorted list. It is copied only if there is a set in it."""
     kind = type(value)
     if kind in PLAIN:
         return value
@@ -192,8 +193,8 @@ def _without_sets(value: Any) -> Any:
 
 
 def _of_other_class(value: Any) -> Any:
-    """The same for subclasses and their like. Their sets are sorted only where that was needed, as replicas would have
-    differed: all other values keep the bytes that they always had."""
+    """`_without_sets` for subclasses and other types. Sets are sorted only where replicas would otherwise differ, so
+    that all other values keep their existing encoding."""
     if not isinstance(value, StandIn) and not _has_loose_set(value):
         return value
     parts = parts_of(value)
@@ -203,7 +204,7 @@ def _of_other_class(value: Any) -> Any:
 
 
 def _has_loose_set(value: Any) -> bool:
-    """Whether there is a set in it whose order differs from process to process."""
+    """Whether the value contains a set whose order differs between processes."""
     if isinstance(value, set | frozenset):
         return not all(type(part) in (int, float, bool) for part in value)
     if isinstance(value, list | tuple | dict):

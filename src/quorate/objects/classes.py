@@ -1,4 +1,4 @@
-"""`@quorate.replicated`: what Quorate learns of a class from its annotations.
+"""`@quorate.replicated`, and the class metadata that it derives from annotations.
 
     @quorate.replicated
     class Account:
@@ -69,24 +69,26 @@ _KIND: Final = "__quorate_kind__"
 _OWN_SETTER: Final = "__quorate_setattr__"
 _OUTLASTS: Final = "outlasts its object"
 Token = Annotated[int, _OUTLASTS]
-"""An `int` field that never goes back: a new object begins with the highest value that a deleted one had."""
+"""A monotonic `int` field: a new object starts with the highest value that a deleted one had."""
 
 SPECIAL_METHODS: Final = frozenset(
     f"__{name}__" for name in ("bool", "call", "contains", "delitem", "getitem", "iter", "len", "setitem")
 )
-"""They can be called from elsewhere although their names begin with `_`."""
+"""The special methods that clients may call despite the leading underscore."""
 unassigned: Final[set[int]] = set()
-"""The ids of new objects that are watched for an assignment, which takes them out. It may set a field to its default,
-and then the fields do not show it."""
+"""Ids of new objects that have had no assignment yet. Comparing fields would miss an assignment of the default
+value."""
 
 
 @dataclass_transform(eq_default=False, kw_only_default=True, field_specifiers=(dataclasses.field,))
 def replicated(cls: type[_Class]) -> type[_Class]:
-    """Let objects of this class live in a cluster.
+    """Class decorator that lets a cluster store instances and execute their methods. Raises TypeError if the class
+    defines `__init__`, or a field has no default.
 
     Give every field an annotation and a default: `balance: int = 0`. Arguments, results and fields are plain data:
     numbers, text, bytes, dates, enums, lists, tuples, dictionaries, sets, dataclasses and pydantic models. A method
-    must not use the clock, random numbers, files or the network: it has `quorate.now()` and `quorate.random()`."""
+    must not use the clock, random numbers, files or the network: it has `quorate.now()` and `quorate.random()`.
+    """
     kind = Kind(cls)
     if "__init__" in vars(cls) and not kind.is_dataclass:
         raise TypeError(
@@ -106,7 +108,7 @@ def replicated(cls: type[_Class]) -> type[_Class]:
 
 
 def _adopt_dataclass(cls: type[Any]) -> bool:
-    """Whether `@dataclass` has made the constructor. It removes the defaults that have a factory: put these back."""
+    """Return whether `@dataclass` generated the constructor. If so, restore the factory defaults that it removed."""
     own = vars(cls)
     if "__dataclass_params__" not in own or "__init__" not in own or is_written_out(own["__init__"]):
         return False
@@ -119,8 +121,8 @@ def _adopt_dataclass(cls: type[Any]) -> bool:
 
 
 def _constructor_of(cls: type) -> str | None:
-    """The name of a constructor that the user wrote and the class inherits. It is no error, as stored versions of
-    classes have to load."""
+    """Return the name of a user-written constructor that the class inherits, or None. Having one is not an error,
+    because stored versions must still load."""
     function = getattr(cls, "__post_init__", None) or inspect.getattr_static(cls, "__init__")
     is_users = is_written_out(function) and function.__module__ not in (__name__, "typing")
     return function.__qualname__ if is_users else None
@@ -155,7 +157,7 @@ def is_replicated(value: object) -> TypeGuard[type]:
 
 
 def kind_of(cls: type) -> Kind:
-    """What is known of a replicated class. Raises TypeError for any other."""
+    """Return a replicated class's metadata. Raises TypeError for any other class."""
     kind = getattr(cls, _KIND, None)
     if not isinstance(kind, Kind) or kind.cls is not cls:
         raise TypeError(f"{cls.__name__} is no replicated class: write `@quorate.replicated` above it")
@@ -163,16 +165,16 @@ def kind_of(cls: type) -> Kind:
 
 
 def kinds_in(names: dict[str, Any]) -> dict[str, Kind]:
-    """The replicated classes among the names of a module. Of those with one name, the last is under that name and the
-    others are under their full names."""
+    """Return the replicated classes in a module's namespace, by name. If names clash, the last class gets the short
+    name and the others their full names."""
     found = [kind_of(value) for value in names.values() if is_replicated(value)]
     kinds = {kind.name: kind for kind in found}
     return kinds | {kind.full_name: kind for kind in found if kinds[kind.name].full_name != kind.full_name}
 
 
 def namesakes_in(modules: Iterable[ModuleType], kinds: Mapping[str, Kind]) -> dict[str, Kind]:
-    """By their full names the other replicated classes of these modules that are named as one of *kinds*. They have to
-    be served too, as their calls would otherwise run the wrong class."""
+    """Return, by full name, the other replicated classes in *modules* that share a name with one of *kinds*. They have
+    to be served too, as their calls would otherwise run the wrong class."""
     taken = {f"{module_of(base)}:{base.__name__}" for kind in kinds.values() for base in kind.cls.__mro__}
     namesakes = {}
     for kind in (kind for module in modules for kind in kinds_in(vars(module)).values()):
@@ -184,36 +186,36 @@ def namesakes_in(modules: Iterable[ModuleType], kinds: Mapping[str, Kind]) -> di
 
 
 class Kind:
-    """What is known of a replicated class. It is found out when it is used first: annotations may name classes that
-    are declared below this one."""
+    """Metadata of a replicated class. It is computed lazily, because annotations may contain forward references."""
 
     def __init__(self, cls: type) -> None:
         self.cls: Final = cls
         self.is_dataclass: Final = _adopt_dataclass(cls)
         self.fields: Final = _fields_of(cls)
         for name in self.fields:
-            _default_of(cls, name)  # one that is missing shows at the class statement
+            _default_of(cls, name)  # a missing default fails at the class statement
         self.is_built_in: Final = cls.__module__ == "quorate.batteries"
         self.name: Final = f"quorate.{cls.__name__}" if self.is_built_in else cls.__name__
-        """How calls name the class. Those that come with Quorate do not clash with the user's."""
+        """The class name used in calls. Built-in classes have a prefix, so they cannot clash with the user's."""
         self.module: Final = "" if self.is_built_in else module_of(cls)
         self.full_name: Final = f"{self.module}:{self.name}"
         self.sources: dict[str, bytes] = {}
-        """By their paths the files of its version, if it is part of one."""
+        """The source files of the class's version, by path. Empty if it is not versioned."""
         self.upgrades: Final = _upgrades_of(cls, self.fields)
-        """Its migrations: under "" that of the object, and under a field's name that of its entries."""
+        """The migration functions by target: "" for the object, or a field name for its entries."""
         self.names: Final[dict[str, Any]] = getattr(sys.modules.get(cls.__module__), "__dict__", {})
-        """Those of its module."""
+        """The namespace of the class's module."""
 
     @cached_property
     def defaults(self) -> dict[str, Callable[[], Any]]:
-        """What makes the default of each field. The module may have set it below the class."""
+        """A default factory for each field. Computed lazily, as the module may set a default after the class
+        statement."""
         return {name: _default_of(self.cls, name) for name in self.fields}
 
     @cached_property
     def unannotated(self) -> frozenset[str]:
-        """The names of its data without an annotation, as `n = 0`. It may be a constant that the next version changes.
-        So, as in Python, an object has a value of its own only once a method has assigned one."""
+        """Names of unannotated data attributes, such as `n = 0`. These may be constants that the next version changes,
+        so, as in Python, an object has its own value only after an assignment."""
         annotated = {name for base in self.cls.__mro__ for name in annotations_of(base)}
         names = (name for name in dir(self.cls) if name not in annotated and not name.startswith("__"))
         members = {name: inspect.getattr_static(self.cls, name, None) for name in names}
@@ -221,44 +223,45 @@ class Kind:
 
     @cached_property
     def varying(self) -> list[str]:
-        """The fields whose defaults differ from call to call, as `quorate.now` does. Nobody may see one unless it is
-        stored."""
+        """The fields whose default depends on the call, such as `quorate.now`. Such a default must not be visible
+        unless it is stored."""
         return [name for name, make in self.defaults.items() if needs_surroundings(make)]
 
     @cached_property
     def hints(self) -> dict[str, Any]:
-        """The annotations of its fields."""
+        """The raw annotation of each field."""
         hints = get_type_hints(self.cls, include_extras=True)
         return {name: hints[name] for name in self.fields}
 
     @cached_property
     def types(self) -> dict[str, Type]:
-        """What these say."""
+        """The parsed type of each field."""
         return {name: type_of(hint) for name, hint in self.hints.items()}
 
     @cached_property
     def has_simple_fields(self) -> bool:
-        """Whether all are `int`, `str` or `bytes` (`objects.direct`)."""
+        """Whether all fields are `int`, `str` or `bytes` (`objects.direct`)."""
         return are_simple(self.types.values())
 
     @cached_property
     def containers(self) -> dict[str, type[Map[Any, Any] | Log[Any]]]:
-        """By name the fields that store each entry by itself."""
+        """The `Map` and `Log` fields, by name."""
         found = {name: get_origin(hint) or hint for name, hint in self.hints.items()}
         return {name: cls for name, cls in found.items() if cls is Map or cls is Log}
 
     @cached_property
     def tokens(self) -> tuple[str, ...]:
-        """The fields that are a `Token`."""
+        """Names of the `Token` fields."""
         return tuple(name for name, hint in self.hints.items() if _OUTLASTS in get_args(hint))
 
     @cached_property
     def methods(self) -> dict[str, Method]:
-        """By name the methods that can be called from elsewhere."""
+        """The methods that clients can call, by name."""
         return self.methods_with({})
 
     def methods_with(self, given: Given) -> dict[str, Method]:
-        """The same where its type variables stand for these types. The setter of a property `x` has the name `x=`."""
+        """Return the callable methods, with *given* substituted for the class's type variables. The setter of a
+        property `x` has the name `x=`."""
         methods, others = {}, {}
         for name in dir(self.cls):
             member = inspect.getattr_static(self.cls, name, None)
@@ -276,42 +279,42 @@ class Kind:
 
     @cached_property
     def migrations(self) -> dict[str, str]:
-        """The names of its `upgrades`."""
+        """The name or fingerprint of each migration, by target."""
         return {target: fingerprint(function) for target, function in self.upgrades.items()}
 
     @cached_property
     def migrations_without_names(self) -> dict[str, str]:
-        """A digest of each of its `upgrades` that stays when what they use is renamed."""
+        """A digest of each migration that ignores renamed identifiers, by target."""
         return {target: digest_without_names(function) for target, function in self.upgrades.items()}
 
     @cached_property
     def computations(self) -> dict[str, list[str]]:
-        """What each of its `upgrades` computes with."""
+        """Digests of each migration's operators, constants and assigned fields, by target."""
         return {target: computation_of(function) for target, function in self.upgrades.items()}
 
     @cached_property
     def chains(self) -> dict[str, list[Link]]:
-        """For each of its `upgrades`, that one and those of its bases."""
+        """The migrations of the class and its bases in method resolution order, by target."""
         return chains_of(self.cls, self.upgrades)
 
     @cached_property
     def code_of_migrations(self) -> dict[str, str]:
-        """A digest of each of its `upgrades`, with the code that it uses."""
+        """A digest of each migration and the helpers that it uses, by target."""
         return digests_with_helpers(self.cls, self.upgrades, self.sources)
 
     @cached_property
     def used_by_migrations(self) -> dict[str, set[str]]:
-        """The functions of Quorate that each of its `upgrades` names."""
+        """The `quorate` functions that each migration refers to, by target."""
         return {target: names_of_quorate(function) for target, function in self.upgrades.items()}
 
     @cached_property
     def upgrades_without_result(self) -> set[str]:
-        """Those of its `upgrades` that have no `return` with a value."""
+        """The targets whose migration never returns a value."""
         return {target for target, function in self.upgrades.items() if has_no_result(function)}
 
     @cached_property
     def classes(self) -> list[type]:
-        """The classes that its values may be instances of: those of its annotations, and of its module."""
+        """The classes that stored values may have: those in the annotations, and those in the module."""
         return with_their_fields([*classes_of(self._annotations()), *classes_in(self.names)])
 
     def _annotations(self) -> list[Type]:
@@ -320,12 +323,12 @@ class Kind:
 
     @cached_property
     def scope(self) -> OpenScope:
-        """The classes that a client of it knows."""
+        """The classes available to a client for decoding."""
         return OpenScope(self.classes)
 
     @cached_property
     def unimported(self) -> list[str]:
-        """The modules of its version that only a method imports, until a call has done so
+        """Modules of this version that are imported only inside a method, and not yet
         (`objects.checks.class_values`)."""
         return sorted(self.modules - sys.modules.keys())
 
@@ -335,13 +338,14 @@ class Kind:
         return unsorted_loop(self.cls.__name__, self.types, self.sources)
 
     def unsorted_dump(self) -> str:
-        """The same for the dump of a pydantic model that no annotation names, but a method may make."""
+        """Return a warning if a method may dump a pydantic model with a set whose order differs between replicas. This
+        covers models that no annotation names."""
         dumps = any(re.search(rb"model_dump|dump_json|dump_python", source) for source in self.sources.values())
         return unsorted_dump(cls for cls in classes_in(self.names) if dumps and cls.__module__ in self.modules)
 
     @cached_property
     def problem(self) -> str:
-        """Why its objects are refused; empty if they are not. It still loads, as state format 2 may have run it."""
+        """Why the class cannot be used, or "". It still loads, as state format 2 may have run it."""
         for name in self.fields:
             is_managed = inspect.isdatadescriptor(inspect.getattr_static(self.cls, name))
             probes = {one: object() for one in self.fields}
@@ -353,36 +357,36 @@ class Kind:
 
     @property
     def modules(self) -> set[str]:
-        """The names of its module, and of the others in its version."""
+        """Names of all modules in the class's version."""
         return {self.cls.__module__, *map(module_in, self.sources)}
 
     @cached_property
     def module_values(self) -> ModuleValues:
-        """Those of its module, and of the user's other modules that this one names."""
+        """Snapshots of the mutable globals of the class's module, and of the user modules that it refers to."""
         own = set(map(module_in, self.sources))
         others = [vars(one) for one in self.names.values() if isinstance(one, ModuleType) and one.__name__ in own]
         return ModuleValues([] if self.is_built_in else [self.names, *others])
 
     def new_fields(self, names: Iterable[str] | None = None) -> dict[str, Any]:
-        """The defaults of its fields, or of some."""
+        """Return fresh default values for the fields in *names*, or for all fields."""
         return {name: self.defaults[name]() for name in (self.fields if names is None else names)}
 
     @cached_property
     def cached_methods(self) -> list[Any]:
-        """Those with `functools.cache` or `lru_cache`, also under a property."""
+        """The methods and property getters that use `functools.cache` or `lru_cache`."""
         members = (member for base in self.cls.__mro__ for member in namespace_of(base).values())
         functions = (member.fget if isinstance(member, property) else member for member in members)
         return [one for one in functions if hasattr(type(one), "cache_clear")]
 
     def make(self, fields: dict[str, Any]) -> Any:
-        """An object with these fields."""
+        """Create an instance with these field values, without calling its constructor."""
         made: Any = object.__new__(self.cls)
         made.__dict__.update(fields)
         return made
 
     def check(self) -> None:
-        """Raise TypeError or NameError for what is wrong with the class, although nobody has used it yet. All that
-        depends on its module is found out now, while that is the one in `sys.modules`."""
+        """Validate the class, raising TypeError or NameError. This also computes all lazy metadata, while the right
+        version of its module is in `sys.modules`."""
         _ = (
             self.defaults,
             self.classes,
@@ -421,14 +425,15 @@ class Kind:
 
 
 def with_their_fields(classes: Iterable[type]) -> list[type]:
-    """These classes, and those that the annotations of their fields name."""
+    """Return *classes*, and the classes that their field annotations refer to."""
     classes = list(classes)
     records = (record_of(cls) for cls in classes if (layout := layout_of(cls)) is not None and layout.fields)
     return [*classes, *classes_of(records)]
 
 
 def _falls_back(instance: Any, name: str) -> bool:
-    """Whether a field that is not set shows another one. In a new object it would show its default instead."""
+    """Whether an unset field's descriptor returns another field's value. In a new object it would return its default
+    instead."""
     return any(shows(instance, name, other) for other in list(vars(instance).values()))
 
 
@@ -480,12 +485,12 @@ def _initialise(self: Any, **fields: Any) -> None:
 
 
 def no_field(cls: type, name: str) -> AttributeError:
-    """The refusal of an attribute that would not be stored."""
+    """Return the error for assigning an undeclared attribute, which would not be stored."""
     return AttributeError(f"{cls.__name__} has no field {name!r}: declare it in the class, `{name}: int = 0`")
 
 
 def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
-    """What sets a field of an object. It runs whenever a method changes something, so it is short."""
+    """Build the class's `__setattr__`. It runs on every assignment, so it is kept short."""
     cls, fields = kind.cls, frozenset(kind.fields)
 
     def set_field(self: Any, name: str, value: Any) -> None:
@@ -527,7 +532,8 @@ def _describe(self: Any) -> str:
 
 
 class _EveryObject:
-    """What can be asked of every object. The names of these calls cannot be those of methods."""
+    """Signatures of the built-in calls of every object. Their wire names start with `*`, so they cannot clash with
+    methods."""
 
     @reads
     def names(self, after: str | None, count: int) -> list[str]:
@@ -550,19 +556,19 @@ FIELDS: Final = "*fields"
 VERSION: Final = "*version"
 SWITCH: Final = "*switch"
 EVERY: Final = {name: Method(_EveryObject, name, getattr(_EveryObject, name[1:])) for name in (NAMES, DELETE, FIELDS)}
-"""By name the calls that every class has."""
+"""The built-in calls of every class, by name."""
 
 
 class _Service:
-    """What can be asked of the service itself. These calls name no class."""
+    """Signatures of the service-level calls, which name no class."""
 
     @reads
     def version(self) -> str:
-        """The version of the module that is in force (`objects.code.versions`)."""
+        """Return the active code version (`objects.code.versions`)."""
         raise NotImplementedError
 
     def switch(self, version: str) -> None:
-        """Put another version into force."""
+        """Activate another code version."""
         raise NotImplementedError
 
 

@@ -1,4 +1,4 @@
-"""How an exception travels from a method to its caller: with its class, its arguments and its attributes."""
+"""Serialization of a method's exception, with its class, arguments and attributes."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from quorate.objects.values.validation_errors import arguments_of, is_validation
 
 
 def write_exception(error: Exception) -> bytes:
-    """The bytes of an exception. It always arrives: a part that cannot travel is replaced by the name of its type."""
+    """Encode an exception. A part that cannot be serialized is replaced by the name of its type."""
     layout: Any = layout_of(type(error))
     name, module, attributes, ((made_from, arguments),) = layout.take_apart(error)
     sendable = partial(_sendable, error=error)
@@ -44,7 +44,7 @@ def _sendable(value: Any, error: Exception) -> Any:
 
 
 def read_exception(written: msgspec.Raw, scope: Scope, title: str) -> Exception:
-    """The exception that the method *title* raised. If this program lacks its class, it is a `MethodFailed`."""
+    """Decode the exception that the method *title* raised. An unknown class becomes `MethodFailed`."""
     (name, module, attributes, base, built_in), _ = codec.read_answer(written, scope)
     layout = scope.find(name, module)
     error = None if layout is None else layout.try_to_put_together(Parts(name, module, attributes, (base,)))
@@ -57,7 +57,8 @@ def read_exception(written: msgspec.Raw, scope: Scope, title: str) -> Exception:
 
 @cache
 def _failed_as(built_in: str) -> type[MethodFailed]:
-    """A `MethodFailed` that `except ValueError` catches too, if the unknown class is a kind of ValueError."""
+    """Return a subclass of `MethodFailed` and the named built-in exception, so that `except ValueError`, say, still
+    works."""
     base = getattr(builtins, built_in, None)
     if isinstance(base, type) and issubclass(base, Exception) and base is not Exception:
         with suppress(TypeError):

@@ -21,9 +21,10 @@ _NO_SPACE: Final = "the replicas' disks lack room: write less, delete data, or e
 _ALWAYS_ALLOWED: Final = frozenset({"renew", "release", "resign", "take", "done"})
 """Methods of the built-in classes with which holders finish their work, and queues drain."""
 _ALLOWED_DURING_ALARM: Final = frozenset({"acquire", "stand", WAIT.name})
-"""A cleanup may need a lock. But there can be any number of leases, so the headroom limits them."""
+"""Methods allowed during a disk alarm, as a cleanup may need a lock. Leases are unbounded in number, so the headroom
+still applies."""
 _DISCARD_BYTES: Final = 128
-"""Clearing a container first adds up to this much. Later ticks remove its entries."""
+"""Maximum bytes that clearing a container adds at first. Later ticks remove its entries."""
 
 
 def refuse_growth(
@@ -37,7 +38,7 @@ def refuse_growth(
 
 
 def outgrows(before: Rows, after: ChangedRows, allowed: int) -> bool:
-    """Whether the changes add bytes, and more than *allowed*."""
+    """Whether the changes grow the state by more than *allowed* bytes."""
     written = sum(starmap(_size, after.changed.items()))
     if written <= allowed:
         return False

@@ -32,7 +32,7 @@ _LATEST: Final = datetime.max.replace(tzinfo=UTC) - _EPOCH
 class _Inspection:
     @reads
     def classes(self) -> Any:
-        """See `list_classes`."""
+        """List the served classes (`list_classes`)."""
 
     @reads
     def catalogue(self) -> Any:
@@ -40,7 +40,7 @@ class _Inspection:
 
     @reads
     def show(self, field: str | None, cursor: str | None, limit: int) -> Any:
-        """See `show_object`."""
+        """Return an object's stored state (`show_object`)."""
 
 
 CLASSES: Final = Method(_Inspection, "*classes", _Inspection.classes)
@@ -73,7 +73,7 @@ def _parameters_of(stored: StoredClass) -> dict[str, list[str]]:
 def show_object(
     stored: StoredClass, rows: Rows, name: str, field: str | None, cursor: str | None, limit: int
 ) -> dict[str, Any]:
-    """An object's fields, or one of them; a page of each `Map` and `Log` among these; and its next timers."""
+    """Return an object's fields (or just *field*), one page of each `Map` and `Log`, and its next timers."""
     if not 0 < limit <= PAGE_MAX:
         raise ValueError(f"a page has between 1 and {PAGE_MAX} entries")
     if cursor is not None and field is None:

@@ -1,4 +1,4 @@
-"""The waiters of a `Lock` or `Semaphore`, and when a free one is removed.
+"""The wait queues of `Lock` and `Semaphore`, and the removal of unused locks.
 
 State format 3 has frozen the fields and public methods of these classes and of users' subclasses. So the queue has a
 row of its own, a waiter joins it with the call `WAIT`, and its other calls carry the extra argument `TICKET`.
@@ -21,7 +21,7 @@ from quorate.objects.surroundings import current_surroundings
 TICKET: Final = "*ticket"
 TICKET_BITS: Final = 63
 QUEUE: Final = b"\0\0waiters"
-"""After the key of an object: the row with its waiters, and the number of the timer that expires them."""
+"""Key suffix of the row with an object's waiters and their expiry timer."""
 _decode: Final = msgspec.msgpack.Decoder(tuple[list[waiters.Waiter[int]], int]).decode
 
 
@@ -76,7 +76,8 @@ WAIT: Final = Method(Queued, "*wait", _wait)
 
 
 def is_disposable(lock: Loaded, rows: Rows) -> bool:
-    """Whether only its token tells a lock from a new one. A user's subclass may mean something by existing."""
+    """Whether a lock can be deleted, because it equals a new one except for its token. User subclasses are kept, as
+    their existence may matter."""
     kind = lock.stored.kind
     if not kind.is_built_in or rows.get(lock.key + QUEUE) is not None:
         return False
@@ -87,7 +88,7 @@ def is_disposable(lock: Loaded, rows: Rows) -> bool:
 
 
 def _row_of(lock: Queued) -> QueueRow | None:
-    """None: the object is not stored in a cluster, as in a unit test."""
+    """Return the lock's queue row, or None outside a cluster, as in a unit test."""
     surroundings = current_surroundings()
     find = None if surroundings is None else getattr(surroundings.host, "queue_of", None)
     return None if find is None else find(lock)

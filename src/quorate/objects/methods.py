@@ -1,4 +1,4 @@
-"""A method of a replicated class: how its arguments are named, checked and written, and how it is called."""
+"""Methods of replicated classes: binding, checking and encoding arguments, and calling."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ CLIENT_PARAMETER: Final = "__quorate_client_parameter__"
 """The function attribute that names a parameter that only clients handle, such as `wait`."""
 
 BY_POSITION: Final = "*"
-"""Among the arguments of a decorated method: how many of them were given by position. A decorator can see that."""
+"""Pseudo-argument with the number of positional arguments, which a method's decorator can observe."""
 _TEXT: Final = frozenset({str})
 _read_list: Final = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
@@ -52,7 +52,7 @@ class Method:
             raise TypeError(f"{self.title} takes any number of arguments; give it one list or dict instead")
         hints = get_type_hints(function, include_extras=True)
         self.types: Final[dict[str, Type]] = {one.name: type_of(hints.get(one.name, Any), given) for one in parameters}
-        """Those of its parameters, in their order."""
+        """The parameter types by name, in order."""
         self._names: Final = tuple(self.types)
         self.returns: Final = type_of(hints.get("return", Any), given)
         self.defaults: Final = {one.name: one.default for one in parameters if one.default is not one.empty}
@@ -60,10 +60,11 @@ class Method:
         self.is_decorated: Final = hasattr(function, "__wrapped__") and function.__module__ != "quorate.batteries"
         self._is_generic: Final = bool(given)
         self._mutable_defaults: Final = [name for name, value in self.defaults.items() if codec.may_change(value)]
-        """They are copied for each call, as a change would be no part of the state. A sentinel stays itself."""
+        """Parameters whose default is copied for each call, as changes to it would not be stored. Sentinels keep their
+        identity."""
 
     def bind(self, arguments: Sequence[Any], named: dict[str, Any]) -> dict[str, Any]:
-        """By name the arguments of a call. Raises TypeError if the method does not take them."""
+        """Map a call's arguments to parameter names. Raises TypeError if the method does not take them."""
         if len(arguments) > len(self.types):
             raise TypeError(f"{self.title}: Extra positional arguments provided")
         bound = dict(zip(self.types, arguments, strict=False))
@@ -93,7 +94,7 @@ class Method:
                 raise TypeError(f"{self.title}: Missing required argument {name!r}")
 
     def write_arguments(self, bound: dict[str, Any], scope: Scope) -> bytes:
-        """The arguments as they travel. Raises TypeError if they cannot, or the method does not take them."""
+        """Encode bound arguments. Raises TypeError if they cannot be serialized or do not fit the method."""
         try:
             written = codec.write_arguments(bound, scope)
         except TypeError as error:
@@ -102,7 +103,7 @@ class Method:
         return written
 
     def write_arguments_format_2(self, bound: dict[str, Any], *, is_complete: bool) -> bytes:
-        """The same by position, and without types. Unless they have to be complete, defaults at the end stay out."""
+        """Encode arguments positionally and untyped. Trailing defaults are omitted unless *is_complete*."""
         names = list(self.types)
         while names and not is_complete and names[-1] not in bound:
             names.pop()
@@ -112,8 +113,8 @@ class Method:
             raise TypeError(f"{self.title}: {error}; this needs a newer state format: run `quorate upgrade`") from None
 
     def read_arguments_format_2(self, written: msgspec.Raw, signatures: Sequence[Sequence[str]]) -> dict[str, Any]:
-        """By name the arguments that travelled by position. Their number says which of the method's *signatures*, from
-        the newest to the oldest, the client has."""
+        """Decode positional arguments into a dict by name. Their number selects the client's signature from
+        *signatures*, which is newest first."""
         try:
             parts = _read_list(written)
             names, *others = [names for names in signatures if len(names) == len(parts)] or [list(self.types)]
@@ -146,13 +147,14 @@ class Method:
         return call_nested(list, result) if self.name == "__iter__" and isinstance(result, Iterator) else result
 
     def _as_given(self, named: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
-        """The arguments by position and by name. The caller may have another version, with another order."""
+        """Split arguments into positional and keyword ones, as the caller passed them. The caller may have another
+        version, with another order."""
         names = list(self.types)[: max(0, named.pop(BY_POSITION))]
         positional = takewhile(lambda name: name in named and name not in self.keywords, names)
         return {name: named.pop(name) for name in positional}, named
 
     def write_result(self, result: Any, write: Callable[[Any], bytes] = codec.write) -> bytes:
-        """A result as it travels. Raises TypeError if it cannot."""
+        """Encode a result. Raises TypeError if it cannot be serialized."""
         try:
             return call_nested(write, result)
         except (TypeError, OverflowError) as error:
@@ -164,8 +166,8 @@ class Method:
             ) from None
 
     def read_result(self, written: msgspec.Raw, scope: Scope, *, has_types: bool) -> Any:
-        """The result that travelled. The items of a `Queue[Job]` may be from older clients, or from programs whose
-        `Job` is in another module: they are converted."""
+        """Decode a result. The items of a `Queue[Job]` may be from older clients, or from programs whose `Job` is in
+        another module: they are converted."""
         is_ready_made = self.owner.__module__ == "quorate.batteries"
         read, unfit = partial(codec.read_answer, scope=scope, refuses_renames=not is_ready_made), ""
         if has_types:
@@ -185,7 +187,7 @@ class Method:
         return result
 
     def refuse_change(self) -> NoReturn:
-        """A method that only reads has changed something."""
+        """Raise TypeError for a `@quorate.reads` method that modified its object."""
         raise TypeError(f"{self.title} changes the object: take `@quorate.reads` away from it")
 
 

@@ -1,4 +1,4 @@
-"""What pydantic gets while a migration runs.
+"""Restores the classes of values that a migration passes to pydantic.
 
 In `old` a record is a dictionary and a member of an enum is its value. They get their classes back when they are
 stored. But pydantic converts them before that, to the first class that accepts them: in `Tx(legs=old["legs"])` a
@@ -22,13 +22,13 @@ _VALIDATOR: Final = "__pydantic_validator__"
 
 
 def models_among(classes: Iterable[type]) -> list[type]:
-    """Those whose input pydantic converts."""
+    """Return the user's pydantic models and pydantic dataclasses among *classes*."""
     return [cls for cls in classes if _VALIDATOR in vars(cls) and not cls.__module__.startswith("pydantic.")]
 
 
 @contextmanager
 def classes_kept(models: list[type], scope: Scope) -> Iterator[None]:
-    """Meanwhile these *models* get the values of `old` with their classes."""
+    """Within the block, wrap the validators of *models* so that values from `old` regain their classes."""
     own = {cls: vars(cls)[_VALIDATOR] for cls in models}
     for cls, validator in own.items():
         setattr(cls, _VALIDATOR, _Validator(cls, validator, scope))
@@ -46,12 +46,12 @@ class _LostClass(TypeError):
 
 
 class _Validator:
-    """Stands before the validator of a model."""
+    """A proxy for a model's validator that first restores the classes of its input."""
 
     def __init__(self, model: Any, inner: Any, scope: Scope) -> None:
         self._model, self._inner, self._scope = model, inner, scope
         self._made: dict[int, tuple[StandIn, Any]] = {}
-        """By id what the values of the present input have become. One that is in two places stays one."""
+        """Memo of the converted input values by id, which preserves shared references."""
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._inner, name)
@@ -75,7 +75,7 @@ class _Validator:
         return self._inner.validate_assignment(model, name, self._typed(value), **options)
 
     def _typed(self, value: Any) -> Any:
-        """The value with classes at any depth. A collection that has nothing from `old` stays the same one."""
+        """Restore the classes of all nested values. A collection with nothing from `old` is returned as it is."""
         if isinstance(value, StandIn):
             if id(value) not in (made := self._made):
                 made[id(value)] = value, self._instance(value)
@@ -109,8 +109,8 @@ class _Validator:
         return made
 
     def _validated(self, layout: Layout, stored: UnknownRecord, options: dict[str, Any]) -> Any:
-        """What a model makes of its stored fields. Those that still fit have been through its
-        validators, and must stay: a password is not hashed twice."""
+        """Validate a stored record into its model. Fields that still fit were validated before and must not change: a
+        password must not be hashed twice."""
         fields, kept = record_of(layout.cls).fields, {}
         for name in (name for name in fields if name in stored):
             with suppress(_LostClass, ValueError):  # the model's own validators may know what to do with it
@@ -138,6 +138,6 @@ class _Validator:
 
 
 def _is_unchanged(layout: Layout, parts: Parts, made: Any) -> bool:
-    """Whether a record is as its class would make it today, so that no validator has to see it a second time."""
+    """Whether a stored record fits its current class, and so needs no second validation."""
     names = {name for name in parts.attributes or () if not name.startswith("_")}
     return names <= layout.fields.keys() and record_of(layout.cls).fits(made)

@@ -11,9 +11,9 @@ from quorate.objects.values.hints import ANY, type_of
 from quorate.objects.values.scopes import Scope
 
 NAMES_MAX: Final = 10_000
-"""One call lists so many."""
+"""Maximum number of names per listing."""
 _DELETED_MAX: Final = 2 * NAMES_MAX
-"""The places of so many deleted objects are remembered, so that a list can go on after one of them."""
+"""Number of deleted names whose position is remembered, so that a listing can resume after one."""
 _DELETIONS: Final = b"\0deletions"
 _CONTENTS: Final = Contents("the names", type_of(str), ANY, Scope())
 
@@ -26,19 +26,19 @@ class Names:
         self._names: Map[str, bool] = Map()
         self._names.attach(rows, b"\0names\0%b\0" % class_name.encode(), _CONTENTS)
         self._deleted: Map[str, tuple[int, str | None]] = Map()
-        """When each was deleted, and the name that was before it then."""
+        """For each deleted name: its deletion number, and its predecessor at that time."""
         self._deleted.attach(rows, b"\0deleted\0%b\0" % class_name.encode(), _CONTENTS)
 
     def __len__(self) -> int:
         return len(self._names)
 
     def add(self, name: str) -> None:
-        """An object was made."""
+        """Append the name of a new object."""
         self._names[name] = True
         self._names.flush()
 
     def remove(self, name: str) -> bool:
-        """An object is deleted. Returns whether it was there."""
+        """Remove a name, remembering its position. Return whether it existed."""
         if name not in self._names:
             return False
         self._deleted.pop(name, None)
@@ -55,7 +55,8 @@ class Names:
         self._deleted.pop(name, None)
 
     def after(self, name: str | None, count: int) -> list[str]:
-        """The names that follow one, which may be deleted by now. Raises LookupError if its place is not known."""
+        """Return up to *count* names after *name*, which may have been deleted. Raises LookupError if its position is
+        unknown."""
         if name is not None and name not in self._names:
             when = 0
             while name is not None and (later := self._deleted.get(name, (0, None)))[0] > when:

@@ -17,13 +17,13 @@ from quorate.objects.values import codec
 from quorate.objects.values.scopes import Scope
 
 UNREADABLE: Final = (msgspec.DecodeError, ValueError, TypeError, RecursionError)
-"""An operation may be any bytes, and a long value is truncated."""
+"""Expected decoding errors: an operation may be any bytes, and long values are truncated."""
 _NAMES_BYTES_MAX: Final = 200
 _read_names: Final = msgspec.msgpack.Decoder(tuple[str, str, str]).decode
 
 
 class Target(NamedTuple):
-    """What a call or a timer runs."""
+    """The class, object and method of a call or timer."""
 
     kind: str
     name: str
@@ -35,7 +35,7 @@ class Target(NamedTuple):
         return f"{self.kind.rpartition(':')[2]}/{self.name}".encode()
 
     def title(self, shows_data: bool) -> str:
-        """For example: `Event.hold` on `concert`."""
+        """Describe the call, for example as "`Event.hold` on `concert`". The object is named only with *shows_data*."""
         if self.method == SWITCH:
             return "an upgrade of the classes"
         return f"`{self.kind.rpartition(':')[2]}.{self.method}`" + (f" on `{self.name}`" if shows_data else "")
@@ -54,7 +54,7 @@ def targets_of(operation: bytes) -> list[Target]:
 
 
 def show_answer(answer: bytes) -> str:
-    """What an operation has returned."""
+    """Format an operation's answer for display."""
     with suppress(*UNREADABLE):
         decoded = decode_answer(answer)
         return ", ".join(map(_show, decoded.values)) if isinstance(decoded, Returned) else "an exception"
@@ -62,8 +62,8 @@ def show_answer(answer: bytes) -> str:
 
 
 class Fields:
-    """The fields of the objects that own the given *keys*. The key of a container's head names its owner, but that of
-    an entry does not, so the containers of these objects are looked up with *get*."""
+    """Maps the rows with the given *keys* to the fields that they store. The key of a container's head names its owner,
+    but that of an entry does not, so the containers of these objects are looked up with *get*."""
 
     def __init__(self, keys: Iterable[bytes], get: Callable[[bytes], Any]) -> None:
         self._heads: dict[bytes, str] = {}

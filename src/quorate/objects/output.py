@@ -23,7 +23,7 @@ class Line(NamedTuple):
     """One line of a method's output."""
 
     sequence_number: int
-    """0 in a query."""
+    """The call's sequence number, or 0 in a query."""
     call: str
     level: int
     text: str
@@ -35,11 +35,11 @@ class MethodOutput:
     def __init__(self) -> None:
         self.emit: Callable[[Line], None] = lambda _: None
         self.replayed_until = 0
-        """Batches up to this one have been executed before."""
+        """The highest sequence number executed before. Output up to it is suppressed."""
         self._latest = 0
         self._partial = ""
         self._held: Final[list[Line]] = []
-        """A query's lines wait for its end, since it may be abandoned and run again as an ordered call."""
+        """A query's buffered lines. The query may be abandoned, and rerun as an ordered call."""
 
     def write(self, surroundings: Surroundings, text: str, level: int = logging.INFO) -> None:
         """Take text from the running method."""
@@ -61,7 +61,7 @@ class MethodOutput:
                 self._held.append(line)
 
     def write_traceback(self, surroundings: Surroundings, error: Exception) -> None:
-        """Show where an exception was raised whose frames reach no caller."""
+        """Log the traceback of an exception whose frames reach no caller."""
         frames = [
             (module, line, frame.f_code.co_name)
             for frame, line in walk_tb(error.__traceback__)
@@ -71,7 +71,7 @@ class MethodOutput:
             self.write(surroundings, f"{format_frames(frames[-FRAMES_MAX:])}\n{type(error).__name__}\n", logging.ERROR)
 
     def flush(self, surroundings: Surroundings, *, is_abandoned: bool = False) -> None:
-        """The operation has ended."""
+        """At the end of an operation, emit the buffered lines, or drop them if *is_abandoned*."""
         if self._partial:
             self.write(surroundings, "\n")
         for line in () if is_abandoned else self._held:
@@ -79,7 +79,7 @@ class MethodOutput:
         self._held.clear()
 
     def rewind(self) -> None:
-        """The service goes back to a checkpoint, and will execute the batches after it again."""
+        """Suppress the output of the batches that will be replayed after a rollback."""
         self.replayed_until = max(self.replayed_until, self._latest)
 
 

@@ -1,4 +1,4 @@
-"""The classes that a service has while one version is in force."""
+"""The registry of the classes in the active code version."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from quorate.objects.values.scopes import MarkingScope, Renamed, Scope
 
 
 class Served:
-    """The classes of the version in force. *use* gives those of any version, whose modules are used from then on."""
+    """The classes of the active version. `use(version)` switches to a version's modules and returns its classes."""
 
     def __init__(
         self, kinds: Mapping[str, Kind], catalogue: Catalogue, use: Callable[[str], Mapping[str, Kind]]
@@ -28,16 +28,17 @@ class Served:
         self._use: Final = use
         self.began_in_format_2: Final = catalogue.lenient is not None
         self._version = catalogue.version or ""
-        """The one whose modules are used."""
+        """The version whose modules are currently loaded."""
         self._earlier: Final[dict[tuple[str, str, int, int], StoredClass]] = {}
         self.trouble: NotReady | None = None
-        """This replica lacks the version of a migration. A method must not be able to catch that."""
+        """Set if this replica lacks a version needed for a migration. It is kept here so that a method cannot swallow
+        the error."""
         self.scope: Final = self._scope_of(kinds)
         self._marking: Final = MarkingScope(homes=catalogue.homes, renamed=catalogue.renamed)
         exact = self._scope_of(kinds, is_exact=True)
         is_lenient = catalogue.lenient is not None and catalogue.lenient == catalogue.version
         self.classes: Final[dict[str, StoredClass]] = {}
-        """By the names under which they are stored."""
+        """The classes by storage name."""
         for kind in kinds.values():
             _ = kind.module_values  # they are noted before any method can change them
             name = catalogue.name_of(kind)
@@ -50,19 +51,22 @@ class Served:
         self._by_class: Final = {
             one.kind.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
         }
-        """For `open_object`. A method uses the values of a ready-made class, so they must fit their classes here."""
+        """The classes by Python type, for `open_object`. A method uses the values in a built-in class, so they must fit
+        their classes here."""
         self._by_name: Final[dict[str, list[StoredClass]]] = {}
         for stored in self.classes.values():
             self._by_name.setdefault(stored.kind.name, []).append(stored)
         self._removed: Final[dict[str, set[str]]] = {}
-        """By name the modules of classes that are gone; "" for the one that had that name to itself."""
+        """The modules of removed classes, by class name. "" stands for the class that was stored under the bare
+        name."""
         for key, history in catalogue.classes.items():
             if key not in self.classes:
                 module, _, name = key.rpartition(":")
                 self._removed.setdefault(name, set()).update({module, history.module, *history.former_modules})
 
     def named(self, called: str) -> StoredClass:
-        """The class that a call names. Its module counts only where several have its name. Raises LookupError."""
+        """Look up the class named in a call. The module matters only if several classes share the name. Raises
+        LookupError."""
         module, _, name = called.rpartition(":")
         found = self._by_name.get(name)
         if found is None:
@@ -87,13 +91,13 @@ class Served:
         return len(self._by_name[stored.kind.name]) == 1 and stored.kind.name not in self._removed
 
     def write_for_any_client(self, value: Any) -> bytes:
-        """The result of a ready-made class. A client goes by names, so a value is marked if it could be taken for a
-        namesake."""
+        """Encode a built-in class's result. Clients resolve classes by name, so a value is marked if its class name is
+        ambiguous."""
         written = codec.write(value)
         return codec.write(codec.read(written, self._marking)) if self._marking.is_needed else written
 
     def of_class(self, cls: type) -> StoredClass:
-        """Raises LookupError if the service does not have this class."""
+        """Look up a served class by its Python type. Raises LookupError."""
         if cls not in self._by_class:
             raise LookupError(f"the service has no replicated class {cls.__name__}: import it in the service's module")
         return self._by_class[cls]
@@ -131,7 +135,8 @@ class Served:
             raise
 
     def _earlier_scope(self, kinds: Mapping[str, Kind]) -> Scope:
-        """An earlier version may lack a class that has come back. It must not take its values for a namesake's."""
+        """Return the decoding scope for an earlier version. If it lacks a class that has since come back, it must not
+        decode those values as a namesake's."""
         classes, homes = [cls for kind in kinds.values() for cls in kind.classes], self.catalogue.homes
         own = {(layout.name, layout.module) for layout in filter(None, map(layout_of, classes))}
         namesakes = ((name, home) for name, each in homes.items() if len(each) > 1 for home in each)
@@ -145,7 +150,8 @@ class Served:
 
 
 def _in_own_context(run: Callable[[StoredClass], Any], stored: StoredClass) -> Any:
-    """What a migration sets in the context of `decimal` would otherwise pass for a setting of its version."""
+    """Run a migration and restore the `decimal` context. Its changes would otherwise be taken for settings of its
+    version."""
     context = note_context()
     try:
         result = run(stored)

@@ -1,4 +1,4 @@
-"""What a client prepares once for each method, so that a call with usual values skips the general codec."""
+"""Precompiled per-method codecs for clients, so that common calls skip the general codec."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from quorate.objects.values.scopes import Scope
 from quorate.objects.values.typed import UNHANDLED, Compiler, TypedCodec
 
 _SCALARS: Final = frozenset({type(None), bool, int, str, bytes})
-"""No `float`: the codec normalises NaN."""
+"""Argument types on the fast path. `float` is excluded, because the codec normalises NaN."""
 _decode_scalar: Final = msgspec.msgpack.Decoder(tuple[Literal[2], tuple[bool | int | float | str | None]]).decode
 """Decodes a `ReturnedWithTypes`. msgspec allows no `bytes` beside `str`."""
 _RETURNED: Final = encode_plain(ReturnedWithTypes([msgspec.Raw(b"\xc0")]))[:-1]
-"""What precedes the result in an answer."""
+"""The constant prefix of a successful answer."""
 
 
 class Stub:
@@ -39,7 +39,7 @@ class Stub:
         return compiler.fields(self.method.types), compiler.value(self.method.returns)
 
     def write_arguments(self, arguments: tuple[Any, ...], named: dict[str, Any]) -> bytes:
-        """The same bytes or error as from `Method.write_arguments`."""
+        """Encode arguments, with the same bytes or error as `Method.write_arguments`."""
         method = self.method
         if not named and len(arguments) == self._count and all(map(contains, self._scalars, map(type, arguments))):
             try:

@@ -1,5 +1,4 @@
-"""What a replicated method may know about the outside world: the agreed time, random numbers, and who called it, other
-objects, and timers."""
+"""The API available inside a replicated method: agreed time, random numbers, the caller, other objects and timers."""
 
 from __future__ import annotations
 
@@ -20,25 +19,25 @@ _BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class Host(Protocol):
-    """What runs a method."""
+    """The services that an executor provides to a running method."""
 
     def next_seed(self, context: Context) -> bytes:
-        """Another seed for each operation."""
+        """Return a distinct random seed for each operation."""
 
     def token_floor(self) -> int:
-        """The number that all new fencing tokens lie above."""
+        """Return the exclusive lower bound for new fencing tokens."""
 
     def open(self, cls: type, name: str) -> Any:
-        """Another object."""
+        """Open another object within the current operation."""
 
     def name_of(self, instance: object) -> str:
         """The name of an object."""
 
     def set_timer(self, due: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:
-        """Have a method called at this agreed time. Returns the number of the timer."""
+        """Schedule a method call for the agreed time *due*, and return the timer's number."""
 
     def cancel_timer(self, number: int) -> bool:
-        """Whether the timer was still set."""
+        """Cancel a timer, and return whether it was pending."""
 
 
 class _PretendedHost:
@@ -86,14 +85,14 @@ class Called(Protocol):
 
 
 class Surroundings(msgspec.Struct):
-    """The surroundings of an operation."""
+    """The execution environment of one operation."""
 
     context: Context
     host: Host
     generator: Random | None = None
-    """One for the whole operation, so that it goes on where it was."""
+    """The random generator, shared by the whole operation so that its sequence continues."""
     call: Called | None = None
-    """The one that is running, for `objects.output`."""
+    """The running call, for `objects.output`."""
     has_output: bool = False
 
     def now(self) -> datetime:
@@ -101,7 +100,7 @@ class Surroundings(msgspec.Struct):
         return _BEGINNING + timedelta(microseconds=self.context.time)
 
     def random(self) -> Random:
-        """Random numbers that follow from the order of operations."""
+        """Return the operation's deterministic random generator."""
         if self.generator is None:
             self.generator = Random(self.host.next_seed(self.context))
         return self.generator
@@ -113,30 +112,30 @@ class Surroundings(msgspec.Struct):
 
 _present: Surroundings | None = None
 _refusals: Final = [0]
-"""How often somebody has asked outside of a method. The caller may have caught the error."""
+"""Number of uses of this API outside a method. It is counted because the caller may catch the error."""
 
 
 def surround(surroundings: Surroundings | None) -> Surroundings | None:
-    """From now on methods run with these surroundings. Returns those from before, to go back to them afterwards."""
+    """Install the current execution environment, and return the previous one for restoring."""
     global _present
     before, _present = _present, surroundings
     return before
 
 
 def current_surroundings() -> Surroundings | None:
-    """Those of the method that is running, if any."""
+    """Return the running method's execution environment, or None."""
     return _present
 
 
 def hash_of(instance: object) -> int:
-    """The hash of a replicated object. Python's own follows from the address, and would give a set of objects another
-    order at each replica."""
+    """Return a deterministic hash of a replicated object. Python's default depends on the address, so sets of objects
+    would be ordered differently at each replica."""
     hashes: dict[int, int] = {} if _present is None else getattr(_present.host, "hashes", {})
     return hashes.get(id(instance)) or object.__hash__(instance)
 
 
 def reply_bytes_max() -> int | None:
-    """How large a result may be. None: there is no cluster."""
+    """Return the maximum result size, or None outside a cluster."""
     return None if _present is None else getattr(_present.host, "reply_bytes_max", None)
 
 
@@ -146,12 +145,12 @@ def time_offset() -> timedelta:
 
 
 def has_feature(feature: int) -> bool:
-    """Whether the running method has one of `quorate.features`. Outside of a cluster it has all."""
+    """Whether the current state format has a feature of `quorate.features`. Always true outside a cluster."""
     return _present is None or _present.context.state_format >= feature
 
 
 def needs_surroundings(make: Callable[[], object]) -> bool:
-    """Whether a function asks for the time, for random numbers or the like. It is called to find that out."""
+    """Call *make*, and return whether it used `now()`, `random()` or the like."""
     before, refusals = surround(None), _refusals[0]
     try:
         make()
@@ -174,39 +173,45 @@ def _ask(name: str) -> Surroundings:
 
 
 def now() -> datetime:
-    """The present time, inside a replicated method. All replicas agree on it, so it is the same everywhere.
+    """Return the current time as agreed by the replicas, in UTC. Raises RuntimeError outside a replicated method.
 
-    Example: `self.ends = quorate.now() + timedelta(minutes=5)`"""
+    Example: `self.ends = quorate.now() + timedelta(minutes=5)`
+    """
     return _ask("now").now()
 
 
 def random() -> Random:
-    """A generator of random numbers, inside a replicated method. It gives the same numbers at all replicas.
+    """Return a random generator that yields the same numbers at all replicas. Raises RuntimeError outside a replicated
+    method.
 
     A client can predict and influence them. So use them to shuffle or to choose, and never for a secret or a lottery.
 
-    Example: `winner = quorate.random().choice(self.names)`"""
+    Example: `winner = quorate.random().choice(self.names)`
+    """
     return _ask("random").random()
 
 
 def caller() -> str:
-    """The public key of the client that called, inside a replicated method. `quorate client list` shows its name."""
+    """Return the calling client's public key, in hex. `quorate client list` shows its name. Raises RuntimeError outside
+    a replicated method."""
     return _ask("caller").caller()
 
 
 def next_token(last: int) -> int:
-    """The fencing token after *last*, inside a replicated method. It is `last + 1`, except after a restore from a
-    backup: then it leaps beyond all tokens that the lost history can have given out.
+    """Return the fencing token after *last*, inside a replicated method. It is `last + 1`, except after a restore from
+    a backup: then it leaps beyond all tokens that the lost history can have given out.
 
-    Example: `self.token = quorate.next_token(self.token)`"""
+    Example: `self.token = quorate.next_token(self.token)`
+    """
     return max(last, 0 if _present is None else _present.host.token_floor()) + 1
 
 
 def open_object(cls: type[_Class], name: str) -> _Class:
-    """Another object, inside a replicated method. Its methods and fields are used as in plain Python. All objects that
-    one call changes are stored together, or none is.
+    """Open another object from inside a replicated method. Its methods and fields are used as in plain Python. All
+    objects that one call changes are stored together, or none is.
 
-    Example: `quorate.open_object(Account, "bob").deposit(amount)`"""
+    Example: `quorate.open_object(Account, "bob").deposit(amount)`
+    """
     if not isinstance(name, str) or not name or "\0" in name:
         raise TypeError(
             f'the name of an object is text, not empty and without NUL: quorate.open_object({cls.__name__}, "alice")'
@@ -215,9 +220,10 @@ def open_object(cls: type[_Class], name: str) -> _Class:
 
 
 def name_of(instance: object) -> str:
-    """The name under which an object was opened, inside a replicated method.
+    """Return the name of a replicated object. Raises RuntimeError outside a replicated method.
 
-    Example: `quorate.open_object(Ledger, "all").note(quorate.name_of(self), amount)`"""
+    Example: `quorate.open_object(Ledger, "all").note(quorate.name_of(self), amount)`
+    """
     return _ask("name_of").host.name_of(instance)
 
 
@@ -242,9 +248,10 @@ def call_later(
     *arguments: _Parameters.args,
     **named: _Parameters.kwargs,
 ) -> int:
-    """The same as `call_at`, so many seconds from now.
+    """Set a timer like `call_at`, but after *delay*, in seconds or as a `timedelta`. Returns the timer's number.
 
-    Example: `self.timer = quorate.call_later(60, self._expire, order)`"""
+    Example: `self.timer = quorate.call_later(60, self._expire, order)`
+    """
     span = delay if isinstance(delay, timedelta) else timedelta(seconds=delay)
     return call_at(_ask("call_later").now() + span, method, *arguments, **named)
 

@@ -1,4 +1,4 @@
-"""The timers of a service, in its rows: a binary heap by their time, and a row for each with its call.
+"""Replicated timers, stored as a binary heap by due time, with one row for each timer's call.
 
 The heap is ordered by monotonic time, which is the agreed time plus `time_offset`. So setting the agreed time back
 changes one row, however many timers there are.
@@ -28,29 +28,31 @@ _PAUSE_MIN: Final = 1_000_000
 _PAUSE_MAX: Final = 300_000_000
 _NUMBERS: Final = b"\0timer numbers"
 _HEAP: Final = b"\0timers"
-"""The key of their count. With an index, it is that of a place in the heap."""
+"""Key of the timer count. With an index appended, the key of a heap slot."""
 _INDEX: Final = b"\0timer index\0"
 _CALL: Final = b"\0timer call\0"
 _AWAITED: Final = b"\0timer methods"
 _SUSPENDED: Final = b"\0timer methods suspended"
 _NEXT: Final = b"\0timer next\0"
 _PREVIOUS: Final = b"\0timer previous\0"
-"""With a timer's number: its neighbour in its object's list. The list begins at the negated life."""
+"""Key prefix of a timer's predecessor in its object's list. The list head is the negated `LIFE` of the object."""
 _UNLINKED: Final = b"\0timers unlinked"
-"""The heap index below which timers of older formats may be in no list yet. Without this row there are no lists."""
+"""Key of the heap index below which timers of older formats may be in no list yet. Without this row there are no
+lists."""
 _ORPHANED: Final = b"\0timers orphaned"
-"""The height of a stack of deleted objects that still have timers. With a position, the life of one."""
+"""Key of the height of a stack of deleted objects that still have timers. With a position appended, that of one
+object's `LIFE`."""
 OFFSET: Final = b"\0time offset"
 LIFE: Final = b"\0\0life"
-"""With the key of an object: the number by which its timers know it."""
+"""Key suffix of an object's generation number, by which timers refer to it."""
 _FIRST: Final = _HEAP + encode(0)
 
 _Place = tuple[int, int]
-"""When a timer is due, and its number. So timers of one time run in the order in which they were set."""
+"""A heap entry: (due time, timer number). Timers due at the same time run in creation order."""
 
 
 class Timer(msgspec.Struct, array_like=True):
-    """A call that is made later."""
+    """A scheduled method call."""
 
     kind: str
     """The name under which the class is stored."""
@@ -58,13 +60,13 @@ class Timer(msgspec.Struct, array_like=True):
     method: str
     arguments: bytes
     client: bytes
-    """Whose call has set it."""
+    """The client whose call set the timer."""
     life: int
-    """Tells its object from one that is deleted and made again."""
+    """The object's generation, which distinguishes it from a recreated object of the same name."""
     parameters: dict[str, int] = msgspec.field(default_factory=dict)
     """The names of its arguments, with the stamps that their annotations had."""
     pause: int = 0
-    """The microseconds for which it was last put off."""
+    """The last retry delay, in microseconds."""
 
 
 _read_timer: Final = msgspec.msgpack.Decoder(Timer).decode
@@ -79,8 +81,8 @@ def method_named(cls: type, name: str) -> Method:
 
 
 def arguments_of(timer: Timer, method: Method, stored: StoredClass, *, is_strict: bool) -> dict[str, Any]:
-    """Those whose annotation has changed since are converted. Raises TypeError if the method does not take them, or
-    if it *is_strict* and a record has lost its class."""
+    """Decode a timer's arguments, converting those whose annotation has changed. Raises TypeError if they do not fit
+    the method, or, with *is_strict*, if a record has lost its class."""
     prefix, own = f"{method.name}.", stamps_of(method, stored)
     written, stamps = stored.through_earlier_versions(timer.arguments, timer.parameters, method.types, prefix)
     bound, problem = codec.read_and_judge(written, stored.scope)
@@ -96,7 +98,7 @@ def arguments_of(timer: Timer, method: Method, stored: StoredClass, *, is_strict
 
 
 def stamps_of(method: Method, stored: StoredClass) -> dict[str, int]:
-    """By name the stamps of a method's parameters (`objects.evolution.conversions`)."""
+    """Return the annotation stamps of a method's parameters, by name (`objects.evolution.conversions`)."""
     return {name: stored.conversions.stamp_of(f"{method.name}.{name}", one) for name, one in method.types.items()}
 
 
@@ -106,7 +108,7 @@ def time_offset(rows: Rows) -> int:
 
 
 def time_set_back(rows: Rows, microseconds: int) -> None:
-    """Let all timers keep their remaining time."""
+    """Adjust for a clock reset, so that all timers keep their remaining time."""
     rows.put(OFFSET, time_offset(rows) + microseconds)
 
 
@@ -126,7 +128,7 @@ def add(rows: Rows, due: int, timer: Timer) -> int:
 
 
 def put_off(rows: Rows, time: int, number: int, timer: Timer) -> None:
-    """Set a timer again that was taken out. The pause doubles each time."""
+    """Reschedule a removed timer, with exponential backoff."""
     pause = min(max(2 * timer.pause, _PAUSE_MIN), _PAUSE_MAX)
     _insert(rows, time + pause, number, msgspec.structs.replace(timer, pause=pause))
 
@@ -141,7 +143,7 @@ def _insert(rows: Rows, due: int, number: int, timer: Timer) -> None:
 
 
 def remove(rows: Rows, number: int) -> Timer | None:
-    """Take a timer out. None: there is none with this number."""
+    """Remove and return a timer, or return None if there is none with this number."""
     index = rows.get(_INDEX + encode(number)) if 0 < number < 2**64 else None
     if index is None:
         return None
@@ -166,17 +168,17 @@ def take_due(rows: Rows, time: int) -> tuple[int, Timer] | None:
 
 
 def suspend(rows: Rows, timer: Timer) -> None:
-    """Let no timer call the method of this one, until `resume_all`."""
+    """Suspend all timers that call this timer's method, until `resume_all`."""
     rows.put(_SUSPENDED, encode(sorted({*_suspended(rows), (timer.kind, timer.method)})))
 
 
 def is_suspended(rows: Rows, timer: Timer) -> bool:
-    """Whether its method is suspended."""
+    """Whether timers for this timer's method are suspended."""
     return (timer.kind, timer.method) in _suspended(rows)
 
 
 def resume_all(rows: Rows) -> None:
-    """Another version is in force."""
+    """Lift all suspensions, after a change of version."""
     rows.put(_SUSPENDED, None)
 
 
@@ -186,20 +188,20 @@ def _suspended(rows: Rows) -> list[tuple[str, str]]:
 
 
 def awaited(rows: Rows) -> dict[tuple[str, ...], int]:
-    """How many timers there are for each class, method and names of arguments. An upgrade must keep these methods."""
+    """Return the number of timers per (class, method, argument names). An upgrade must keep these methods."""
     row = rows.get(_AWAITED)
     return {} if row is None else _read_awaited(row)
 
 
 def some(rows: Rows, most: int) -> Iterator[Timer]:
-    """Up to so many of the timers."""
+    """Yield up to *most* timers."""
     for index in range(min(rows.get(_HEAP) or 0, most)):
         yield _read_timer(rows.get(_CALL + encode(rows.get(_HEAP + encode(index))[1])))
 
 
 def of_object(rows: Rows, key: bytes, most: int) -> tuple[list[tuple[int, int, Timer]], bool]:
-    """The timers of an object with their agreed times and numbers, earliest first, and whether these are all. Only so
-    many are searched: its own, or those of all objects while the lists are incomplete."""
+    """Return an object's timers as (due, number, timer), earliest first, and whether the list is complete. At most
+    *most* are scanned: its own, or those of all objects while the lists are incomplete."""
     life, found = rows.get(key + LIFE), []
     if life is None:
         return [], True

@@ -1,4 +1,4 @@
-"""The frames of the user's code that travel with an exception.
+"""The traceback frames of user code that are sent with an exception.
 
 Replies are replicated state, so the frames must not depend on a replica's paths, its Python version, or the calls that
 its process has run before. A frame that might is left out.
@@ -46,8 +46,9 @@ def portable_frames(error: Exception, sources: Mapping[str, bytes]) -> list[Fram
 
 
 def _user_frames(error: Exception, sources: Mapping[str, bytes]) -> Iterator[Frame]:
-    """An exception instance that is raised again, such as a module's constant, keeps the frames of earlier calls at
-    the end of its traceback. So stop at the first frame that this call is not known to have entered."""
+    """Yield the user's frames of the current call. A re-raised exception instance, such as a module constant, keeps the
+    frames of earlier calls at the end of its traceback. So stop at the first frame that this call is not known to have
+    entered."""
     entered: set[FrameType] = set()
     for frame, line in walk_tb(error.__traceback__):
         code, module = frame.f_code, frame.f_globals.get("__name__", "")

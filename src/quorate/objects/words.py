@@ -31,13 +31,13 @@ from quorate.objects.values.records import allows_extras
 from quorate.objects.values.scopes import Scope
 
 WORDS: Final = "*words"
-"""Replaces the arguments of a call from a command line. Each word is the name of a parameter or None, a text, and the
-value of that text as JSON."""
+"""Pseudo-argument that carries a command line's arguments, each as (parameter name or None, text, parsed JSON)."""
 _WORDS: Final = type_of(list[tuple[str | None, str, Any]])
 
 
 def parse_word(text: str) -> Any:
-    """JSON with exact numbers, or else the text itself. The client parses it, as Pythons differ in their limits."""
+    """Parse JSON with exact numbers, or else return the text. The client does this, as limits differ between Python
+    versions."""
     try:
         return json.loads(text, parse_float=Decimal, parse_constant=str)
     except (ValueError, ArithmeticError, RecursionError):
@@ -45,7 +45,7 @@ def parse_word(text: str) -> Any:
 
 
 def bind_words(method: Method, words: Any, scope: Scope) -> bytes:
-    """The written arguments that the words of a command line stand for, by the annotations of the method."""
+    """Convert command-line words to the method's parameter types, and encode them."""
     if not _WORDS.fits(words):
         raise TypeError(f"{method.title}: its arguments cannot be read")
     positional = [(text, value) for name, text, value in words if name is None]

@@ -1,5 +1,5 @@
-"""Refuses a call that changes a replicated class itself: a method, a constant, or the default of a field. No replica
-stores the class, so one that has restarted would answer otherwise than one that has not."""
+"""Rejects calls that modify a replicated class itself: a method, a constant, or a field's default. Classes are not
+stored, so a restarted replica would diverge."""
 
 from __future__ import annotations
 
@@ -66,13 +66,13 @@ class _Member(NamedTuple):
 
 
 class Baseline(NamedTuple):
-    """Lets the native extension see that a call has changed nothing, without calling Python."""
+    """A snapshot with which the native extension checks, without calling Python, that a call modified no class."""
 
     views: list[Iterable[Any]]
     seen: list[Any]
     decimal: Noted
     is_complete: bool
-    """False: `ClassValues.refuse_changes` has work to do after every call."""
+    """Whether the native check suffices. If not, `ClassValues.refuse_changes` must run after every call."""
 
 
 class ClassValues:
@@ -91,22 +91,22 @@ class ClassValues:
         self._note()
 
     def begin_call(self) -> None:
-        """A call begins, without the flags of `decimal` that earlier ones have left."""
+        """Snapshot the `decimal` context and clear its flags before a call."""
         self._decimal = note_context()
 
     def baseline(self) -> Baseline:
-        """What `refuse_changes` compares the process with, after `begin_call`."""
+        """Return the snapshot that `refuse_changes` compares against. Call `begin_call` first."""
         is_complete = not self._iterators and not any(kind.unimported for kind in self._importing)
         return Baseline(self._watch.views, self._watch.seen, self._decimal, is_complete)
 
     def accept_changes(self) -> None:
-        """Let the classes stay as they are now."""
+        """Take the classes' current state as the new baseline."""
         if self._iterators or not self._watch.is_untouched():
             self._note()
 
     def refuse_changes(self) -> None:
-        """If anything has changed, put it back and raise TypeError. That includes the context of `decimal`, which
-        is only put back for the classes that are not watched, as state format 2 allowed it."""
+        """If a class or the `decimal` context was modified, restore it and raise TypeError. For unwatched classes the
+        context is restored without an error, as state format 2 allowed changing it."""
         has_changed_context = put_context_back(self._decimal)
         if self._iterators or not self._watch.is_untouched():
             self._put_back()
@@ -123,7 +123,7 @@ class ClassValues:
         members = [_Member(kind.cls, kind.fields, *one) for kind, own in self._classes for one in own.members.items()]
         self._values: list[tuple[_Member, Snapshot]] = []
         self._iterators: list[_Member] = []
-        """Their position cannot be seen, so they always count as changed."""
+        """Attributes that hold iterators. Their position cannot be inspected, so they always count as changed."""
         seen: dict[int, Any] = {}
         for member in (*members, *_descriptors_of_records(self._kinds)):
             self._note_parts(member, seen)
@@ -149,7 +149,8 @@ class ClassValues:
                     self._values += ((member, one) for one in snapshots)
 
     def _is_looked_into(self, value: Any) -> bool:
-        """The objects of libraries, such as loggers, change as they are used, and no result depends on that."""
+        """Whether to snapshot a value's contents. Library objects such as loggers are skipped: they change with use,
+        and no result depends on them."""
         if isinstance(value, type | Enum):
             return False
         is_data = isinstance(value, (*_COLLECTIONS, *_WITH_STATE)) or layout_of(type(value)) is not None
@@ -179,7 +180,8 @@ def _descriptors_of_records(kinds: Iterable[Kind]) -> Iterator[_Member]:
 
 
 def _forget_modules(names: Iterable[str]) -> None:
-    """`objects.code.modules` reads `sys.modules` anew whenever it leaves a version, so it follows."""
+    """Remove modules from `sys.modules` and their packages. `objects.code.modules` notices, as it rereads `sys.modules`
+    whenever it leaves a version."""
     for name in names:
         package, _, last = name.rpartition(".")
         module = sys.modules.pop(name, None)

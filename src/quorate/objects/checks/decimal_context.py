@@ -1,5 +1,5 @@
-"""Ends with a call what it has set in the context of `decimal`. No replica stores that context, so one that has
-restarted would compute otherwise than one that has not."""
+"""Restores the `decimal` context after each call. The context is not stored, so a change would make a restarted replica
+diverge."""
 
 from __future__ import annotations
 
@@ -15,11 +15,12 @@ SETTINGS: Final = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp", "tra
 _settings: Final = attrgetter(*SETTINGS)
 
 Noted = tuple[Context, tuple[Any, ...], tuple[Any, ...], list[Context]]
-"""The context in force, its settings, those of `DefaultContext`, and the copies that own the memory of their traps."""
+"""A snapshot: the current context, its settings, those of `DefaultContext`, and the copies that keep their traps
+alive."""
 
 
 def note_context() -> Noted:
-    """A call begins, without the flags that earlier ones have left."""
+    """Clear the `decimal` flags and snapshot the context, before a call."""
     context = getcontext()
     context.clear_flags()
     copies = [context.copy(), DefaultContext.copy()]
@@ -27,7 +28,7 @@ def note_context() -> Noted:
 
 
 def put_context_back(noted: Noted) -> bool:
-    """The call has ended. Returns whether it has changed a setting."""
+    """Restore the `decimal` context after a call. Return whether a setting had changed."""
     context, own, default, _ = noted
     present = getcontext()
     has_changed = _settings(present) != own or _settings(DefaultContext) != default

@@ -1,4 +1,4 @@
-"""The default arguments of functions. Python makes each once, so a mutable one is state that no replica stores."""
+"""Finds default arguments. Python evaluates each once, so a mutable one is state that no replica stores."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ CHANGED_DEFAULT: Final = (
 
 
 def defaults_of(member: Any, modules: Collection[str]) -> Iterator[Any]:
-    """Those of a function, method or property, also behind decorators. Only the code of these modules counts."""
+    """Yield the default arguments of a function, method or property, looking through decorators. Only code in *modules*
+    is considered."""
     waiting, seen = [member], set()
     while waiting:
         one = waiting.pop()

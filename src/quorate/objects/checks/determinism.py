@@ -1,8 +1,8 @@
-"""Find what could make replicas come to different results, by reading the source of a service with replicated classes.
+"""Static analysis that finds non-determinism in replicated classes.
 
-Only methods and defaults of replicated classes and of their bases are read, and the service's functions and variables
-that they use, in whichever of its files. What is found differs from machine to machine, from process to process, or
-from one restart to the next. What is not found may still differ: the second half of `quorate check` runs the methods.
+It covers the methods and defaults of replicated classes and their bases, and the functions and variables that these use
+in any of the service's files. It reports behaviour that varies by machine, process or restart. It can miss problems, so
+`quorate check` also runs the methods.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from quorate.objects.checks.outline import Function, Outline
 
 
 class Finding(NamedTuple):
-    """Something that may differ between replicas."""
+    """A possible source of non-determinism, with its location and remedy."""
 
     line: int
     place: str
@@ -25,7 +25,7 @@ class Finding(NamedTuple):
     reason: str
     remedy: str
     file: str = ""
-    """The path of the file, below the folder from which the service is imported."""
+    """The file's path, relative to the import root."""
 
     def __str__(self) -> str:
         return f"{self.place} {self.reason}: {self.remedy}"
@@ -48,7 +48,7 @@ _INEXACT: Final = (
     *("sin", "cos", "tan", "asin", "acos", "atan", "atan2", "sinh", "cosh", "tanh", "exp", "exp2", "expm1"),
     *("log", "log2", "log10", "log1p", "pow", "cbrt", "gamma", "lgamma", "erf", "erfc"),
 )
-"""Such functions of the module `math`."""
+"""Functions of `math` whose last digit differs between machines."""
 
 _NAMES: Final = {
     **dict.fromkeys(("time", "datetime.datetime.now", "datetime.datetime.utcnow", "datetime.datetime.today"), _CLOCK),
@@ -62,11 +62,11 @@ _NAMES: Final = {
     **dict.fromkeys([f"math.{name}" for name in _INEXACT], _DIGITS),
     **dict.fromkeys(("sys.stdout", "sys.stderr")),
 }
-"""By the name of a function or module what is wrong with it. The longest name that fits counts."""
+"""(reason, remedy) by function or module name. The longest matching name wins."""
 _SHOW_ORDER: Final = frozenset(
     {"list", "tuple", "iter", "next", "enumerate", "zip", "map", "filter", "str", "repr", "dict.fromkeys", "reversed"}
 )
-"""Functions whose result shows the order of what they are given."""
+"""Functions whose result depends on the iteration order of their argument."""
 _HIDE_ORDER: Final = frozenset({"sorted", "sum", "min", "max", "len", "any", "all", "set", "frozenset"})
 _STILL_SETS: Final = frozenset({"union", "intersection", "difference", "symmetric_difference", "copy"})
 _CHANGE: Final = frozenset(
@@ -80,13 +80,13 @@ _ORDER: Final = ("depends on the order of a set, which differs from process to p
 
 
 def examine(source: str | bytes) -> list[Finding]:
-    """What may differ between replicas, in the order of the lines. Raises SyntaxError. The bytes of a file may begin
-    with a byte-order mark, and may name their encoding."""
+    """Return the findings in one source file, in line order. Raises SyntaxError. The bytes of a file may begin with a
+    byte-order mark, and may name their encoding."""
     return examine_files({"": source})
 
 
 def examine_files(sources: Mapping[str, str | bytes]) -> list[Finding]:
-    """The same for all files of a service, by their paths."""
+    """Return the findings in all of a service's files. *sources* is keyed by path."""
     found = {finding for module, cls in replicated_classes(sources) for finding in _examine_class(module, cls, set())}
     return sorted(found, key=lambda finding: (finding.file, finding))
 
@@ -99,7 +99,7 @@ def replicated_classes(sources: Mapping[str, str | bytes]) -> list[tuple[Outline
 
 
 def listed_fields(sources: Mapping[str, str | bytes], name: str) -> set[str]:
-    """The fields of a replicated class that are sets, and that its methods go through without sorting them."""
+    """Return the set-valued fields of the class *name* that its methods iterate over unsorted."""
     listed: set[str] = set()
     for module, cls in replicated_classes(sources):
         if cls.name == name:
@@ -108,7 +108,8 @@ def listed_fields(sources: Mapping[str, str | bytes], name: str) -> set[str]:
 
 
 def _examine_class(module: Outline, cls: ast.ClassDef, listed: set[str]) -> Iterator[Finding]:
-    """What is found in the methods of a class, and in the functions that they call. It adds to the *listed* fields."""
+    """Yield the findings in a class's methods and the functions they call. Set fields that are iterated are added to
+    *listed*."""
     fields: dict[str, str] = {}
     titles: dict[Function, str] = {}
     waiting: list[tuple[Outline, Function]] = []
@@ -136,7 +137,7 @@ def _examine_class(module: Outline, cls: ast.ClassDef, listed: set[str]) -> Iter
 
 
 class _Reader:
-    """Reads one function."""
+    """Analyses one function for non-determinism."""
 
     def __init__(self, module: Outline, function: Function, title: str, fields: dict[str, str]) -> None:
         self._module, self._function, self._title, self._fields = module, function, title, fields
@@ -148,7 +149,7 @@ class _Reader:
             if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
                 self._locals.add(node.id)
         self._contexts: set[str] = set()
-        """Its variables that hold the context of `decimal`."""
+        """Local variables that hold the `decimal` context."""
         for node in ast.walk(function):
             if isinstance(node, ast.Assign):
                 names = {target.id for target in node.targets if isinstance(target, ast.Name)}
@@ -157,14 +158,14 @@ class _Reader:
         self._has_own_context = any(self._calls(node, "decimal.localcontext") for node in ast.walk(function))
         self.called: list[tuple[Outline, Function]] = []
         self.listed: set[str] = set()
-        """The fields whose order shows."""
+        """Set-valued fields whose iteration order is observable."""
         self._hidden: set[int] = set()
-        """Comprehensions whose order does not show."""
+        """Ids of the comprehensions whose order cannot affect the result."""
         self._inner: set[int] = set()
-        """The names inside of longer ones, as `os.environ` in `os.environ.get`."""
+        """Ids of nodes that are the prefix of a longer name, like `os.environ` in `os.environ.get`."""
 
     def read(self) -> Iterator[Finding]:
-        """What is found in it."""
+        """Yield the findings in the function's defaults and body."""
         defaults = filter(None, (*self._function.args.defaults, *self._function.args.kw_defaults))
         for statement in (*defaults, *self._function.body):
             for node in ast.walk(statement):
@@ -198,7 +199,8 @@ class _Reader:
                 yield from self._of_target(node.target)
 
     def _order_of(self, node: ast.expr) -> tuple[str, str]:
-        """The doubt about a set that is gone through. A comprehension has other elements than the fields in it."""
+        """Return the warning for iterating over a set, and record its fields in `listed`. Comprehensions are not
+        recorded: their elements are not those of the fields."""
         if not any(isinstance(one, ast.comprehension) for one in ast.walk(node)):
             self.listed.update(re.findall(r"\bself\.(\w+)", ast.unparse(node)))
         return _ORDER
@@ -226,13 +228,14 @@ class _Reader:
             yield from self._of_change(node.func.value)
 
     def _run_by_class_method(self, method: ast.Attribute, call: ast.Call) -> Iterator[tuple[Outline, Function]]:
-        """What runs if a method of a class makes an instance."""
+        """Yield the constructor hooks and factories that run if a class method creates an instance."""
         match self._definition_of(method.value):
             case (home, ast.ClassDef() as cls) if method.attr.startswith("model_validate") or _makes_one(cls, method):
                 yield from _run_by_constructor(home, cls, ast.Call(call.func, [], call.keywords))
 
     def _methods_of_records(self, use: ast.Attribute) -> Iterator[tuple[Outline, Function]]:
-        """Types are not known here, so any record with a method or property of this name counts."""
+        """Yield the record methods that an attribute access may call. Types are unknown, so any method or property of
+        that name counts."""
         if use.attr not in _OF_COLLECTIONS and (ast.unparse(use.value) != "self" or self._is_of_value):
             for home, cls in self._module.records:
                 yield from ((home, one) for one in cls.body if isinstance(one, Function) and one.name == use.attr)
@@ -268,7 +271,7 @@ class _Reader:
             yield from self._of_change(target)
 
     def _of_change(self, node: ast.expr) -> Iterator[tuple[str, str]]:
-        """The doubt about a change of *node*, if it is part of a variable or a class of the service's files."""
+        """Yield a warning if modifying *node* changes unstored state, such as a module variable or a class."""
         found = self._definition_of(node)
         is_class = isinstance(node, ast.Name) and node.id == "cls" and not self._is_local(node)
         if is_class or (found is not None and not isinstance(found[1], Function)):
@@ -281,7 +284,8 @@ class _Reader:
             yield from self._of_change(node.value)
 
     def _without_identity(self, compared: list[ast.expr]) -> list[ast.expr]:
-        """Those sides of an `is` that storing sets apart: a constant record, or a frozen one in a field."""
+        """Return the operands of an `is` that lose their identity when stored: constant records, and frozen records in
+        fields."""
         if all(map(self._is_local, compared)):
             return [one for one in compared if self._is_frozen_field(one)]
         return [one for one in compared if self._record_class_of(one)]
@@ -338,7 +342,7 @@ class _Reader:
 
 
 def _run_by_constructor(module: Outline, cls: ast.ClassDef, call: ast.Call) -> Iterator[tuple[Outline, Function]]:
-    """The hooks of a class, and the factories of the fields that this call leaves out."""
+    """Yield the functions that a constructor call runs: the class's hooks, and the factories of omitted fields."""
     members = [(home, node) for home, known in reversed(list(module.lineage(cls))) for node in known.body]
     yield from ((home, node) for home, node in members if isinstance(node, Function) and _is_hook(node))
     fields = {ast.unparse(node.target): (home, node) for home, node in members if isinstance(node, ast.AnnAssign)}
@@ -348,14 +352,14 @@ def _run_by_constructor(module: Outline, cls: ast.ClassDef, call: ast.Call) -> I
 
 
 def _default_of(cls: ast.ClassDef, field: ast.AnnAssign) -> list[Function]:
-    """What gives a field its default, if anything."""
+    """Return the expressions that may compute a field's default, wrapped as functions."""
     name = f"the default of {cls.name}.{ast.unparse(field.target)}"
     annotated = (node for node in ast.walk(field.annotation) if isinstance(node, ast.Call))
     return [_as_function(value, name) for value in (field.value, *annotated) if value is not None]
 
 
 def _is_hook(method: Function) -> bool:
-    """Whether a constructor runs it: also a validator of pydantic or attrs, or `@field.default`."""
+    """Whether the constructor runs this method. That includes pydantic and attrs validators, and `@field.default`."""
     decorators = (ast.unparse(one.func if isinstance(one, ast.Call) else one) for one in method.decorator_list)
     return method.name in _HOOKS or any(name.endswith(("validator", ".default")) for name in decorators)
 
@@ -366,9 +370,9 @@ def _makes_one(cls: ast.ClassDef, method: ast.Attribute) -> bool:
     return any(ast.unparse(node) == "cls()" for one in found for node in ast.walk(one) if isinstance(node, ast.Call))
 
 
-@lru_cache(maxsize=1024)  # each is read once, by its identity
+@lru_cache(maxsize=1024)  # a stable identity, so that each is analysed once
 def _as_function(value: ast.expr, name: str) -> Function:
-    """A function that computes a value. If that is a `field(...)` with a factory, it calls the factory."""
+    """Wrap an expression in a function node. If that is a `field(...)` with a factory, it calls the factory."""
     if isinstance(value, ast.Call):
         factories = [one.value for one in value.keywords if one.arg in ("default_factory", "factory")]
         factories += value.args[:1] if ast.unparse(value.func).endswith("Factory") else []
@@ -380,7 +384,8 @@ def _as_function(value: ast.expr, name: str) -> Function:
 
 
 def _with_mutable_defaults(function: Function) -> set[str]:
-    """Those of its parameters. A client's call of a public method has its own copies."""
+    """Return the parameters with a shared mutable default. Public methods have none, as each client call gets
+    copies."""
     given = function.args
     positional = [*given.posonlyargs, *given.args]
     if [one.arg for one in positional[:1]] == ["self"] and not function.name.startswith("_"):
@@ -405,7 +410,7 @@ def _equals_only_itself(cls: ast.ClassDef | None) -> bool:
 
 
 def _is_frozen(cls: ast.ClassDef) -> bool:
-    """Whether its instances are stored as mere values, so that one in two places is read as two."""
+    """Whether instances are stored by value, so that a shared one is read back as two copies."""
     settings = (*cls.decorator_list, *cls.bases, *cls.keywords, *(one for one in cls.body if type(one) is ast.Assign))
     return any(_FROZEN.search(ast.unparse(one)) for one in settings) and not _equals_only_itself(cls)
 

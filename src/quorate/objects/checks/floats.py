@@ -16,7 +16,8 @@ from quorate.objects.values.hints import Collection, Dictionary, Either, Record,
 
 
 def warn_of_floats(declared: Type, value: Any, title: str) -> None:
-    """*value* fits its annotation. A replica attributes the warning to the running call."""
+    """Warn once for each place where *value* has a float instead of a Decimal. *value* must fit *declared*. A replica
+    attributes the warning to the running call."""
     if _has_decimals(declared):
         for place in sorted(set(_places(declared, value, title))):
             _warn_once(place)

@@ -1,4 +1,4 @@
-"""Finds the sets that a loop or pydantic would list in another order at each replica.
+"""Finds sets that a loop or pydantic would iterate in a different order at each replica.
 
 Replicas share a hash seed, so most sets have one order at all of them. A hash that follows from an address does not
 depend on the seed. The author of a loop can sort such a set, but pydantic lists it in every dump and in its errors.
@@ -22,7 +22,8 @@ from quorate.objects.values.instances import is_written_out
 
 
 def unsorted_dump(classes: Iterable[type]) -> str:
-    """Empty, unless one of these classes is pydantic's, and its annotations allow such a set at any depth."""
+    """Return a warning if a pydantic model in *classes* can contain a set whose order differs between replicas, or else
+    ""."""
     for model in (cls for cls in classes if hasattr(cls, "__pydantic_fields__")):
         for record in map(record_of, _with_subclasses(model)):
             for name, field in _dumped(record).items():
@@ -36,7 +37,8 @@ def unsorted_dump(classes: Iterable[type]) -> str:
 
 
 def unsorted_loop(name: str, fields: Mapping[str, Type], sources: Mapping[str, bytes]) -> str:
-    """Empty, unless a method of the replicated class *name* goes through a field that is declared as such a set."""
+    """Return a warning if a method of the class *name* iterates over a set field whose order differs between replicas,
+    or else ""."""
     for field, declared in fields.items():
         parts = (part for part in _within(declared, _hashed) if part.hint not in (Any, Hashable))
         problem = _is_set(declared) and next(filter(None, map(_problem_of, parts)), None)
@@ -50,7 +52,7 @@ def unsorted_loop(name: str, fields: Mapping[str, Type], sources: Mapping[str, b
 
 
 def _dumped(record: Record) -> dict[str, Type]:
-    """Its fields, with those that pydantic computes for a dump."""
+    """Return the fields in a record's dump, including pydantic's computed fields."""
     computed = getattr(record.cls, "__pydantic_computed_fields__", {})
     return record.fields | {name: type_of(_result_of(field)) for name, field in computed.items()}
 
@@ -63,7 +65,7 @@ def _result_of(computed_field: Any) -> Any:
 
 
 def _with_subclasses(cls: type) -> list[type]:
-    """Those in its own module: which others exist depends on what a process has imported."""
+    """Return *cls* and its subclasses in the same module. Other subclasses depend on what a process has imported."""
     found = [cls]
     for one in found:
         below: list[type] = one.__subclasses__()
@@ -72,7 +74,7 @@ def _with_subclasses(cls: type) -> list[type]:
 
 
 def _within(outer: Type, fields_of: Callable[[Record], Iterable[Type]]) -> Iterator[Type]:
-    """An annotation and all that it contains."""
+    """Yield a type and all types nested in it."""
     found = [outer]
     for one in found:
         yield one
@@ -90,7 +92,7 @@ def _has_own_hash(record: Record) -> bool:
 
 
 def _hashed(record: Record) -> list[Type]:
-    """The fields that make up its hash, as far as that is known."""
+    """Return the types of the fields that are known to enter a record's hash."""
     declared = dataclasses.fields(record.cls) if dataclasses.is_dataclass(record.cls) else ()
     left_out = {one.name for one in declared if not (one.compare if one.hash is None else one.hash)}
     return [] if _has_own_hash(record) else [field for name, field in record.fields.items() if name not in left_out]

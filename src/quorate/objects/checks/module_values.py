@@ -1,4 +1,4 @@
-"""The mutable values of a service's modules, such as `DEFAULT_TAGS = ["new"]`.
+"""Detects changes to mutable module globals, such as `DEFAULT_TAGS = ["new"]`.
 
 A method may store one. If it also changes it, as in `self.tags.setdefault(user, DEFAULT_TAGS).append(tag)`, later calls
 would store other values at a replica that has restarted than at one that has not.
@@ -17,7 +17,7 @@ _WATCHED_MAX: Final = 10_000
 
 
 class ModuleValues:
-    """The mutable values among the names of some modules, at any depth, as they were when this was made."""
+    """Deep snapshots of the mutable globals of some modules."""
 
     def __init__(self, modules: Sequence[Mapping[str, Any]]) -> None:
         self._watched: dict[int, tuple[str, Any, list[Snapshot]]] = {}
@@ -30,7 +30,7 @@ class ModuleValues:
         return bool(self._watched)
 
     def refuse_changes(self, stored: Iterable[int]) -> None:
-        """If one with any of these ids has changed, put it back and raise TypeError."""
+        """If a watched value whose id is in *stored* has changed, restore it and raise TypeError."""
         found = [self._watched[one] for one in stored if one in self._watched]
         changed = [(refusal, one) for refusal, _, snapshots in found for one in snapshots if one.has_changed()]
         for _, snapshot in changed:
@@ -40,7 +40,7 @@ class ModuleValues:
 
 
 def _values_of(modules: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, Any]]:
-    """Their values, and then the default arguments of their functions and classes, each with its refusal."""
+    """Yield (error message, value) for the modules' globals, and then for their default arguments."""
     found = [item for names in modules for item in list(names.items()) if not item[0].startswith("__")]
     for name, value in found:
         yield f"the call has changed the module's `{name}`: store `copy.deepcopy({name})`", value

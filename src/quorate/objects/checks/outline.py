@@ -1,4 +1,4 @@
-"""What the source files of a service define and import, so that a name can be followed from file to file."""
+"""Symbol tables of a service's source files, for resolving names across them."""
 
 from __future__ import annotations
 
@@ -16,27 +16,27 @@ SOURCES_KEPT: Final = 16
 
 @lru_cache(SOURCES_KEPT)
 def tree_of(source: str | bytes) -> ast.Module:
-    """The syntax tree of a file. Every class and method of the file asks for it, so it is shared: do not change it."""
+    """Parse a file. The tree is cached for all its classes and methods, so do not modify it."""
     return ast.parse(source)
 
 
 def module_in(file: str) -> str:
-    """The name of the module in a file, whose path begins below the folder from which it is imported."""
+    """Convert a path relative to the import root into a module name."""
     return file.removesuffix("/__init__.py").removesuffix(".py").replace("/", ".")
 
 
 class Outline:
-    """What one file says on its top level. It enters itself into *modules*, which has the service's files by name."""
+    """The top-level definitions and imports of one file. It registers itself in *modules*, by module name."""
 
     def __init__(self, file: str, source: str | bytes, modules: dict[str, Outline]) -> None:
         self.tree: Final = (tree := tree_of(source))
         self.file: Final = file
-        """Its path below the folder from which it is imported."""
+        """The file's path, relative to the import root."""
         self._name = module_in(file)
         self._modules = modules
         imports = list(_imports_of(tree, file.split("/")[:-1]))
         self._imported = {name: meaning for name, meaning in imports if name != "*"}
-        """By name what it stands for, as `dt` for `datetime`."""
+        """Maps each imported name to its origin, such as `dt` to `datetime`."""
         self._starred = [meaning.removesuffix(".*") for name, meaning in imports if name == "*"]
         self._defined: dict[str, ast.stmt] = {}
         for node in tree.body:
@@ -49,14 +49,13 @@ class Outline:
         modules[self._name] = self
 
     def replicated(self) -> list[ast.ClassDef]:
-        """The replicated classes that it declares."""
+        """Return the replicated classes declared in this file."""
         classes = [node for node in self._defined.values() if isinstance(node, ast.ClassDef)]
         return [cls for cls in classes if "quorate.replicated" in map(self.name_of, cls.decorator_list)]
 
     @cached_property
     def records(self) -> list[tuple[Outline, ast.ClassDef]]:
-        """The classes of all files whose instances may be stored: those with fields, but for replicated classes and
-        their bases."""
+        """The record classes of all files: classes with fields, except replicated classes and their bases."""
         outlines = self._modules.values()
         served = [cls for one in outlines for known in one.replicated() for _, cls in one.lineage(known)]
         classes = ((one, node) for one in outlines for node in one._defined.values() if isinstance(node, ast.ClassDef))
@@ -68,7 +67,7 @@ class Outline:
         ]
 
     def name_of(self, node: ast.AST) -> str:
-        """The dotted name that an expression stands for, where it is defined; empty if it is no name."""
+        """Resolve an expression to the dotted name of its definition, or "" if it is not a name."""
         if isinstance(node, ast.Name):
             return self._follow(self._meaning(node.id, set()) or node.id)
         base = self.name_of(node.value) if isinstance(node, ast.Attribute) else ""
@@ -120,7 +119,7 @@ class Outline:
         return None
 
     def _meaning(self, name: str, seen: set[str]) -> str | None:
-        """What a name that this file imports stands for."""
+        """Return the origin of an imported name, following star imports, or None."""
         if name in self._imported or name in self._defined:
             return self._imported.get(name)
         seen.add(self._name)
@@ -131,7 +130,7 @@ class Outline:
         return next((f"{one}.{name}" for one in libraries if name in _exports_of(one)), None)
 
     def _follow(self, dotted: str) -> str:
-        """Where a name comes from that files of the service pass on."""
+        """Resolve a dotted name through the re-exports of the service's modules."""
         seen = set()
         while dotted not in seen:
             seen.add(dotted)
@@ -142,7 +141,7 @@ class Outline:
 
 
 def _exports_of(module: str) -> Collection[str]:
-    """What `from module import *` brings, if the module is of the standard library."""
+    """Return the names that `from module import *` binds. Only the standard library is considered."""
     with suppress(ImportError):
         names = vars(import_module(module)) if module in sys.stdlib_module_names else {}
         return names.get("__all__", names)  # type: ignore[no-any-return]

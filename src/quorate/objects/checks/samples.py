@@ -1,4 +1,4 @@
-"""Calls that are made up from the types of a class, to try it: for `quorate check`, and for the simulator."""
+"""Generates random calls from a class's type hints, for `quorate check` and the simulator."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _DEEPEST: Final = 4
 
 
 def sample_call(kinds: dict[str, Kind], random: Random) -> tuple[bytes, str]:
-    """An operation with one call, and what it calls, as `Account.deposit`."""
+    """Return a random operation with one call, and its method's title, such as `Account.deposit`."""
     kind = kinds[random.choice(sorted(name for name in kinds if kinds[name].methods))]
     method = kind.methods[random.choice(sorted(kind.methods))]
     arguments = {name: sample(declared, random) for name, declared in method.types.items()}
@@ -33,7 +33,7 @@ def sample_call(kinds: dict[str, Kind], random: Random) -> tuple[bytes, str]:
 
 
 def sample(declared: Type, random: Random, depth: int = 0) -> Any:
-    """A value of this type. Most numbers are small and positive, as those that programs pass."""
+    """Generate a random value of a type. Most numbers are small and positive, as in real programs."""
     if depth > 2 * _DEEPEST:
         return None
     match declared:

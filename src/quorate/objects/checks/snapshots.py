@@ -1,5 +1,5 @@
-"""Shallow snapshots of mutable values. They compare by identity, so none of the user's code runs, and they put a value
-back in place, where all who refer to it see it."""
+"""Shallow snapshots of mutable values. They compare by identity, so no user code runs. They restore in place, so all
+references see the result."""
 
 from __future__ import annotations
 
@@ -19,18 +19,18 @@ _END: Final = object()
 
 
 class Snapshot:
-    """What one value holds directly. This class itself is for a list, a `deque` or a `bytearray`."""
+    """A shallow snapshot of one value. This base class handles `list`, `deque` and `bytearray`."""
 
     def __init__(self, value: Any) -> None:
         self.value: Final = value
         self.parts = self._parts()
 
     def views(self) -> Iterable[Iterable[Any]]:
-        """They follow the value, and show another object somewhere after any change."""
+        """Return live views of the value. After any change, one of them yields a different object."""
         return (self.value,)
 
     def has_changed(self) -> bool:
-        """Whether a program could tell the difference."""
+        """Whether the value has observably changed since the snapshot."""
         now = self._parts()
         return len(now) != len(self.parts) or not all(map(_is_same, now, self.parts))
 
@@ -66,7 +66,7 @@ class _OfDictionary(Snapshot):
 
 
 class _OfAttributes(_OfDictionary):
-    """The `__dict__` of an instance. To fill a `cached_property` is no change."""
+    """A snapshot of an instance's `__dict__`, ignoring `cached_property` values."""
 
     def __init__(self, instance: Any) -> None:
         self._cls: Final = type(instance)
@@ -109,8 +109,8 @@ class _OfRandom(Snapshot):
 
 
 class OfClass(Snapshot):
-    """The attributes of a class. Python adds special ones when they are needed, as `__slotnames__`: of these only
-    methods count."""
+    """A snapshot of a class's attributes. Special names count only if they are methods, because Python adds others such
+    as `__slotnames__` lazily."""
 
     def __init__(self, cls: type) -> None:
         super().__init__(cls)
@@ -120,7 +120,7 @@ class OfClass(Snapshot):
         return (vars(self.value).values(),)
 
     def changes(self) -> dict[str, Any]:
-        """By name what was replaced or deleted, as it was, and what was added."""
+        """Return the changed attributes by name: the old value if replaced or deleted, the new one if added."""
         now, before = self._members(), self.members
         return {
             name: one
@@ -144,7 +144,7 @@ class OfClass(Snapshot):
 
 
 def snapshots_of(value: Any) -> list[Snapshot]:
-    """Those of a value's items, attributes and slots. Nothing for what it has none of."""
+    """Return snapshots of a value's items, attributes and slots, whichever it has."""
     if isinstance(value, Random):
         return [_OfRandom(value)] if type(value).getstate is Random.getstate else []
     found: list[Snapshot] = []
@@ -161,20 +161,20 @@ def snapshots_of(value: Any) -> list[Snapshot]:
 
 
 class Watch:
-    """Tells in one pass, without a Python call for each value, whether any of many values holds another object than it
-    did. Only then is it worth asking the snapshots."""
+    """A fast identity check over many snapshots, without a Python call per value. The snapshots need comparing only if
+    it fails."""
 
     def __init__(self, snapshots: Iterable[Snapshot]) -> None:
         self.views: Final = [view for one in snapshots for view in (*one.views(), (_END,))]
         self.seen: Final = list(chain.from_iterable(self.views))
 
     def is_untouched(self) -> bool:
-        """Whether all views show the very objects that they showed."""
+        """Whether all views still yield the identical objects."""
         return all(map(operator.is_, chain.from_iterable(self.views), self.seen))
 
 
 class _View:
-    """What a function returns whenever this is gone through."""
+    """An iterable that calls *read* on each iteration."""
 
     def __init__(self, read: Callable[[], list[Any]]) -> None:
         self._read: Final = read
@@ -184,7 +184,7 @@ class _View:
 
 
 def _is_same(one: Any, other: Any) -> bool:
-    """Whether equal numbers or texts are one object differs from process to process, so they count by value."""
+    """Compare by identity, but numbers and strings by value: their interning differs between processes."""
     if one is other or type(one) is not type(other) or type(one) not in ATOMS:
         return one is other
     return bool(one.hex() == other.hex() if type(one) is float else one == other)

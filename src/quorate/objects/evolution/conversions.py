@@ -1,5 +1,5 @@
-"""The annotations that a class has had. A stored value goes through their conversions as it does through migrations: in
-order, each with the classes of the version that brought it. So one that sleeps ends as one that is used.
+"""The history of a class's annotations. A stored value is converted through each change in order, using the classes of
+the version that made it. So an idle value ends up the same as one that was used in every version.
 
 Each value is stored with the stamp of its annotation. That is the shape, unless an earlier annotation of the same place
 had this stamp, as after a change from `list` to `set` and back. The places are:
@@ -30,7 +30,7 @@ ENTRIES: Final = "[]"
 
 
 class Stage(NamedTuple):
-    """A version, at one of the times when it was in force."""
+    """One activation of a code version."""
 
     step: int
     """How often the annotations of the class had changed by then."""
@@ -39,22 +39,22 @@ class Stage(NamedTuple):
 
 
 class Annotation(msgspec.Struct, array_like=True):
-    """What one place was declared as, from one version on."""
+    """The declared type of a field, container entry or timer argument, from one version on."""
 
     first: Stage
     shape: int
     stamp: int
     sketch: Sketch
     converts_from: Stage | None = None
-    """The version that it replaced. None: earlier values need not go through it."""
+    """The version that this annotation replaced, or None if older values need no conversion to it."""
 
 
 Annotations = dict[str, list[Annotation]]
-"""By place, the oldest first."""
+"""The annotation history of each place, oldest first."""
 
 
 def places_of(kind: Kind) -> dict[str, Type]:
-    """What a class declares for each place."""
+    """Return the declared types of a class's fields, container entries and method parameters, by place."""
     places = kind.types | {ENTRIES + name: kind.types[name].parts[-1] for name in kind.containers}
     for name in dir(kind.cls):
         function = inspect.getattr_static(kind.cls, name, None)
@@ -67,10 +67,10 @@ def places_of(kind: Kind) -> dict[str, Type]:
 
 
 def note_annotations(annotations: Annotations, kind: Kind, present: Stage, replaced: Stage | None) -> bool:
-    """Add those that differ in the *present* version. Returns whether there are any."""
+    """Record the annotations that changed in the *present* version. Return whether any did."""
     goes_back, has_changed = replaced is not None and present.level < replaced.level, False
     for one in (one for earlier in annotations.values() for one in earlier if one.first.level > present.level):
-        one.converts_from = None  # what has missed a migration that is rolled back stays as it was
+        one.converts_from = None  # values that missed a rolled-back migration stay unchanged
     for place, declared in places_of(kind).items():
         earlier, sketch = annotations.setdefault(place, []), sketch_of(declared, kind.classes)
         new = Annotation(present, declared.shape, declared.shape, sketch)
@@ -87,7 +87,7 @@ def note_annotations(annotations: Annotations, kind: Kind, present: Stage, repla
 
 
 class Conversions:
-    """The annotations of a class, as one version sees them."""
+    """A class's annotation history up to one version, used to convert older values."""
 
     def __init__(self, annotations: Mapping[str, list[Annotation]], step: int, version: str) -> None:
         self._annotations: Final = annotations
@@ -96,7 +96,7 @@ class Conversions:
         self._changes: Final[dict[tuple[str, int], Type]] = {}
 
     def stamp_of(self, place: str, declared: Type) -> int:
-        """What this version stores values with."""
+        """Return the stamp (annotation id) that this version stores with values at *place*."""
         own = self._so_far(place)
         return own[-1].stamp if own and own[-1].shape == declared.shape else declared.shape
 
@@ -108,8 +108,8 @@ class Conversions:
         return self._changes[place, stamp]
 
     def stages_since(self, stamp: int, place: str, declared: Type, *, has_names: bool) -> Iterator[Stage]:
-        """The earlier versions that a value with this stamp has to go through. If it *has_names* of members or items,
-        these may mean something else in each version of one annotation."""
+        """Yield the earlier versions through which a value with this stamp must be converted. *has_names* means that it
+        names members or items, whose meaning may change while the annotation does not."""
         own = self._so_far(place)
         own = own[next((number for number, one in enumerate(own) if one.stamp == stamp), len(own)) :]
         for before, after in pairwise(own):
@@ -122,7 +122,7 @@ class Conversions:
                 yield after.first
 
     def order_of(self, stage: Stage) -> tuple[int, bool]:
-        """Sorts stages. A step has its first version, and may have a last one."""
+        """Return a chronological sort key for stages. Within a step, the first version precedes the last."""
         return stage.step, all(one.first != stage for each in self._annotations.values() for one in each)
 
     def _so_far(self, place: str) -> list[Annotation]:

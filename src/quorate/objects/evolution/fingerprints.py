@@ -1,5 +1,5 @@
-"""The name of a migration that has none: a digest of its code. Comments, layout, annotations, the names of its
-variables and the version of Python do not change it."""
+"""Code digests that identify unnamed migrations. They ignore comments, layout, annotations, variable names and the
+Python version."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ LABEL: Final = "__quorate_migration__"
 
 
 def fingerprint(function: Callable[..., Any]) -> str:
-    """The name of a migration."""
+    """Return a migration's explicit name, or else the digest of its code."""
     if (label := getattr(function, LABEL, None)) is not None:
         return str(label)
     return digest_of_code(function)
 
 
 def digest_of_code(function: Callable[..., Any]) -> str:
-    """What the code of a migration says, whatever its name is."""
+    """Return the digest of a migration's body, ignoring any explicit name."""
     function = inspect.unwrap(function)
     definition, code = definition_of(function), function.__code__
     if definition is None:
@@ -35,7 +35,7 @@ def digest_of_code(function: Callable[..., Any]) -> str:
 
 
 def digest_without_names(function: Callable[..., Any]) -> str:
-    """The same, and it stays if classes, functions or constants that the code uses are renamed."""
+    """Like `digest_of_code`, but unaffected by renaming the classes, functions or constants that the code uses."""
     definition = definition_of(inspect.unwrap(function))
     if definition is None:
         return digest_of_code(function)
@@ -46,8 +46,8 @@ def digest_without_names(function: Callable[..., Any]) -> str:
 
 
 def computation_of(function: Callable[..., Any]) -> list[str]:
-    """Digests of the operators and constants of a migration, and of the fields that it sets. One that has all those of
-    another probably does the same again. Empty: it has no operator, and perhaps only moves values."""
+    """Return digests of a migration's operators, constants and assigned fields. A migration that includes all those of
+    another probably repeats it. Empty if it has no operator, and so may only move values."""
     definition = definition_of(inspect.unwrap(function))
     body = [] if definition is None else definition.body[ast.get_docstring(definition) is not None :]
     nodes = [node for statement in body for node in ast.walk(statement)]
@@ -58,14 +58,14 @@ def computation_of(function: Callable[..., Any]) -> list[str]:
 
 
 def name_of_migration(target: str) -> str:
-    """The attribute that migrates the entries of a field, or with "" the object."""
+    """Return the migration method's name: `upgrade_FIELD`, or `upgrade` for the target ""."""
     return f"upgrade_{target}" if target else "upgrade"
 
 
 def digests_with_helpers(
     cls: type, migrations: Mapping[str, Callable[..., Any]], sources: Mapping[str, bytes]
 ) -> dict[str, str]:
-    """For each migration of a class a digest of its code, and of all code and constants in *sources* that it uses."""
+    """Return a digest per migration, covering its code and all code and constants in *sources* that it uses."""
     modules: dict[str, Outline] = {}
     for file, source in sources.items() if migrations else ():
         with suppress(SyntaxError, ValueError):  # a file that is never imported
@@ -90,7 +90,7 @@ def _helpers_of(function: Callable[..., Any], modules: Mapping[str, Outline]) ->
 
 
 def _overrides_for(cls: type, inherited: Callable[..., Any], modules: Mapping[str, Outline]) -> Iterator[ast.AST]:
-    """The methods and constants that a class gives to the migration of its base. Fields do not count."""
+    """Yield the methods and constants of *cls* that an inherited migration uses through `self`. Fields do not count."""
     home, definition = modules.get(cls.__module__), definition_of(inspect.unwrap(inherited))
     nodes = () if home is None or definition is None else ast.walk(definition)
     for name in (node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value) == "self"):
@@ -132,7 +132,7 @@ def _place_of(node: ast.expr) -> tuple[int, int]:
 
 
 def names_of_quorate(function: Callable[..., Any]) -> set[str]:
-    """What the source of a function takes from the package, as "now" for `quorate.now`."""
+    """Return the `quorate` attributes in a function's source, such as "now" for `quorate.now`."""
     definition = definition_of(inspect.unwrap(function))
     nodes = () if definition is None else ast.walk(definition)
     return {node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value) == "quorate"}
@@ -146,7 +146,7 @@ def has_no_result(function: Callable[..., Any]) -> bool:
 
 
 def definition_of(function: Any) -> Function | None:
-    """A function in the syntax tree of its module. None: it was made without a file, as by `exec`."""
+    """Return a function's syntax tree, or None if it has no source file, as with `exec`."""
     with suppress(AttributeError, ImportError, KeyError, SyntaxError, TypeError):
         names = function.__globals__
         return _definition_in(tree_of(names["__loader__"].get_source(names["__name__"])), function)
@@ -168,7 +168,7 @@ def _definition_in(tree: ast.Module, function: Any) -> Function | None:
 
 
 def _words(node: Any, variables: Sequence[str] = ()) -> Iterator[str]:
-    """What a node says. The *variables* go by their numbers."""
+    """Serialize a syntax tree into tokens, replacing *variables* by their indexes."""
     if isinstance(node, ast.AnnAssign):
         yield from _words(node.value and ast.Assign([node.target], node.value), variables)
     elif isinstance(node, ast.Name) and node.id in variables:

@@ -1,4 +1,4 @@
-"""Migrations along the bases of a class. As with any method only the first one runs, and may call the next."""
+"""Checks for inherited migrations. As with any method only the first one runs, and may call the next."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ class Link(NamedTuple):
 
     owner: type
     name: str
-    """That of the migration, not of the method."""
+    """The migration's explicit name or fingerprint."""
     calls_super: bool
     has_label: bool
 
     @property
     def place(self) -> tuple[str, str, str]:
-        """It is the same in each version that has this migration in this class."""
+        """An identifier of this migration in this class, stable across versions."""
         return self.owner.__module__, self.owner.__qualname__, self.name
 
 
 def chains_of(cls: type, targets: Iterable[str]) -> dict[str, list[Link]]:
-    """For each target that has migrations, these in the order in which Python looks for them."""
+    """Return each target's migrations in method resolution order."""
     chains: dict[str, list[Link]] = {}
     for target in targets:
         attribute = name_of_migration(target)
@@ -39,8 +39,8 @@ def chains_of(cls: type, targets: Iterable[str]) -> dict[str, list[Link]]:
 def objections_to(
     cls: type, target: str, chain: list[Link], *, run: Collection[str], old: Collection[Link]
 ) -> Iterator[str]:
-    """Why a chain would repeat or skip a migration. The class has *run* some names. The *old* links are from earlier
-    versions, and objects may have their effect already."""
+    """Yield the reasons why *chain* would repeat or skip a migration. *run* names those that the class has run. *old*
+    has the links of earlier versions, which may already have affected objects."""
     (first, *hidden), own, method = chain, cls.__name__, name_of_migration(target)
     is_new = first.name not in run
     if is_new and first.owner is not cls and first in old:

@@ -25,14 +25,14 @@ from quorate.objects.values.instances import Layout, layout_of
 from quorate.objects.values.scopes import NotingScope, Scope
 
 _TIMERS_TRIED: Final = 10_000
-"""An upgrade tries the arguments of so many timers. That takes a part of a second. One of the others that does not
-fit waits for a later version (`objects.evolution.outdated`)."""
+"""Maximum number of timers whose arguments an upgrade checks, which takes under a second. An unchecked timer that does
+not fit waits for a later version (`objects.evolution.outdated`)."""
 _PLAIN: Final = frozenset({NoneType, bool, int, float, str, bytes})
 _KEEP_IT: Final = "keep that method as it is until they have run, if only to call a new one"
 
 
 def losses_of_upgrade(rows: Rows, before: Served, after: Served, state_format: int) -> Iterator[str]:
-    """What would be lost if the classes *after* were put into force."""
+    """Yield a message for each loss of data that activating *after* would cause."""
     yield from _renamed_classes(rows, before, after)
     yield from _hidden_members(before, after)
     if refuses_guesses := state_format < features.GUESSES_ONLY_WARN:
@@ -53,7 +53,7 @@ def _renamed_classes(rows: Rows, before: Served, after: Served) -> Iterator[str]
 
 
 def _classes_in_both(before: Served, after: Served) -> Iterator[tuple[Layout, Layout]]:
-    """The classes of values, as they were and as they will be."""
+    """Yield (old layout, new layout) for each value class in both versions."""
     for stored in filter(lambda one: one.name in before.classes, after.classes.values()):
         for new in filter(None, map(layout_of, dict.fromkeys(stored.kind.classes))):
             if (old := before.classes[stored.name].scope.find(new.name, new.module)) is not None:
@@ -61,8 +61,11 @@ def _classes_in_both(before: Served, after: Served) -> Iterator[tuple[Layout, La
 
 
 def _hidden_members(before: Served, after: Served) -> Iterator[str]:
-    """A record keeps a field that its class has lost. If the name is a method's now, the record is refused when it is
-    read, unless a migration removes the field. An instance may rightly hide a constant, so that is only clear here."""
+    """Report former record fields whose name is now a method or a constant.
+
+    Stored records keep removed fields. One that shadows a method fails on reading, unless a migration removes it.
+    Shadowing a constant is legal, so it can only be detected here.
+    """
     migrates = any(_has_new_migration(stored, before) for stored in after.classes.values())
     for old, new in _classes_in_both(before, after):
         for name in sorted(old.fields.keys() - new.fields.keys()):
@@ -80,7 +83,7 @@ def _fields_behind_properties(before: Served, after: Served) -> Iterator[str]:
 
 
 def hidden_by_properties(title: str, fields_before: Iterable[str], kind: Kind) -> Iterator[str]:
-    """A field that has become a property, beside a new field, was most likely meant to move there."""
+    """Report fields that became properties while a new field appeared: the value was probably meant to move there."""
     old, new = set(fields_before), set(kind.fields)
     for name in sorted(old - new) if new - old else ():
         if isinstance(inspect.getattr_static(kind.cls, name, None), property):
@@ -105,7 +108,8 @@ def _has_new_migration(stored: StoredClass, before: Served) -> bool:
 
 
 def _misread_without_types(before: Served, after: Served) -> Iterator[str]:
-    """A row of state format 2 has no types, and is read by the annotations that are in force."""
+    """Report changes that would misread rows of state format 2, which are untyped and decoded by the current
+    annotations."""
     for old, new in _classes_in_both(before, after):
         if new.base is tuple and list(new.fields)[: len(old.fields)] != list(old.fields):
             yield f"state format 2 stored a {new.name} by position: keep its fields in order, and add to the end"
@@ -120,13 +124,14 @@ def _misread_without_types(before: Served, after: Served) -> Iterator[str]:
 
 
 def _renumbered(old: Any, new: Any) -> str | None:
-    """A member that has another value now."""
+    """Return the name of an enum member whose value has changed, or None."""
     kept = (name for name in old.__members__ if name in new.__members__)
     return next((name for name in kept if old[name]._value_ != new[name]._value_), None)
 
 
 def _is_widened(old: Type, new: Type, inside: frozenset[type] = frozenset()) -> bool:
-    """Whether a value that is stored as text or as a number, such as a `Decimal`, could now be taken for that."""
+    """Whether the new type could mistake an untyped value, such as a `Decimal`, for the string or number that encodes
+    it."""
     olds, news = (one.parts if isinstance(one, Either) else (one,) for one in (old, new))
     if not (disguised := set(classes_of([old])) - _PLAIN):
         return False
@@ -167,18 +172,20 @@ def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]
 
 
 def _possible_classes(before: StoredClass, method: Method) -> Iterable[type]:
-    """What a timer may hold that is not tried. Any annotation but a scalar one may admit further classes."""
+    """Return the classes that an unchecked timer's arguments may contain. Any non-scalar annotation may admit further
+    classes."""
     return () if all(isinstance(one, Scalar) for one in method.types.values()) else before.kind.classes
 
 
 def _renamed_fields(names: Iterable[tuple[str, str]], before: Scope, after: Scope) -> Iterator[str]:
-    """Timers have no migrations. The new field of a record would have its default, and not the old one's value."""
+    """Report record fields in timer arguments that seem renamed. Timers have no migrations, so the old value would be
+    lost."""
     for name, module in sorted(names):
         old = before.find(name, module)
         later = [new for one in (name, *(after.later_names(name, module) or ())) if (new := after.find(one, module))]
         if old is None or not later:
             continue
-        # Of several classes that were renamed at once, it has become the one that is most like it.
+        # If several classes were renamed at once, pick the most similar.
         _, new = min(((len(one.fields.keys() ^ old.fields.keys()), one) for one in later), key=itemgetter(0))
         if (lost := old.fields.keys() - new.fields.keys()) and (gained := new.fields.keys() - old.fields.keys()):
             yield f"{new.name} has lost `{min(lost)}` and gained `{min(gained)}`"

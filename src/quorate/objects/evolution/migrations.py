@@ -1,8 +1,8 @@
-"""The catalogue: what the state remembers of the versions that its classes had.
+"""The catalogue: the replicated history of class versions and migrations.
 
-Each class has a list of its migrations, which only grows. A row says how many of them its class had when it was
-written. So an object, or an entry, goes through each later one exactly once, however many versions it has missed. That
-happens when it is used next, which keeps an upgrade quick at any size.
+Each class has an append-only list of migrations. A row records its *level*: how many of them applied when it was
+written. So an object or entry goes through each later one exactly once, however many versions it has missed. Migration
+is lazy, on next use, which keeps an upgrade quick at any size.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ from quorate.objects.values.instances import layout_of
 from quorate.objects.values.scopes import Homes, Renamed
 
 CATALOGUE: Final = b"\0classes"
-"""The key of its row."""
+"""Table key of the catalogue."""
 ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers, nor `name_of`: do that in an ordinary method"
 _FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call", "name_of"})
 _FUNCTIONS_OF_CALLS: Final = frozenset({"now", "random", "caller"})
 _VERSIONS_MAX: Final = 100
-"""A migration remembers so many of its versions. Whoever goes back to an older one has to name the migration."""
+"""Maximum number of versions recorded per migration. Going back to an older one requires naming the migration."""
 _UNCLEAR: Final = (
     "{change}. If it is a correction, for objects that are not migrated yet, write "
     '`@quorate.migration("{name}")` above it. If it is a new migration, for all objects, give it any other name there'
@@ -58,83 +58,83 @@ _ABANDONED: Final = (
 
 
 class Declared(msgspec.Struct, array_like=True):
-    """A class as a version has it."""
+    """A class's fields and migration level in one version."""
 
     version: str
     level: int
     fields: dict[str, int]
-    """With their stamps."""
+    """The annotation stamp of each field."""
     step: int = 0
-    """See `conversions.Stage`."""
+    """Number of annotation changes up to this version (`conversions.Stage`)."""
 
 
 class Migration(msgspec.Struct, array_like=True):
-    """A method `upgrade` or `upgrade_FIELD` that was in force."""
+    """The catalogue's record of an `upgrade` or `upgrade_FIELD` method."""
 
     target: str
-    """The field whose entries it migrates; "": the object."""
+    """The field whose entries are migrated, or "" for the object."""
     name: str
     before: int
     after: int
     """The shapes of the target in the version that was replaced, and in the last one that had this migration."""
     version: str = ""
     level: int = 0
-    """The version that brought it or last corrected it, and its number of migrations. That version runs it, so an
-    object that has slept is migrated as one that was used."""
+    """The version that introduced or last corrected the migration, and its level. That version runs it, so idle and
+    busy objects are migrated alike."""
     of_format_2: tuple[str, list[str] | None] | None = None
-    """If it was in force under state format 2: the shape that this noted in migrated objects. And the names of their
-    fields, if that shape names the user's classes, as it then differed from process to process."""
+    """For a migration from state format 2: the shape recorded in migrated objects. Their field names follow if the
+    shape refers to user classes, as it then differed between processes."""
     replaced: Declared | None = None
-    """The class that it migrates from. Objects that were not used under that version may lack some of its fields, or
-    have them in an earlier form."""
+    """The class declaration that is migrated from. Objects that were not used under that version may lack some of its
+    fields, or have them in an earlier form."""
     is_abandoned: bool = False
-    """It was rolled back, and another migration followed. Nothing goes through it any more."""
+    """Whether the migration was rolled back and superseded, so that it no longer runs."""
     code: str = ""
-    """A digest of the code that runs it."""
+    """Digest of the migration's code and helpers."""
     fields: list[str] = []
-    """Those of the class that runs it."""
+    """Field names of the class version that runs the migration."""
     kept_by: Declared | None = None
-    """The last version that has it unchanged and still fits it. That one runs it where it raises in its own version,
-    because the correction may lie in a class that it uses."""
+    """The last compatible version that has the migration unchanged. It is the fallback if the migration raises in its
+    own version, because the fix may be in a class that it uses."""
     contained_in: list[str] = []
-    """The latest versions that have it."""
+    """The most recent versions that contain the migration."""
     without_names: str = ""
-    """A digest of its code that stays when a class or function in it is renamed."""
+    """A digest of the code that ignores renamed classes and functions."""
     computation: list[str] = []
-    """See `fingerprints.computation_of`."""
+    """Digests of the operators, constants and assigned fields (`fingerprints.computation_of`)."""
     step: int = 0
-    """That of the version that runs it (`conversions.Stage`)."""
+    """Number of annotation changes up to the version that runs the migration (`conversions.Stage`)."""
 
 
 class History(msgspec.Struct, array_like=True):
-    """What is remembered of one class."""
+    """The version history of one class."""
 
     module: str
     migrations: list[Migration] = []
     level: int = 0
-    """How many of them the version in force has behind it: all, unless an earlier version was put back."""
+    """Number of migrations that apply in the active version: all, unless it is a rollback."""
     shapes: dict[str, int] = {}
-    """Those of the targets in that version."""
+    """The shape (type checksum) of each migration target in the active version."""
     containers: dict[str, tuple[bool, list[int]]] = {}
-    """Each field that ever was a container: whether it is a Map, and checksums of what its keys may be."""
+    """For each field that was ever a container: whether it is a Map, and checksums of its key types."""
     containers_of_format_2: list[str] = []
     signatures: dict[str, list[list[str]]] = {}
-    """The parameters that each method had, the newest first, for clients whose arguments travel by position."""
+    """Each method's past parameter lists, newest first, for clients that send arguments by position."""
     declared: Declared | None = None
-    """The class in the version in force."""
+    """The class's declaration in the active version."""
     inherited: dict[str, list[str]] = {}
-    """By target the names of the migrations that it or its bases ever had, also if they were overridden."""
+    """Names of all migrations that the class or its bases ever had, even overridden ones, by target."""
     former_modules: list[str] = []
     annotations: Annotations = {}
     step: int = 0
-    """That of the version in force (`conversions.Stage`)."""
+    """Number of annotation changes up to the active version (`conversions.Stage`)."""
 
     def move_to(self, module: str) -> None:
-        """The class is in another module now."""
+        """Record that the class has moved to *module*."""
         self.former_modules, self.module = sorted({*self.former_modules, self.module}), module
 
     def needed_versions(self) -> set[str]:
-        """The versions that an object of the class may still have to go through."""
+        """Return the code versions that may still be needed to migrate or convert an object."""
         stages: list[Migration | Declared | Stage | None] = []
         for migration in self.migrations:
             stages += () if migration.is_abandoned else (migration, migration.replaced, migration.kept_by)
@@ -144,17 +144,17 @@ class History(msgspec.Struct, array_like=True):
 
 
 class Catalogue(msgspec.Struct, array_like=True):
-    """What is remembered of all classes."""
+    """The version history of all classes."""
 
     version: str | None = None
-    """The version that it is up to date with."""
+    """The code version that the catalogue was last updated for."""
     lenient: str | None = None
-    """The version that was in force under state format 2. It may go on with what that allowed and Python does not:
-    values are converted to their annotations, one value may be stored in two rows, and a Map may shrink in a loop."""
+    """The version that was active under state format 2, which keeps that format's looser rules: values are converted to
+    their annotations, one value may be stored in two rows, and a Map may shrink in a loop."""
     classes: dict[str, History] = {}
-    """By the name that the keys of its objects begin with."""
+    """Each class's history, by the name that prefixes its objects' keys."""
     homes: Homes = {}
-    """Where the classes of values have been."""
+    """The modules in which each value class has been defined."""
     renamed: Renamed = {}
     is_portable: bool = False
     """Whether methods run in UTC and the C locale (`objects.code.environment`)."""
@@ -174,14 +174,14 @@ read_catalogue: Final = msgspec.msgpack.Decoder(Catalogue).decode
 
 
 def write_catalogue(catalogue: Catalogue) -> bytes:
-    """Its row. That of state format 3 ends before `is_portable`."""
+    """Encode the catalogue. The encoding of state format 3 ends before `is_portable`."""
     return msgspec.msgpack.encode(catalogue if catalogue.is_portable else msgspec.structs.astuple(catalogue)[:-1])
 
 
 def updated(
     catalogue: Catalogue, kinds: Mapping[str, Kind], version: str, state_format: int
 ) -> tuple[Catalogue, list[str]]:
-    """The catalogue once *version* is in force, and the reasons, if any, for which an upgrade to it is refused."""
+    """Return the catalogue after activating *version*, and any reasons to refuse that upgrade."""
     new, own = deepcopy(catalogue), [kind for kind in kinds.values() if not kind.is_built_in]
     new.version, refuses_guesses = version, state_format < features.GUESSES_ONLY_WARN
     if state_format >= features.PORTABLE_ENVIRONMENT and version not in (catalogue.version, catalogue.lenient):
@@ -205,14 +205,14 @@ def updated(
 
 
 def likely_mistakes(history: History, kind: Kind) -> list[str]:
-    """What seems to be meant as a migration in the next version of a class, and is none."""
+    """Report functions in a class's new version that look like migrations but are not."""
     if history.declared is None:  # a new class has nothing to migrate
         return []
     return near_misses(kind, history.signatures, have_fields_changed=history.shapes != _shapes_of(kind))
 
 
 def _forbidden_uses(kind: Kind) -> Iterator[str]:
-    """A use that is hidden from this raises when it runs."""
+    """Report `quorate` functions that a migration must not use. Uses that this misses raise at run time."""
     if any(used & _FUNCTIONS_OF_METHODS for used in kind.used_by_migrations.values()):
         yield f"{kind.cls.__name__}: {ONLY_IN_METHODS}"
     for target, used in kind.used_by_migrations.items():
@@ -221,28 +221,29 @@ def _forbidden_uses(kind: Kind) -> Iterator[str]:
 
 
 def _with_signature(names: list[str], earlier: list[list[str]]) -> list[list[str]]:
-    """It replaces those of its length. But if one has a name in another place, that stays: a call could mean either."""
+    """Add a signature to the history, replacing those of equal length. One with reordered names is kept, since a
+    positional call could mean either."""
     rivals = (one for one in earlier if len(one) == len(names))
     moved = [one for one in rivals if any(name in names and names[place] != name for place, name in enumerate(one))]
     return [names, *moved[:1], *(one for one in earlier if len(one) != len(names))]
 
 
 def history_of_built_in(kind: Kind) -> History:
-    """The classes that come with Quorate have no versions."""
+    """Return a history for a built-in class, which has no versions."""
     history = History(kind.module)
     _note_containers(history, kind, is_of_format_2=True)
     return history
 
 
 def _give_names(catalogue: Catalogue, namesakes: list[Kind], last: Kind, replaced: str | None) -> list[str]:
-    """A class keeps the name of its objects when it moves to another module. It has moved if it is the only one of its
-    name that goes, and the only one that comes."""
+    """Assign storage names to classes that share a name, and return any objections. A class keeps its storage name when
+    it moves to another module: that is, when exactly one of that name disappears and one appears."""
     known, modules = catalogue.namesakes(last.name).values(), {kind.module for kind in namesakes}
     for one in (one for one in known if one.module not in modules):
         for former in sorted(modules.intersection(one.former_modules) - {other.module for other in known})[:1]:
-            one.move_to(former)  # as an earlier version is put back
+            one.move_to(former)  # a rollback to an earlier version
     new = [kind for kind in namesakes if all(one.module != kind.module for one in known)]
-    # An only class may also come back elsewhere, some versions later.
+    # A class without namesakes may also reappear in another module, versions later.
     in_force = [one for one in known if len(known) == 1 or (one.declared and one.declared.version) == replaced]
     left = [one for one in in_force if one.module not in modules]
     back = [one for one in known if one.module in modules and one not in in_force]
@@ -326,8 +327,8 @@ def _doubts(known: Migration, history: History, kind: Kind, version: str) -> lis
 
 
 def _repetition(last: Migration, history: History, kind: Kind) -> list[str]:
-    """The reason to refuse a new migration that would repeat the one in force: that has only got a name, which is meant
-    to protect it, or it was edited and still computes all that it did."""
+    """Object to a new migration that would repeat the active one: it has only been given a name, or was edited and
+    still computes all that it did."""
     target, title = last.target, _title_of(kind, last.target)
     if history.declared is None or history.declared.version not in last.contained_in:
         return []
@@ -351,7 +352,7 @@ def _no_entries(target: str, history: History, kind: Kind) -> list[str]:
 
 
 def _note_version(migration: Migration, history: History, kind: Kind, version: str, *, is_new: bool) -> None:
-    """Note that this version contains a migration. It *is_new* if the replaced version had not run it."""
+    """Record that *version* contains a migration. *is_new* means that the replaced version had not run it."""
     migration.contained_in = [*(one for one in migration.contained_in if one != version), version][-_VERSIONS_MAX:]
     migration.without_names = kind.migrations_without_names[migration.target]
     migration.computation = kind.computations[migration.target]
@@ -368,7 +369,8 @@ def _note_version(migration: Migration, history: History, kind: Kind, version: s
 
 
 def _stranded_entries(history: History, kind: Kind, level_before: int) -> list[str]:
-    """Entries do not move into their object's row by themselves."""
+    """Object to a Map or Log that becomes a plain field without a migration: its entries would not move into the
+    object's row."""
     if history.level < level_before or any(not one.target for one in history.migrations[level_before : history.level]):
         return []
     return [
@@ -383,8 +385,8 @@ def _title_of(kind: Kind, target: str) -> str:
 
 
 def _level_of(history: History, own: list[Migration], shapes: dict[str, int], version: str) -> int:
-    """How many migrations a version has behind it. It has those that it contains, and those whose fields it has. Only
-    the very version that a migration replaced goes back to before that migration."""
+    """Return a version's migration level. A migration counts if the version contains it, or has the resulting fields.
+    Only the exact version that a migration replaced rolls it back."""
     migrations, level = history.migrations, history.level
     for number, one in enumerate(migrations):
         if one in own or (not one.is_abandoned and one.before != one.after == shapes.get(one.target)):
@@ -398,7 +400,8 @@ def _level_of(history: History, own: list[Migration], shapes: dict[str, int], ve
 
 
 def _late_corrections(history: History, kind: Kind, own: list[Migration], shapes: dict[str, int]) -> list[str]:
-    """A correction runs with the class of its own version. A migration after it would get fields that it never knew."""
+    """Object to corrections that would give a later migration unexpected fields. A correction runs with the class of
+    its own version."""
     objections = []
     for one in own:
         later = history.migrations[history.migrations.index(one) + 1 : history.level]
@@ -409,7 +412,8 @@ def _late_corrections(history: History, kind: Kind, own: list[Migration], shapes
 
 
 def _unclear_direction(history: History, kind: Kind, own: list[Migration], shapes: dict[str, int]) -> list[str]:
-    """A version that drops the last migration, and has the fields from before it, may mean to go back or to go on."""
+    """Object to a version that drops the last migration and has the fields from before it: it may or may not be a
+    rollback."""
     last = {one.target: one for one in history.migrations[: history.level] if not one.is_abandoned}
     return [
         _BACK_OR_ON.format(title=kind.cls.__name__, version=one.replaced.version)

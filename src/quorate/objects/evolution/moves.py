@@ -1,4 +1,4 @@
-"""Follows the classes of values from module to module, and from name to name.
+"""Tracks value classes that are renamed or moved between modules.
 
 A stored value names its class and that class's module. Where several classes have one name, the module decides. So the
 catalogue remembers, for each of the service's own classes, all modules that it has been in.
@@ -15,7 +15,7 @@ from quorate.objects.values.scopes import Homes, Renamed
 
 
 def homes_after(before: Homes, renamed: Renamed, kinds: Iterable[Kind]) -> tuple[Homes, list[str]]:
-    """The homes once these classes are in force, and the reasons, if any, for which that is refused."""
+    """Return each value class's module history after activating *kinds*, and any reasons to refuse that."""
     homes, objections = {}, []
     for name, modules in sorted(_modules_by_name(kinds).items()):
         known = before.get(name, [])
@@ -37,9 +37,11 @@ def homes_after(before: Homes, renamed: Renamed, kinds: Iterable[Kind]) -> tuple
 
 
 def renamed_after(renamed: Renamed, before: Homes, after: Homes) -> Renamed:
-    """The later names of classes, once those *after* have replaced those *before*. A class is renamed by a version in
-    which it goes and another one comes. Two that were there together are different classes, and where more go than
-    come, two would become one."""
+    """Update the map from former class names to their possible new names.
+
+    A rename is inferred when one class disappears and another appears in the same version. Classes that coexisted are
+    distinct. If more disappear than appear, none is inferred, as two would merge.
+    """
     gone = [(name, home) for name, homes in before.items() for home in homes if not _has(after, name, home)]
     new = after.keys() - before.keys()
     if len(gone) > len(new):
@@ -60,7 +62,8 @@ def _has(homes: Homes, name: str, modules: list[str]) -> bool:
 
 
 def _modules_by_name(kinds: Iterable[Kind]) -> dict[str, set[str]]:
-    """The classes of libraries are left out, as they may differ from replica to replica."""
+    """Return the modules that define each value class name. Library classes are omitted, as they may differ between
+    replicas."""
     found: dict[str, set[str]] = {}
     for kind in kinds:
         own = {kind.module, *map(module_in, kind.sources)}

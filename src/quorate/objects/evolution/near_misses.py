@@ -50,22 +50,23 @@ def near_misses(kind: Kind, methods_before: Collection[str], *, have_fields_chan
 
 
 def _is_called_rightly(migration: Any) -> bool:
-    """Whether it takes `old` by position, and has code of its own by which the next version can be told from it."""
+    """Whether a migration takes `old` positionally, and has its own code to fingerprint."""
     if isinstance(migration, partial | partialmethod) or not callable(migration):
         return False
     return all(one.kind <= one.POSITIONAL_OR_KEYWORD for one in _parameters_of(migration))
 
 
 def _has_wrong_form(kind: Kind, name: str, member: Any, *, is_new: bool, have_fields_changed: bool) -> bool:
-    """Judge what has the name of a migration and is none. Only an ordinary method, such as `upgrade(self, plan)`, is
-    let through, and None, which takes an inherited migration away."""
+    """Whether a member with a migration's name is a malformed migration. Ordinary methods such as `upgrade(self, plan)`
+    pass, and so does None, which disables an inherited migration."""
     if name not in kind.methods:
         return member is not None
     return _takes_only_old(member) or (is_new and (_could_take_old(kind.methods[name]) or have_fields_changed))
 
 
 def _has_wrong_name(kind: Kind, name: str, member: Any, *, is_new: bool) -> bool:
-    """Judge any other member. One that the code uses is a helper, and so is a private one beside a migration."""
+    """Whether a member looks like a misnamed migration. It counts as a helper if the code uses it, or if it is private
+    and the class has a migration."""
     if not _is_code(member):
         return False
     could_be_one = name not in kind.methods or _could_take_old(kind.methods[name])
@@ -75,7 +76,7 @@ def _has_wrong_name(kind: Kind, name: str, member: Any, *, is_new: bool) -> bool
 
 
 def misplaced(kinds: Sequence[Kind]) -> list[str]:
-    """The same for migrations that stand outside the replicated classes: in a dataclass, or in the module."""
+    """Report migrations defined outside a replicated class: in a dataclass, or at module level."""
     replicated = {cls for kind in kinds for cls in (kind.cls, *kind.classes) if is_replicated(cls)}
     bases = {base for cls in replicated for base in cls.__mro__}
     titles = {
@@ -101,7 +102,7 @@ def _without_binding(member: Any) -> Any:
 
 
 def _is_code(member: Any) -> bool:
-    """Whether a user's class calls it as a function or a method."""
+    """Whether a class member is a function or method, excluding built-ins and nested classes."""
     is_inherited_from_object = inspect.isbuiltin(member) or hasattr(member, "__objclass__")
     return (callable(member) or isinstance(member, partialmethod)) and not (
         is_inherited_from_object or inspect.isclass(member)
@@ -113,7 +114,7 @@ def _could_take_old(method: Method) -> bool:
 
 
 def _parameters_of(function: Any) -> list[inspect.Parameter]:
-    """Those besides `self` and `cls`. None are known of what is not written in Python."""
+    """Return a function's parameters without `self` and `cls`, or [] if it has no signature."""
     options: dict[str, Any] = {}
     if sys.version_info >= (3, 14):  # a private function's annotations may name what only a type checker imports
         from annotationlib import Format
@@ -126,7 +127,7 @@ def _parameters_of(function: Any) -> list[inspect.Parameter]:
 
 
 def _takes_only_old(function: Any) -> bool:
-    """Whether it can be called with `old` alone."""
+    """Whether the function can be called with `old` alone."""
     given = _parameters_of(function)
     others = (one for one in given[1:] if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD))
     return bool(given) and given[0].name == "old" and all(one.default is not one.empty for one in others)
@@ -148,7 +149,7 @@ def _names_read_in(source: bytes) -> frozenset[str]:
 
 
 def _changes_only_old(upgrade: Callable[..., Any]) -> bool:
-    """Whether it assigns to an item of `old`, or updates it, and never names the object."""
+    """Whether a migration modifies `old` and never refers to `self`."""
     definition = definition_of(inspect.unwrap(upgrade))
     nodes = [] if definition is None else list(ast.walk(definition))
     if any(isinstance(node, ast.Name) and node.id in ("self", "super") for node in nodes):

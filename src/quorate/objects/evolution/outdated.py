@@ -21,14 +21,14 @@ _failures: Final[list[Exception | None]] = []
 
 
 def mark_outdated(error: Exception) -> None:
-    """Note that reading or migrating what is stored has raised this."""
+    """Mark an exception as raised while reading or migrating stored data."""
     if OUTDATED not in vars(error):
         vars(error)[OUTDATED] = True
         error.add_note(_NOTE)
 
 
 def fail_call(error: Exception) -> None:
-    """The same, and let the present call end with it."""
+    """Mark an exception as outdated, and make the current call fail with it even if it is caught."""
     mark_outdated(error)
     if _failures and _failures[-1] is None:
         _failures[-1] = error
@@ -37,12 +37,12 @@ def fail_call(error: Exception) -> None:
 def as_one_call(
     run: Callable[_Parameters, _Result], /, *args: _Parameters.args, **kwargs: _Parameters.kwargs
 ) -> _Result:
-    """The result of *run*, unless `fail_call` was called meanwhile."""
+    """Return the result of *run*, or raise the first error passed to `fail_call` meanwhile."""
     _failures.append(None)
     try:
         result = run(*args, **kwargs)
     except Exception as error:
-        if _failures[-1] is None or isinstance(error, MemoryError):  # that one is this replica's own trouble
+        if _failures[-1] is None or isinstance(error, MemoryError):  # a MemoryError is local to this replica
             raise
     finally:
         failure = _failures.pop()
@@ -52,7 +52,7 @@ def as_one_call(
 
 
 def is_outdated(error: BaseException) -> bool:
-    """Whether it was marked, or was raised while such an exception was handled."""
+    """Whether the exception, or one in its `__context__` chain, was marked by `mark_outdated`."""
     seen: set[int] = set()
     cause: BaseException | None = error
     while cause is not None and id(cause) not in seen:

@@ -17,7 +17,7 @@ from quorate.objects.evolution.near_misses import misplaced
 
 
 class Plan(NamedTuple):
-    """Each item is a line for people."""
+    """The preview of an upgrade, as lines of text."""
 
     changes: Sequence[str] = ()
     warnings: Sequence[str] = ()
@@ -26,7 +26,7 @@ class Plan(NamedTuple):
 
 
 def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, state_format: int) -> Plan:
-    """The plan for putting these classes into force."""
+    """Return the changes, warnings and objections for an upgrade to *kinds*."""
     after, objections = updated(before, kinds, version, state_format)
     own = {after.name_of(kind): kind for kind in kinds.values() if not kind.is_built_in}
     in_force = [name for name, one in before.classes.items() if one.declared and one.declared.version == before.version]

@@ -1,4 +1,4 @@
-"""What the state remembers of an annotation, so that a later one converts only the parts of a value that it concerns.
+"""Stored descriptions of annotations, so that a new annotation converts only the parts of a value that changed.
 
 A 5 may stand for a `float`, and a `deque` for a sequence. They stay as they are when their record gains a field.
 """
@@ -34,7 +34,7 @@ _UNION: Final = "|"
 
 
 class Node(msgspec.Struct, array_like=True, frozen=True):
-    """An annotation without the fields of its records."""
+    """A node of an annotation's type tree. Records appear by name only."""
 
     name: str
     parts: tuple[Node, ...] = ()
@@ -45,23 +45,23 @@ _Records = dict[str, dict[str, Node]]
 
 
 class Sketch(msgspec.Struct, array_like=True):
-    """An annotation."""
+    """A storable description of an annotation: its type tree and its records' fields."""
 
     node: Node
     records: _Records
-    """By name the fields of the records in it, and of their subclasses. Namesakes are under `module:name`."""
+    """The fields of each record and its subclasses, by class name, or by `module:name` if names clash."""
 
     def with_lost_fields(self, earlier: Sketch) -> Sketch:
-        """The same with the fields that its records have lost, as these stay stored and may come back."""
+        """Return a copy that also has the record fields removed since *earlier*: they stay stored and may come back."""
         return Sketch(self.node, {name: earlier.records.get(name, {}) | own for name, own in self.records.items()})
 
     def converts(self, earlier: Sketch) -> bool:
-        """Whether it says something else of any part of an *earlier* value. A new field is no such part."""
+        """Whether any part of an *earlier* value has a different type now. New fields do not count."""
         pairs = ((own, earlier.records.get(name, {})) for name, own in self.records.items())
         return self.node != earlier.node or any(new[one] != old[one] for new, old in pairs for one in new.keys() & old)
 
     def changes_in(self, declared: Type) -> Type:
-        """A type like *declared*, whose `adapt` leaves alone what this annotation said too."""
+        """Return a variant of *declared* whose `adapt` converts only the parts that differ from this sketch."""
         return _since(declared, self.node, self.records)
 
 
@@ -80,8 +80,8 @@ def sketch_of(declared: Type, known: Sequence[type]) -> Sketch:
 
 
 def like_default(declared: Type, value: Any, adapted: Any, make_default: Callable[[], Any] | None) -> Any:
-    """What a field holds whose *value* was *adapted*. Only the default knows the factory of a `defaultdict` and the
-    length of a `deque`. Raises Misfit."""
+    """Give an *adapted* `defaultdict` or `deque` the factory or `maxlen` of the field's default, which the annotation
+    lacks. Raises Misfit."""
     if not isinstance(declared, Collection) or declared.keeps_class or declared.cls not in (defaultdict, deque):
         return adapted
     if make_default is None or isinstance(value, declared.cls) or not declared.fits(adapted):
@@ -118,7 +118,7 @@ def _node_of(declared: Type) -> Node:
 
 
 class _Kept(Type):
-    """Converts only a value that does not fit."""
+    """An unchanged type, whose `adapt` converts a value only if it does not fit."""
 
     def __init__(self, declared: Type) -> None:
         super().__init__(declared.hint, declared.name)
@@ -133,7 +133,7 @@ class _Kept(Type):
 
 
 class _ChangedRecord(Record):
-    """A record that knows what its fields were."""
+    """A record type whose `adapt` converts only the fields whose types have changed."""
 
     def __init__(self, declared: Record, was: Node, records: _Records) -> None:
         cls, given = declared.cls, declared.given
@@ -144,7 +144,7 @@ class _ChangedRecord(Record):
 
     @cached_property
     def fields(self) -> dict[str, Type]:
-        """The types of its fields. A new one keeps its default as that is."""
+        """The field types. A new field's default is left unconverted."""
         was, fields = self._was, Record(self.hint, self.cls, self.given).fields
         return {
             name: _Kept(one) if was is not None and name not in was else self._field(one, (was or {}).get(name))
@@ -197,7 +197,7 @@ def _since(declared: Type, was: Node, records: _Records) -> Type:
 
 
 def _each_since(types: Iterable[Type], was: Node, records: _Records) -> tuple[Type, ...]:
-    """The parts of an annotation. Their number changes from `list[float]` to `tuple[float, float]`."""
+    """Apply `_since` to each type argument. Their number may change, as from `list[float]` to `tuple[float, float]`."""
     parts = list(types)
     alike = was.parts[0] if len(set(was.parts)) == 1 else _UNKNOWN
     olds = was.parts if len(was.parts) == len(parts) else [alike] * len(parts)
@@ -205,7 +205,8 @@ def _each_since(types: Iterable[Type], was: Node, records: _Records) -> tuple[Ty
 
 
 def _alternative_before(new: Node, news: list[Node], olds: list[Node]) -> Node:
-    """What a part of a union was. That is unknown if the values of a part that has gone may have to become it."""
+    """Return the old union member that corresponds to *new*, or `_UNKNOWN` if values of a removed member may need
+    converting to it."""
     names = [one.name for one in news if one.name != "None"]
     if len(olds) == len(names) == 1:
         return olds[0]

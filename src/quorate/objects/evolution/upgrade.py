@@ -1,4 +1,4 @@
-"""How an object goes through the methods `upgrade(self, old)` that it has missed."""
+"""Runs the `upgrade(self, old)` migrations that an object has missed."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from quorate.objects.values.instances import UnknownRecord
 
 
 def migrate(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
-    """Let an object go through the migrations that it has missed, and store it. Returns its row."""
+    """Apply an object's pending migrations, store it, and return its new row."""
     seen: dict[str, Any] = {}
     dropped: Set[str] = set()
     for level, migration in stored.missed_by(row):
@@ -53,8 +53,8 @@ def _empty(stored: StoredClass, rows: Rows, key: bytes, names: Set[str]) -> None
 
 
 def _completed(stored: StoredClass, rows: Rows, key: bytes, row: bytes, dropped: Set[str]) -> tuple[bytes, Set[str]]:
-    """The row as this version would have written it, had the object been used: a migration expects that. Also the
-    containers that are still dropped."""
+    """Return the row as this version would have written it, which the next migration expects, and the containers that
+    remain dropped."""
     _empty(stored, rows, key, dropped & stored.kind.containers.keys())
     fields = stored.read(row)
     if not fields.misfits:
@@ -106,7 +106,7 @@ def _upgrade(
 
 
 def _note_former_containers(kind: Kind, fields: Fields, old: _Old) -> None:
-    """A plain field that was a `Map` or a `Log` with entries does not fit: `upgrade` has to set it."""
+    """Mark plain fields that were a non-empty `Map` or `Log` as misfits, which `upgrade` must set."""
     for name in (name for name in kind.fields if name not in kind.containers):
         if isinstance(old.get(name), Container) and old[name].is_attached and old[name]:
             fields.values.pop(name, None)
@@ -128,12 +128,12 @@ def _call_upgrade(stored: StoredClass, instance: Any, old: _Old, *, may_return: 
 def _left_alone_by(
     run: Callable[[], object], instance: Any, names: list[str], misfits: Collection[str], old: _Old
 ) -> list[str]:
-    """Those of these fields, which have their defaults, that *run* neither sets nor changes. One of the *misfits* also
-    counts if it is changed without a look at *old*: its default was taken for what was stored."""
+    """Call *run*, and return the fields among *names* that it left at their defaults. One of the *misfits* also counts
+    if it was modified without reading *old*: its default was mistaken for the stored value."""
     own = instance.__dict__
     mutable = {name: own[name] for name in names if own[name] is not getattr(type(instance), name)}
     written = {name: codec.write(value) for name, value in mutable.items()}
-    # The class has the others. Without them here, one that is set to its default is noticed too.
+    # Immutable defaults stay readable through the class. Removing them here reveals even an assignment of the default.
     immutable = {name: own.pop(name) for name in names if name not in mutable}
     with ExitStack() as each:
         for name in immutable.keys() & misfits:
@@ -160,12 +160,13 @@ class _Twins:
         self._seen: set[int] = set()
 
     def pair(self) -> None:
-        """Both lists are filled, and the migration begins."""
+        """Match each plain record with its typed twin. Call it before the migration, once both lists are filled."""
         pairs = zip(self.plain, self.typed, strict=True)
         self._pairs = {id(one): (typed, codec.write(one)) for one, typed in pairs if isinstance(one, UnknownRecord)}
 
     def rejoin(self, value: Any) -> Any:
-        """The value with the typed records in place of the others. Lists and dictionaries are changed in place."""
+        """Replace the unchanged plain records in *value* with their typed twins. Lists and dictionaries are changed in
+        place."""
         if (pair := self._pairs.get(id(value))) is not None and codec.write(value) == pair[1]:
             return pair[0]
         if isinstance(value, list | deque | dict) and id(value) not in self._seen:
