@@ -1,4 +1,4 @@
-"""Arguments of commands: what they may be, and Redis's errors when they are something else."""
+"""Parsers for command arguments, with Redis's error messages."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from quorate.redis.engine.numbers import INTEGER_MAX, parse_double, parse_intege
 
 
 def integer_argument(text: bytes, error: str = NOT_AN_INTEGER) -> int:
-    """A 64-bit integer."""
+    """Parse a 64-bit integer, or raise CommandError."""
     number = parse_integer(text)
     if number is None:
         raise CommandError(error)
@@ -22,7 +22,7 @@ def integer_argument(text: bytes, error: str = NOT_AN_INTEGER) -> int:
 
 
 def positive_argument(text: bytes, error: str = MUST_BE_POSITIVE) -> int:
-    """An integer that is not negative: what Redis calls positive."""
+    """Parse a non-negative integer, which Redis calls positive."""
     number = parse_integer(text)
     if number is None or number < 0:
         raise CommandError(error)
@@ -30,7 +30,7 @@ def positive_argument(text: bytes, error: str = MUST_BE_POSITIVE) -> int:
 
 
 def range_argument(text: bytes, lowest: int, highest: int) -> int:
-    """An integer within bounds."""
+    """Parse an integer from *lowest* to *highest*, inclusive."""
     number = integer_argument(text)
     if not lowest <= number <= highest:
         raise CommandError(f"{OUT_OF_RANGE}, value must between {lowest} and {highest}")
@@ -48,7 +48,7 @@ def random_count_argument(text: bytes, options: list[bytes], pairs_option: bytes
 
 
 def float_argument(text: bytes, error: str = NOT_A_FLOAT) -> float:
-    """A double that is not not-a-number."""
+    """Parse a double other than NaN."""
     number = parse_double(text)
     if number is None:
         raise CommandError(error)
@@ -56,10 +56,10 @@ def float_argument(text: bytes, error: str = NOT_A_FLOAT) -> float:
 
 
 def substring_of(start: int, end: int, length: int) -> tuple[int, int]:
-    """Redis's range of a string, whose end is included, as Python's start and stop.
+    """Convert an inclusive Redis string range to Python's (start, stop).
 
-    Unlike with `slice_of`, an end before the beginning counts as the beginning. If both ends are there in the wrong
-    order, the range is empty.
+    Unlike in `slice_of`, an end before the beginning is clamped to it. Two negative ends in the wrong order give an
+    empty range.
     """
     if start < 0 and end < 0 and start > end:
         return 0, 0
@@ -68,7 +68,7 @@ def substring_of(start: int, end: int, length: int) -> tuple[int, int]:
 
 
 def slice_of(start: int, stop: int, length: int) -> tuple[int, int]:
-    """Redis's inclusive range, in which negative places count from the end, as Python's start and stop."""
+    """Convert an inclusive Redis range, whose negative indexes count from the end, to Python's (start, stop)."""
     if start < 0:
         start = max(start + length, 0)
     if stop < 0:

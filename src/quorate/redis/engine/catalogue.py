@@ -59,7 +59,7 @@ def command_for(arguments: list[bytes]) -> Command:
 
 
 def command_named(name: bytes) -> Command | None:
-    """The command with this name, in small or capital letters."""
+    """Look up a command by name, ignoring case."""
     return _by_bytes.get(name) or _by_bytes.get(name.lower())
 
 
@@ -107,9 +107,9 @@ def _documentation(call: Call, command: Command) -> bytes:
 
 
 _ARITIES = {"zrank": 3, "zrevrank": 3}
-"""What redis-server 7.0 says of commands that have an option of a later version here."""
+"""The arities that redis-server 7.0 reports, for commands that accept a later version's option here."""
 _FLAGS = {"pubsub": b"pubsub", "scripting": b"noscript"}
-"""Redis counts neither family among those that write: what a script does is up to the script."""
+"""COMMAND INFO flags by command group. Redis marks neither group as writing: that depends on the script."""
 
 _FAMILIES = {
     "string": [*strings.COMMANDS, *common_text.COMMANDS],

@@ -1,8 +1,8 @@
-"""Which keys have changed, for clients that keep values in their own memory (CLIENT TRACKING).
+"""The log of changed keys, for client-side caching (CLIENT TRACKING).
 
-The replicas note this only while a gateway asks for it, and for a minute at a time (`Track`). So it costs nothing while
-nobody wants it, and ends by itself after a gateway that has died. The gateways fetch the notes as they fetch messages
-(`publications`), so no single replica can invent a change or leave one out.
+Replicas keep it only at a gateway's request, for a minute at a time (`Track`). So it costs nothing when unused, and
+stops by itself if the gateway dies. Gateways fetch it like published messages (`publications`), so no single replica
+can invent or omit a change.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from quorate.redis.engine.operation import Change, Changed
 from quorate.state import Table
 
 TRACKED_MILLISECONDS: Final = 60_000
-"""How long the replicas note changes after a gateway has asked for it."""
+"""How long changes are logged after a gateway's request."""
 OPERATIONS_MAX: Final = 4096
 BYTES_MAX: Final = 1 << 20
-"""Of how many operations the changes are kept, and how many bytes they may have together."""
+"""Limits of the change log: operations, and total bytes."""
 KEYS_BYTES_MAX: Final = 32 * 1024
-"""If the keys that one operation changes are longer together, the note says that all keys may have changed."""
+"""Maximum key bytes logged per operation. Beyond it, the entry invalidates all keys."""
 ANSWER_BYTES: Final = 256 * 1024
-"""How large an answer gets before it is ended. The next question continues behind it."""
+"""Size at which an answer is cut off. The next query resumes there."""
 _UNTIL: Final = b"tracked until"
 
 _encode: Final = msgspec.msgpack.Encoder().encode
@@ -40,19 +40,19 @@ class Changes:
         self._rows = NewestRows(table, b"change", b"changes", OPERATIONS_MAX, BYTES_MAX)
 
     def are_tracked(self, milliseconds: int) -> bool:
-        """Whether changes have to be noted at this time."""
+        """Whether changes must be logged at this time."""
         until: int | None = self._table.get(_UNTIL)
         return until is not None and milliseconds < until
 
     def track(self, milliseconds: int) -> int:
-        """Note changes from now on, for a while. Returns the number after which a gateway asks for them."""
+        """Start or extend change logging, and return the log's current position."""
         if not self.are_tracked(milliseconds):
             self._rows.interrupt()  # there may have been others meanwhile
         self._table.put(_UNTIL, milliseconds + TRACKED_MILLISECONDS)
         return self._rows.last
 
     def add(self, source: bytes, keys: list[bytes] | None) -> None:
-        """Note what an operation has changed. None: all keys may have changed."""
+        """Log the keys that an operation changed. None invalidates all keys."""
         is_much = keys is not None and sum(map(len, keys)) > KEYS_BYTES_MAX
         self._rows.add(_encode(Change(source, None if is_much else keys)))
 

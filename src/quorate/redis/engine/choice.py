@@ -1,4 +1,4 @@
-"""Random choices that every replica makes alike."""
+"""Deterministic random choices."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from quorate.redis.engine.limits import MOST_RANDOM_ELEMENTS
 
 
 class Choices:
-    """Random numbers that follow from the agreed seed and the number of the operation, and from nothing else."""
+    """A random generator that depends only on the agreed seed and the operation number."""
 
     __slots__ = ("_numbers",)
 
@@ -19,13 +19,12 @@ class Choices:
         self._numbers = self._stream(seed + b"%d" % operation)
 
     def below(self, bound: int) -> int:
-        """A number from 0 to *bound* - 1. It is a little more often small than large, by bound / 2**64, which nobody
-        notices."""
+        """Return a random integer from 0 to *bound* - 1. The modulo bias, bound / 2**64, is negligible."""
         return next(self._numbers) % bound
 
     def places(self, size: int, count: int) -> list[int]:
-        """Random places below *size*, as the count of SRANDMEMBER and its like asks for them. A positive count gives so
-        many different places, or all. With -n there are n places, which may repeat."""
+        """Return random indexes below *size*, as for SRANDMEMBER: up to *count* distinct ones, or, if *count* is -n, n
+        that may repeat."""
         if count < -MOST_RANDOM_ELEMENTS:
             raise CommandError(f"ERR value is out of range, this service repeats up to {MOST_RANDOM_ELEMENTS} elements")
         if count < 0:

@@ -1,4 +1,4 @@
-"""What runs at the moment: the agreed time, and the number of the operation."""
+"""The agreed time and number of the running operation."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class Clock:
-    """What all databases have to know about the operation that runs."""
+    """Per-operation state shared by all databases."""
 
     __slots__ = ("is_watching", "milliseconds", "offset", "querying", "state_format", "version", "watcher")
 
@@ -27,9 +27,9 @@ class Clock:
         self.state_format = 1
         """The format of the replicated state. With format 1 everything has to be as in version 0.1 of Quorate."""
         self.is_watching = False
-        """Whether a setting needs to know of all changes."""
+        """Whether a setting (`maxmemory` or `notify-keyspace-events`) requires observing every change."""
         self.watcher: Watcher | None = None
-        """Who is told which keys the operation changes. None: nobody wants to know."""
+        """The observer of the operation's key changes, if any."""
 
 
 if native.is_used:

@@ -1,4 +1,4 @@
-"""What a command is, and what its handler is given."""
+"""Command table entries, and the context passed to their handlers."""
 
 from __future__ import annotations
 
@@ -36,14 +36,14 @@ class Interpreter(Protocol):
         """Raise CommandError unless the client may run the command."""
 
     def run(self, call: Call, command: Command, arguments: list[bytes]) -> bytes:
-        """The reply to a command, which takes so many arguments. Raises CommandError and OutOfWork."""
+        """Run a command whose arity has been checked, and return its reply. Raises CommandError and OutOfWork."""
 
     def sandbox(self, state_format: int) -> Sandbox:
-        """Where scripts run."""
+        """Return the Lua sandbox for a state format."""
 
 
 class Call:
-    """One operation while it runs: everything that the handlers of its commands may use."""
+    """The execution context of one operation, passed to each command handler."""
 
     __slots__ = (
         *("_choices", "_seed", "client", "database", "denied", "dialect", "interpreter", "is_counted", "keyspace"),
@@ -70,14 +70,14 @@ class Call:
         self.microseconds = microseconds
         """The agreed time. It is 0 in a query, which never runs a command that needs the time."""
         self.prefixes = prefixes
-        """The keys that the client may use begin with one of these. Empty: it may use all keys."""
+        """The key prefixes that the client may use. Empty allows all keys."""
         is_fixed = keyspace.clock.state_format < features.CONFIGURABLE_STRING_LIMIT
         self.longest_string = LONGEST_STRING if is_fixed else keyspace.longest_string
-        """The most bytes of a string."""
+        """Maximum string length in bytes."""
         self.room = limits.largest_reply
-        """So many bytes may still be added to the replies of the operation."""
+        """Remaining reply bytes of the operation."""
         self.script_steps = SCRIPT_STEPS_AN_OPERATION
-        """So many steps are left for the scripts of the operation, while the state has format 2."""
+        """Remaining script steps of the operation, under state format 2."""
         self.is_counted = keyspace.clock.state_format >= features.WORK_BUDGET
         """Whether the operation has a budget of work."""
         self.work = keyspace.work
@@ -85,9 +85,9 @@ class Call:
         self.denied: frozenset[str] = frozenset()
         """The commands and subcommands that its scripts may not call."""
         self.scripts = 0
-        """How many scripts it has run."""
+        """Number of scripts that the operation has run."""
         self.refusal: bytes | None = None
-        """The error of a command that lacked space. What happens inside a script does not count."""
+        """The error of a command refused for lack of memory or disk, outside scripts."""
         self._seed = seed
         self._choices: Choices | None = None
 
@@ -99,8 +99,8 @@ class Call:
         return self._choices
 
     def for_script(self, number: int) -> Call:
-        """What the commands of a script get, which has this number in the operation. Whatever they do to it, such as
-        SELECT, ends with the script. It has random choices of its own, so a script that is run again makes the same."""
+        """Return a separate context for the operation's script *number*, so that SELECT and the like end with the
+        script. It has its own random stream, so a rerun makes the same choices."""
         twin = Call.__new__(Call)
         twin.client, twin.interpreter, twin.keyspace, twin.limits = (
             self.client,
@@ -116,14 +116,14 @@ class Call:
         return twin
 
     def check_length(self, size: int) -> None:
-        """Raise CommandError if a string may not have so many bytes."""
+        """Raise CommandError if *size* exceeds the maximum string length."""
         if size > self.longest_string:
             is_old = self.keyspace.clock.state_format < features.CONFIGURABLE_STRING_LIMIT
             raise CommandError(STRING_TOO_LONG) if is_old else string_too_long(self.longest_string)
 
     def check_room(self, reply: bytes) -> None:
-        """Raise CommandError if there is no room for a reply. A command that changes something, and whose reply is more
-        than a number or an id, calls this before it changes anything."""
+        """Raise CommandError if *reply* exceeds the remaining reply bytes. A write whose reply is more than a number or
+        an id calls this before changing anything."""
         if len(reply) > self.room and self.keyspace.clock.state_format >= features.PIECES:
             self.room = 0  # what follows was meant for a client that has this reply
             raise ReplyTooLarge
@@ -135,14 +135,14 @@ anything."""
 
 
 class Kind(Flag):
-    """What a command does. This decides whether it has to be ordered."""
+    """Command flags, which decide whether a command must be ordered."""
 
     READ = auto()
-    """It changes nothing."""
+    """The command is read-only."""
     WRITE = auto()
-    """It may change keys."""
+    """The command may modify keys."""
     UNSTEADY = auto()
-    """Its answer depends on the agreed time or on chance, so it is ordered although it only reads."""
+    """The reply depends on the agreed time or on randomness, so even a read is ordered."""
 
 
 class Keys(NamedTuple):
@@ -161,13 +161,12 @@ NO_KEYS = Keys()
 
 
 def is_arity_right(arity: int, argument_count: int) -> bool:
-    """Whether a command of this arity takes so many arguments, its name included. A negative arity means at least so
-    many."""
+    """Whether *argument_count*, including the command name, satisfies *arity*. A negative arity is a minimum."""
     return argument_count == arity or 0 < -arity <= argument_count
 
 
 def subcommand_of(arguments: list[bytes], arities: Mapping[bytes, int]) -> bytes:
-    """The subcommand in small letters. Raises CommandError if there is none of this name, or with so many arguments."""
+    """Return the subcommand in lower case. Raises CommandError if it is unknown or has the wrong arity."""
     subcommand, name = arguments[1].lower(), arguments[0].lower().decode()
     if subcommand not in arities:
         raise unknown_subcommand(name, arguments[1])
@@ -182,17 +181,17 @@ class Command(NamedTuple):
     name: str
     handler: Handler
     arity: int
-    """How many arguments it takes, its name included. Negative: at least so many."""
+    """Number of arguments, including the name. -n means at least n."""
     kind: Kind
     keys: Keys = ONE_KEY
     state_format: int = 1
     """The first format of the replicated state in which the command exists. In older formats, replicas of version 0.1
     may take part."""
     subcommands: Mapping[bytes, Command] | None = None
-    """Subcommands that have a row of their own: they write and the others do not, or the other way round."""
+    """Subcommands with their own table entry, because they differ from the rest in whether they write."""
 
     def accepts(self, count: int) -> bool:
-        """Whether it takes so many arguments, its name included."""
+        """Whether the command takes *count* arguments, including its name."""
         return is_arity_right(self.arity, count)
 
     @property

@@ -31,22 +31,24 @@ from quorate.redis.engine.work import A_NEW_BYTE, AN_ADDITION
 
 _A_GROUP: Final = 50
 _A_PENDING: Final = 4
-"""A group and a pending entry count as so many elements."""
+"""Cost of a consumer group and of a pending entry, in elements."""
 _A_BYTE_OF_A_PAYLOAD: Final = 14
-"""Mostly for the checksum. The default budget still covers DUMP of the longest string."""
+"""Work per byte of a DUMP payload, mostly for the checksum. The default budget still covers DUMP of the longest
+string."""
 
 Amounts = Callable[[Call, list[bytes]], Iterable[int]]
-"""Gives the parts of a cost. Each is charged before the next is computed, so computing a cost is paid for too."""
+"""A cost function, which yields partial costs. Each is charged before the next is computed, so computing a cost is paid
+for too."""
 
 
 class Cost(NamedTuple):
-    """A row of the table."""
+    """A command's entry in the cost table."""
 
     before: Amounts | None = None
     a_line: int = 0
-    """For each line of a reply that has elements."""
+    """Work per line of an aggregate reply."""
     owed: Amounts | None = None
-    """Charged behind the command. It is for commands that must work on data of any size."""
+    """Cost charged after execution, for commands that must work on data of any size."""
 
 
 def _value(call: Call, key: bytes) -> Any:
@@ -63,7 +65,8 @@ def _count(value: Any) -> int:
 
 
 def _parts(value: Any) -> int:
-    """All that a copy has to go through. A stream may have any number of groups, also without an entry."""
+    """Return the number of elements that copying a value visits. A stream may have any number of groups, also without
+    an entry."""
     groups = value.groups.values() if isinstance(value, Stream) else ()
     return _count(value) + sum(_A_GROUP + len(group.consumers) + _A_PENDING * len(group.pending) for group in groups)
 
@@ -91,12 +94,12 @@ def _flat(work: int, an_argument: int = 0, a_byte: int = 0) -> Amounts:
 
 
 def _elements(work: int) -> Amounts:
-    """So much for each element of the first key."""
+    """Return a cost function that charges *work* per element of the first key."""
     return lambda call, arguments: (work * _count(_value(call, arguments[1])),)
 
 
 def _looks(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    """Several keys may be long strings, or one again and again."""
+    """Cost of looking up several keys, each of which may be a long string, or the same one repeatedly."""
     return map(call.database.cost_of_look, arguments[1:]) if len(arguments) > 2 else iter(())
 
 
@@ -105,8 +108,8 @@ def _scanned_string(call: Call, arguments: list[bytes]) -> Iterator[int]:
 
 
 def _rewritten(end: Callable[[list[bytes]], int]) -> Amounts:
-    """A string grows up to *end*, and is copied unless it is in pages. Beyond the longest string the command fails by
-    itself."""
+    """Return the cost function of growing a string to *end*, and copying it unless it is paged. Beyond the maximum
+    length the command fails anyway."""
 
     def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
         value, wanted = _value(call, arguments[1]), end(arguments)
@@ -142,7 +145,8 @@ def _common_text(call: Call, arguments: list[bytes]) -> Iterator[int]:
 
 
 def _long_double(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    """Numbers with thousands of digits are possible, by their exponent too."""
+    """Cost of long double arithmetic. It is higher for long or exponential input, which may mean thousands of
+    digits."""
     stored = _value(call, arguments[1])
     if len(arguments) > 3:
         stored = stored.get(arguments[2], b"") if isinstance(stored, dict | LargeHash) else b""
@@ -151,7 +155,7 @@ def _long_double(call: Call, arguments: list[bytes]) -> Iterator[int]:
 
 
 def _walk(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    """A place in a list is reached from the nearer end."""
+    """Cost of reaching a list index from the nearer end."""
     value, place = _value(call, arguments[1]), abs(_number(arguments, 2))
     if type(value) is not LargeList:
         yield 8 * max(min(place, _count(value) - place), 0)
@@ -160,7 +164,8 @@ def _walk(call: Call, arguments: list[bytes]) -> Iterator[int]:
 
 
 def _search(an_element: int, wanted: Callable[[list[bytes]], tuple[bytes, int]]) -> Amounts:
-    """*wanted* gives an element and a count as LREM takes them. A large list is searched no further than that."""
+    """Return the cost function of a list search. *wanted* extracts an element and a count, as in LREM, which bound the
+    search in a large list."""
 
     def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
         value, each = _value(call, arguments[1]), an_element + max(map(len, arguments[2:])) // 8
@@ -177,8 +182,8 @@ def _search(an_element: int, wanted: Callable[[list[bytes]], tuple[bytes, int]])
 
 
 def _shift(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    """Each member of a sorted set, or entry of a stream, that comes or goes shifts those behind it. In a large one
-    these are few, and a value is split before it is changed."""
+    """Cost of shifting later elements when a sorted set or stream gains or loses one. It is bounded, because a large
+    value is split into pages first."""
     yield (len(arguments) - 1) * (2000 if _count(_value(call, arguments[1])) > MOST_WHOLE[SortedSet] else 700)
 
 
@@ -193,7 +198,8 @@ def _picks(a_pick: int) -> Amounts:
 
 
 def _intersection(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    """Each member of the smallest input is looked up in the others. A set becomes a sorted set first."""
+    """Cost of an intersection: each member of the smallest input is looked up in the others. Sorted-set commands first
+    convert plain sets."""
     name, smallest = command_for(arguments).name, None
     for value in (_value(call, key) for key in _inputs(arguments)):
         yield _length(value) + (60 * len(value) if name[0] == "z" and isinstance(value, MemberSet) else 0)
@@ -228,7 +234,7 @@ def _pending(call: Call, key: bytes, name: bytes) -> int:
 
 
 def _sorting(group: Group) -> int:
-    """Unless a stream is split, the entries that a group waits for are sorted whenever they are looked through."""
+    """Cost of sorting a group's pending entries, which an unpaged stream does on every scan."""
     return 0 if type(group) is LargeGroup else 400 * len(group.pending)
 
 
@@ -265,7 +271,7 @@ def _describe_stream(call: Call, arguments: list[bytes]) -> Iterator[int]:
 
 
 def _look_at_keys(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    """Keys that have expired and are not removed yet have to be passed over."""
+    """Cost of skipping expired keys that are not removed yet."""
     keyspace = call.keyspace
     yield 5000 + (50 * sum(len(each.deadlines) for each in keyspace.databases) if keyspace.deadlines.is_behind else 0)
 
@@ -300,7 +306,7 @@ def _first_key(an_element: int, a_byte: int) -> Amounts:
 
 
 def _payload(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    """What DUMP writes. Each field and each value of a stream is packed by itself."""
+    """Cost of serializing a value for DUMP. Each field and value of a stream is packed separately."""
     value = _value(call, arguments[1])
     yield 30_000 + 2000 * _parts(value)
     if isinstance(value, Stream):

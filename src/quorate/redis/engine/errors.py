@@ -1,4 +1,4 @@
-"""The error texts of redis-server 7.0, which clients and their users know by heart."""
+"""Command errors, with the exact messages of redis-server 7.0."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ class CommandError(Exception):
 
 
 class ReplyTooLarge(CommandError):
-    """The reply to a command has no room. Unlike other errors it ends a script or a transaction, which is undone."""
+    """A command's reply exceeds the size limit. Unlike other errors it ends a script or a transaction, which is
+    undone."""
 
     def __init__(self) -> None:
         super().__init__(REPLY_TOO_LARGE)
@@ -61,22 +62,23 @@ ARGUMENT_TOO_LARGE = "ERR an argument exceeds the maximum size of this service"
 
 
 def string_too_long(limit: int) -> CommandError:
-    """A string would have more bytes than is allowed."""
+    """Return the error for a string longer than *limit*."""
     return CommandError(f"{STRING_TOO_LONG}: the limit is {limit} bytes, and CONFIG SET proto-max-bulk-len changes it")
 
 
 def wrong_arity(name: str) -> CommandError:
-    """The command called *name* has too few or too many arguments."""
+    """Return the error for a wrong number of arguments."""
     return CommandError(f"ERR wrong number of arguments for '{name}' command")
 
 
 def no_permission_for(name: str) -> CommandError:
-    """The client may not run the command called *name*."""
+    """Return the NOPERM error for the command *name*."""
     return CommandError(f"NOPERM this user has no permissions to run the '{name}' command")
 
 
 def unknown_command(arguments: list[bytes]) -> CommandError:
-    """Redis quotes the beginning of the name and of the arguments, so many bytes in all."""
+    """Return the error for an unknown command. Like Redis, it quotes up to 128 bytes of the name and of the
+    arguments."""
     quoted = b""
     for argument in arguments[1:]:
         if len(quoted) >= 128:
@@ -87,6 +89,6 @@ def unknown_command(arguments: list[bytes]) -> CommandError:
 
 
 def unknown_subcommand(name: str, subcommand: bytes) -> CommandError:
-    """A container command does not know the subcommand."""
+    """Return the error for an unknown subcommand."""
     shown = subcommand.split(b"\0")[0][:128]
     return CommandError(b"ERR unknown subcommand '%b'. Try %b HELP." % (shown, name.upper().encode()))

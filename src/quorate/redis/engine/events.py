@@ -1,7 +1,7 @@
-"""What a command does to keys, in the words of Redis' keyspace notifications.
+"""Maps commands to Redis keyspace notifications.
 
-Most commands have an event of their own name for each key that they change. If it was the last element of a key, `del`
-follows. What differs from that stands in `_SPECIAL`.
+Most commands emit an event of their own name for each changed key, followed by `del` if the key became empty. The
+exceptions are in `_SPECIAL`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ class Change(NamedTuple):
     """A key that a command has changed."""
 
     database: int
-    """Its number as clients know it."""
+    """The database number that clients use."""
     key: bytes
     existed: bool
     exists: bool
@@ -49,7 +49,7 @@ _CLASSES: Final = {
     "n": "new",
 }
 CLASS_OF: Final = {name.encode(): ord(letter) for letter, names in _CLASSES.items() for name in names.split()}
-"""The letter in `notify-keyspace-events` that asks for an event."""
+"""The `notify-keyspace-events` letter that enables each event."""
 
 _NAMES: Final = {
     **dict.fromkeys(("getset", "mset", "msetnx", "set", "setnx", "setex", "psetex", "bitop"), "set"),
@@ -70,7 +70,7 @@ _NAMES: Final = {
     "sort": "sortstore",
     "zincrby": "zincr",
 }
-"""The events of commands that are called otherwise."""
+"""Event names that differ from their command's name."""
 _DEADLINES: Final = frozenset({b"EX", b"PX", b"EXAT", b"PXAT"})
 """The options of SET that give a deadline."""
 _TAKING: Final = frozenset(
@@ -79,11 +79,11 @@ _TAKING: Final = frozenset(
         *(b"zremrangebylex", b"zremrangebyrank", b"zremrangebyscore"),
     }
 )
-"""The events that also come when the key is gone afterwards. Others leave it to `del`."""
+"""Events that are emitted even if the key is gone afterwards. For others, only `del` is."""
 
 
 def _of(change: Change, name: bytes) -> Iterator[Event]:
-    """The events of a key to which this has happened."""
+    """Yield the event *name* for a key, with `new` or `del` if the key was created or removed."""
     database, key = change.database, change.key
     if change.exists and not change.existed:
         yield Event(NEW, database, key)
@@ -94,7 +94,7 @@ def _of(change: Change, name: bytes) -> Iterator[Event]:
 
 
 def _strings(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
-    """SET, SETEX and PSETEX: a deadline is an event of its own."""
+    """Events of SET, SETEX and PSETEX: `set`, and `expire` if a TTL is given."""
     for change in changes:
         yield from _of(change, b"set")
         if arguments[0].lower() != b"set" or any(option.upper() in _DEADLINES for option in arguments[3:]):
@@ -102,7 +102,7 @@ def _strings(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
 
 
 def _several_strings(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
-    """MSET: a key that is named twice has two events."""
+    """Events of MSET. A key that is named twice has two."""
     left = {change.key: change for change in changes}
     for key in arguments[1::2] if left else ():
         yield from _of(left[key], b"set")
@@ -114,7 +114,7 @@ def _getex(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
 
 
 def _moved(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
-    """RENAME and MOVE: the new key, then where it came from."""
+    """Events of RENAME and MOVE: `new`, then the source's, then the destination's."""
     came_from, went_to = sorted(changes, key=lambda change: change.exists)
     name = b"move" if arguments[0].lower() == b"move" else b"rename"
     yield Event(NEW, went_to.database, went_to.key)
@@ -123,7 +123,7 @@ def _moved(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
 
 
 def _made(name: bytes) -> Callable[[list[bytes], list[Change]], Iterator[Event]]:
-    """COPY and RESTORE: the key is new, whether there was one before or not."""
+    """Return the event function of COPY or RESTORE, which emit `new` even for an existing key."""
 
     def events(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
         for change in changes:
@@ -133,7 +133,7 @@ def _made(name: bytes) -> Callable[[list[bytes], list[Change]], Iterator[Event]]
 
 
 def _list_to_list(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
-    """LMOVE and its kin: first the list that has got the element."""
+    """Events of LMOVE and similar commands: the push comes before the pop."""
     ends = [end.lower()[:1] for end in arguments[3:5]] if b"MOVE" in arguments[0].upper() else [b"r", b"l"]
     by_key = {change.key: change for change in changes}
     source, target = by_key[arguments[1]], by_key[arguments[2]]
@@ -142,13 +142,13 @@ def _list_to_list(arguments: list[bytes], changes: list[Change]) -> Iterator[Eve
 
 
 def _set_to_set(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
-    """SMOVE: first the set that has lost the member."""
+    """Events of SMOVE: `srem` comes before `sadd`."""
     for change in sorted(changes, key=lambda change: change.key != arguments[1]):
         yield from _of(change, b"srem" if change.key == arguments[1] else b"sadd")
 
 
 def _first_with_elements(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
-    """LMPOP, ZMPOP and those that wait: the end stands behind the keys."""
+    """Events of LMPOP, ZMPOP and their blocking forms, named after the direction that follows the keys."""
     place = 2 if arguments[0][:1] in b"bB" else 1
     end = arguments[place + 1 + (parse_integer(arguments[place]) or 0)].lower()
     yield from _of(changes[0], {b"left": b"lpop", b"right": b"rpop"}.get(end, b"zpop" + end))

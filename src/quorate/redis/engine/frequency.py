@@ -1,4 +1,4 @@
-"""How often keys were changed lately, for any number of keys in 64 KiB.
+"""A 64 KiB count-min sketch of recent writes per key, for LFU eviction.
 
 Each key has one counter in each of four rows, which other keys may share. The smallest of the four is the best
 estimate: it may be too high, and never too low. From time to time all counters are halved, so that old changes fade.
@@ -19,7 +19,7 @@ _HALVES: Final = bytes(count >> 1 for count in range(256))
 
 
 class Frequencies:
-    """The counters. They are the same at all replicas."""
+    """A count-min sketch of writes per key, identical at all replicas."""
 
     __slots__ = ("_counted", "_rows")
 
@@ -34,7 +34,7 @@ class Frequencies:
         return [bytes(self._rows), self._counted]
 
     def add(self, key: bytes) -> None:
-        """The key has changed."""
+        """Count a write to *key*."""
         for place in self._places(key):
             self._rows[place] = min(self._rows[place] + 1, _HIGHEST)
         self._counted += 1
@@ -43,7 +43,7 @@ class Frequencies:
             self._counted //= 2
 
     def of(self, key: bytes) -> int:
-        """About how often the key has changed."""
+        """Estimate the number of recent writes to *key*."""
         return min(self._rows[place] for place in self._places(key))
 
     def _places(self, key: bytes) -> list[int]:

@@ -17,7 +17,7 @@ _A_RANGE = 500_000
 
 
 def paid_matcher(pattern: bytes, work: Work) -> Matcher:
-    """`matcher`, which charges for compiling the pattern and for each text. Raises OutOfWork."""
+    """Like `matcher`, but charge *work* for compiling the pattern and for each match. Raises OutOfWork."""
     ranges = pattern.count(b"-", pattern.find(b"[")) if b"[" in pattern else 0
     work.spend(_A_BYTE * len(pattern) + _A_CLASS * pattern.count(b"[") + _A_RANGE * ranges)
     matches, spend, a_byte = matcher(pattern), work.spend, 2 * _attempts(pattern) + len(pattern) // 8
@@ -31,8 +31,8 @@ def paid_matcher(pattern: bytes, work: Work) -> Matcher:
 
 @lru_cache(maxsize=256)
 def _attempts(pattern: bytes) -> int:
-    """How often a byte of the text may be compared. A part behind a star is tried at each place, and an attempt can
-    begin inside another one wherever the part may match its own first byte."""
+    """Return an upper bound on the comparisons per byte of text. A part behind a star is tried at each place, and an
+    attempt can begin inside another one wherever the part may match its own first byte."""
     most = 1
     for piece in filter(None, _pieces(pattern)[1:]):
         is_open = [token.startswith((b".", b"[")) for token in piece]
@@ -60,7 +60,7 @@ def matcher(pattern: bytes) -> Matcher:
 
 
 def _pieces(pattern: bytes) -> list[list[bytes]]:
-    """The parts between the stars, each as a list of expressions for one byte."""
+    """Split a pattern at its stars, into lists of single-byte regular expressions."""
     pieces: list[list[bytes]] = [[]]
     place = 0
     while place < len(pattern):
@@ -87,7 +87,8 @@ def _piece(tokens: list[bytes]) -> bytes:
 
 
 def _class(pattern: bytes, place: int) -> tuple[bytes, int]:
-    """The expression for what follows a bracket, and the place behind it. The closing bracket may be missing."""
+    """Translate the character class that starts at *place*, and return (regex, next index). The closing bracket may be
+    missing."""
     negated = pattern[place : place + 1] == b"^"
     place += negated
     members: set[int] = set()

@@ -1,4 +1,4 @@
-"""The commands that are used most, compiled. What they do not know, or what is unusual, the service executes itself."""
+"""The native fast path for the most common commands. Everything else falls back to Python."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ if TYPE_CHECKING:
     from quorate_native import HotCommands
 
 ALL: Final = -1
-"""Stands for the number of commands that were executed, if these were all of an operation."""
+"""Sentinel command count: the fast path executed the whole operation."""
 
 
 Begun = tuple[bytes, int]
-"""The replies to the first commands of an operation, and how many they are."""
+"""The fast path's partial result: (replies, number of commands executed)."""
 GoOn = Callable[[bytes, Context, Begun | None], bytes]
 
 
 def new_hot_commands(keyspace: Keyspace, limits: Limits, go_on: GoOn) -> HotCommands | None:
-    """The compiled commands for a keyspace; None: there are none. *go_on* executes what they leave."""
+    """Create the native fast path, or return None without the extension. *go_on* is its Python fallback."""
     if not native.is_used:
         return None
     from quorate_native import HotCommands

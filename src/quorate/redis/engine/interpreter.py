@@ -1,4 +1,4 @@
-"""Runs the commands of an operation, and holds them to its limits: the room for replies, and the budget of work."""
+"""Runs an operation's commands within its reply size limit and work budget."""
 
 from __future__ import annotations
 
@@ -37,10 +37,12 @@ _A_REFUSED_REPLY: Final = 200_000_000
 
 
 def run_pipeline(call: Call, commands: list[list[bytes]], may_be_large: bool, done: int = 0) -> bytes:
-    """The replies to the commands of a pipeline, which come behind so many that are *done*.
+    """Run a pipeline's commands and return their replies. *done* counts the commands that the fast path has already
+    run.
 
-    A command that the budget does not cover changes nothing, and neither do those behind it. A gateway sends them
-    again, so that they begin an operation of their own. Only the first one is refused for good."""
+    A command that exceeds the budget changes nothing, and neither do later ones. The gateway resends them as a new
+    operation. Only an operation's first command fails permanently.
+    """
     replies: list[bytes] = []
     try:
         for reply in _replies(call, commands, may_be_large):
@@ -56,8 +58,8 @@ def run_pipeline(call: Call, commands: list[list[bytes]], may_be_large: bool, do
 
 
 def run_transaction(call: Call, commands: list[list[bytes]], may_be_large: bool) -> bytes:
-    """The replies to the commands of a transaction. If the budget, the room for replies or `maxmemory` does not cover
-    them all, it raises CommandError and has changed nothing."""
+    """Run a transaction and return its replies. If the budget, the room for replies or `maxmemory` does not cover them
+    all, it raises CommandError and has changed nothing."""
     replies = _replies(call, commands, may_be_large)
     try:
         return call.keyspace.atomically(_all_or_none, call, replies) if call.is_counted else b"".join(replies)
@@ -144,7 +146,7 @@ def _run_one(call: Call, command: Command, arguments: list[bytes]) -> bytes:
 
 
 class Interpreter:
-    """Satisfies `command.Interpreter`."""
+    """Finds, checks and runs commands for scripts (`command.Interpreter`)."""
 
     find = staticmethod(command_named)
     run = staticmethod(_run_one)
@@ -157,7 +159,7 @@ class Interpreter:
         check_command(command, arguments, call.prefixes)
 
     def sandbox(self, state_format: int) -> Sandbox:
-        """Where scripts run. Only who runs them pays for the import of Lua."""
+        """Return the Lua sandbox for a state format. Lua is imported on first use."""
         if state_format not in self._sandboxes:
             from quorate.redis.engine.scripts.lua_script import Sandbox
 

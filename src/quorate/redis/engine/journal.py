@@ -1,7 +1,7 @@
-"""Remembers how to undo what a script or a transaction does, in case Quorate has to end it.
+"""The undo log for scripts and transactions that Quorate has to abort.
 
-A key's entry is remembered when it first changes. A container is changed in place and may be large, so it is not
-copied: commands get a stand-in (`recording`) that notes the reverse of each change.
+A key's entry is saved when it first changes. Containers change in place and may be large, so they are not copied:
+commands get a proxy (`recording`) that logs the inverse of each change.
 """
 
 from __future__ import annotations
@@ -12,33 +12,33 @@ from typing import Any, Protocol, cast
 from quorate.state import Table
 
 Step = tuple[Any, ...]
-"""A function and its arguments."""
+"""An undo step: a function and its arguments."""
 
 
 class _Place(Protocol):
     """A database or another table."""
 
     def restore(self, key: bytes, value: Any, /) -> None:
-        """Give a key the value that was remembered. None: it had none."""
+        """Restore a key's saved value, or delete the key for None."""
 
 
 class Level:
-    """What one script or transaction has changed."""
+    """The undo records of one script or transaction."""
 
     __slots__ = ("entries", "ordered", "outer", "steps")
 
     def __init__(self, outer: Level | None) -> None:
         self.outer = outer
-        """The transaction around a script."""
+        """The enclosing level: the transaction around a script."""
         self.entries: dict[tuple[_Place, bytes], object] = {}
         self.steps: list[Step] = []
-        """What undoes the changes in place, if it is done from the last to the first."""
+        """Undo steps for in-place changes, to be run in reverse order."""
         self.ordered: set[int] = set()
-        """The identities of the hashes whose order a step restores."""
+        """Ids of the hashes whose field order is already saved."""
 
 
 class Journal:
-    """Notes nothing unless a level is open."""
+    """A stack of undo levels. Nothing is recorded unless one is open."""
 
     __slots__ = ("level",)
 
@@ -46,16 +46,16 @@ class Journal:
         self.level: Level | None = None
 
     def around(self, table: Table[Any]) -> Table[Any]:
-        """A table of values that never change in place, such that its changes can be undone."""
+        """Wrap a table so that its writes can be undone. Its values must never change in place."""
         return cast("Table[Any]", _JournaledTable(table, self))
 
     def open(self) -> Level:
-        """Note changes from now on."""
+        """Start a nested undo level."""
         self.level = Level(self.level)
         return self.level
 
     def keep(self, level: Level) -> None:
-        """The changes stay, unless the outer level is undone."""
+        """Commit a level, merging its undo records into the outer level if there is one."""
         outer = self.level = level.outer
         if outer is not None:
             for name, entry in level.entries.items():
@@ -63,7 +63,7 @@ class Journal:
             outer.steps += level.steps
 
     def undo(self, level: Level) -> None:
-        """Take the changes back."""
+        """Roll back a level."""
         self.level = level.outer
         for function, *arguments in reversed(level.steps):
             function(*arguments)
@@ -82,13 +82,13 @@ class _JournaledTable:
         return reading
 
     def put(self, key: bytes, value: object) -> None:
-        """See `Table.put`."""
+        """Set a key, saving its old value for undo."""
         if self._journal.level is not None:
             self._remember(self._journal.level, key)
         self._table.put(key, value)
 
     def delete(self, key: bytes) -> bool:
-        """See `Table.delete`."""
+        """Delete a key, saving its old value for undo."""
         if self._journal.level is not None:
             self._remember(self._journal.level, key)
         return self._table.delete(key)
@@ -98,7 +98,7 @@ class _JournaledTable:
             level.entries[self, key] = self.get(key)
 
     def restore(self, key: bytes, value: object) -> None:
-        """See `_Place`."""
+        """Restore a key's saved value, or delete the key for None."""
         if value is None:
             self._table.delete(key)
         else:

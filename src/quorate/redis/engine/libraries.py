@@ -1,5 +1,5 @@
-"""The libraries of functions that clients have loaded. FCALL finds a function by its name, at whatever replica it is
-executed. They are part of the checkpointed state, with a bound."""
+"""The function libraries that clients have loaded. They are a bounded part of the checkpointed state, so FCALL finds a
+function at every replica."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from quorate.state import Table
 LIBRARIES_MAX: Final = 100
 FUNCTIONS_MAX: Final = 4096
 BYTES_MAX: Final = 4 << 20
-"""How many libraries there may be, and how many functions and bytes of code they may have together."""
+"""Limits on the number of libraries, their total functions, and their total bytes of code."""
 TOO_MANY: Final = (
     f"ERR quorate: there may be {LIBRARIES_MAX} libraries, with {FUNCTIONS_MAX} functions and {BYTES_MAX} bytes of code"
 )
@@ -25,12 +25,12 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 
 
 def already_exists(name: bytes) -> CommandError:
-    """There is a library of this name."""
+    """Return the error for a duplicate library name."""
     return CommandError(b"ERR Library '%b' already exists" % name)
 
 
 class Function(msgspec.Struct, array_like=True, frozen=True):
-    """What a library says about one of its functions."""
+    """A library function's metadata."""
 
     name: bytes
     description: bytes | None
@@ -38,7 +38,7 @@ class Function(msgspec.Struct, array_like=True, frozen=True):
 
 
 class Library(msgspec.Struct, array_like=True, frozen=True):
-    """A library: its code with the first line, and its functions."""
+    """A library's code, including the shebang line, and its functions."""
 
     name: bytes
     code: bytes
@@ -46,7 +46,7 @@ class Library(msgspec.Struct, array_like=True, frozen=True):
 
 
 class Found(NamedTuple):
-    """A function, and where it is."""
+    """A function and its library."""
 
     function: Function
     library: Library
@@ -56,8 +56,8 @@ _decode: Final = msgspec.msgpack.Decoder(Library).decode
 
 
 class Libraries:
-    """Kept in a table of the checkpointed state: a row for each library, and one for each function with the name of its
-    library. The names of functions are equal whether they have small or capital letters."""
+    """The library registry in the checkpointed state: a row per library, and a row per function naming its library.
+    Function names ignore case."""
 
     __slots__ = ("_table",)
 
@@ -78,7 +78,7 @@ class Libraries:
         return Found(next(each for each in library.functions if each.name.lower() == name.lower()), library)
 
     def all(self) -> list[Library]:
-        """All libraries, by name."""
+        """Return all libraries, sorted by name."""
         rows = sorted(self._table.select(lambda key: key.startswith(_LIBRARY)))
         return [_decode(self._table.get(row) or b"") for row in rows]
 

@@ -8,36 +8,34 @@ from quorate.config import OPERATION_WORK_MS
 from quorate.redis.engine.work import A_MILLISECOND
 
 LONGEST_STRING = 8 << 20
-"""The most bytes of a string with format 1 of the state. It may grow longer than one argument can be."""
+"""Maximum string length in state format 1. A string may grow beyond the argument limit."""
 
 LONGEST_STRING_BY_DEFAULT = 64 << 20
 LONGEST_STRING_EVER = 512 << 20
-"""The most bytes of a string since format 2: by default, and if the setting `proto-max-bulk-len` is as high as it can
-be."""
+"""The default and the maximum of `proto-max-bulk-len`, the string length limit since format 2."""
 
 AROUND_A_STRING = 1 << 20
-"""A command, a transaction and a reply may be so much larger than the longest string."""
+"""Bytes by which a command, transaction or reply may exceed the maximum string length."""
 
 LARGEST_REPLY = 15 << 20
-"""The most bytes of all replies to one operation, even if the cluster would carry more."""
+"""Maximum total reply size of one operation, even if the cluster allows more."""
 
 LONGEST_NUMBER = 64
-"""The most bytes of a reply that is a number or the id of an entry."""
+"""Maximum size of a reply that is a number or a stream id."""
 
 _REFUSALS = 1 << 20
-"""How much of the cluster's `reply_bytes_max` is kept free for errors, which commands get whose replies have no
-room."""
+"""Bytes of `reply_bytes_max` reserved for the errors of commands whose replies do not fit."""
 _AROUND_AN_ARGUMENT = 4096
-"""How much of the cluster's `request_bytes_max` is kept free for the rest of a command and of a request."""
+"""Bytes of `request_bytes_max` reserved for the command and request around an argument."""
 
 
 class Limits(NamedTuple):
     """The limits that follow from a cluster's settings. Like the settings, they are the same at all replicas."""
 
     longest_argument: int = LONGEST_STRING
-    """What Redis calls proto-max-bulk-len."""
+    """Maximum argument length: Redis's proto-max-bulk-len."""
     largest_reply: int = LARGEST_REPLY
-    """The most bytes of all replies to one operation."""
+    """Maximum total reply size of one operation."""
     work: int = OPERATION_WORK_MS * A_MILLISECOND
     """The budget of one operation (`work`)."""
 
@@ -50,30 +48,29 @@ def limits_for(request_bytes_max: int, reply_bytes_max: int, operation_work_ms: 
 
 
 MOST_RANDOM_ELEMENTS = 1 << 20
-"""The most elements in an answer that may repeat elements. Without this limit it could be larger than everything that
-is stored."""
+"""Maximum number of elements in a random sample with repetition. Without this limit it could be larger than everything
+that is stored."""
 
 LONGEST_SCAN_COUNT = 1 << 16
-"""The most keys in one step of SCAN. COUNT is only a hint, so larger ones count as this."""
+"""Upper limit for SCAN's COUNT. It is only a hint, so larger values are clamped."""
 
 SCRIPT_MEMORY = 128 << 20
-"""Bytes of memory that a script may use in all. Nothing is given back before its end."""
+"""Maximum total bytes that a script may allocate. Nothing is freed before it ends."""
 
 SCRIPT_STEPS_AN_OPERATION = 100_000_000
-"""How many steps all scripts of one operation may need together while the state has format 2. Each may need a tenth of
-that."""
+"""Maximum steps of all scripts in one operation, under state format 2. Each may use a tenth."""
 
 SCRIPT_STEPS_A_START = 50_000
-"""Starting a script takes as long as so many steps."""
+"""Steps charged for starting a script."""
 
 EXPIRED_KEYS_A_STEP = 256
 """How many expired keys are removed before a batch of operations. (With format 1 of the state: before each operation.)
 The others are invisible until they are removed."""
 
 EXPIRED_KEYS_A_COMMAND = 2
-"""How many expired keys are removed with each command besides. One command can give a deadline to one key. So the
-number of keys that wait to be removed falls, however quickly new ones come."""
+"""Additional expired keys removed per command. A command sets at most one deadline, so the backlog shrinks at any write
+rate."""
 
 EXPIRED_KEYS_A_LOOK = 1024
-"""How many expired keys a command removes besides that looks at all keys, such as DBSIZE. It has to pass over the
-others, so many such commands in a row would take long if none were removed."""
+"""Additional expired keys removed by a command that visits all keys, such as DBSIZE. It must skip the others, so
+repeated calls would stay slow if none were removed."""

@@ -1,11 +1,11 @@
-"""Who waits for a key at which gateway, so that clients of all gateways are served in the order in which they came.
+"""First-come, first-served order for blocking commands across gateways.
 
-BLPOP and its kin never wait here: the gateway sends them again when there is something (`pops`). Without more, the
-gateway that is quickest would take most. So a command that finds nothing leaves a note at its keys: its line, and since
-when the first client in it waits. Later a command takes an element only if there is one more than lines that were there
-before it. While nothing happens, nothing is done.
+BLPOP and the like never block in the replicas: the gateway retries them when there is data (`pops`), which alone would
+favour the fastest gateway. So a command that finds nothing registers its *line* (the gateway's queue of waiters) at its
+keys, with the time since which the first client has waited. A later command takes an element only if there are more
+elements than earlier lines. Idle waiters cost nothing.
 
-A gateway may have died. So whoever was refused for half a second goes first, and the notes before it are removed.
+A gateway may die. So a client that has been refused for half a second goes first, and the earlier lines are dropped.
 """
 
 from __future__ import annotations
@@ -17,24 +17,24 @@ import msgspec
 from quorate.state import Table
 
 PATIENCE_MILLISECONDS: Final = 500
-"""How long the lines before somebody have time to take what is there."""
+"""Time that earlier waiters get to take an available element before they lose their place."""
 LINES_MAX: Final = 64
-"""How many lines are noted at one key."""
+"""Maximum number of lines (gateway wait queues) per key."""
 KEYS_MAX: Final = 4096
-"""At how many keys there are notes. Beyond either limit, the quickest gateway is served first."""
+"""Maximum number of keys with registered lines. Beyond either limit, the quickest gateway is served first."""
 _COUNT: Final = b"lines"
 
 
 class _Notes(msgspec.Struct, array_like=True):
-    """The lines at one key."""
+    """The lines (gateway wait queues) registered at one key."""
 
     since: dict[bytes, int]
-    """For each line since when its first client waits, by the clock of its gateway."""
+    """When each line's first client began to wait, by its gateway's clock."""
     refused_at: int = 0
-    """When somebody was refused first, since others were there before it. 0: nobody was since the last element went."""
+    """When a client was first refused in favour of earlier ones, or 0 if none has been since the last pop."""
 
     def before(self, line: bytes | None, since: int) -> list[bytes]:
-        """The lines that were there before."""
+        """Return the other lines that began to wait before *since*."""
         return [other for other, theirs in self.since.items() if other != line and theirs < since]
 
 
@@ -43,7 +43,7 @@ _decode: Final = msgspec.msgpack.Decoder(_Notes).decode
 
 
 class Lines:
-    """The notes, in a table of the checkpointed state."""
+    """The registry of blocked clients per key, in the checkpointed state."""
 
     __slots__ = ("_table",)
 
@@ -51,15 +51,15 @@ class Lines:
         self._table = table
 
     def has_turn(self, database: int, key: bytes, line: bytes | None, since: int, size: int) -> bool:
-        """Whether a client that waits since then may take an element of this key, which has so many. *line* is where it
-        is the first one. None: it is nowhere the first."""
+        """Whether a client waiting since *since* may pop from a key with *size* elements. *line* is the line that it
+        heads, if any."""
         notes = self._notes(database, key)
         return notes is None or size > len(notes.before(line, since))
 
     def take_turn(
         self, database: int, key: bytes, line: bytes | None, since: int, size: int, milliseconds: int
     ) -> bool:
-        """The same for a client that tries. If others have kept it waiting for too long, they have lost their place."""
+        """Like `has_turn`, but record a refusal, and drop earlier lines that have kept the client waiting too long."""
         notes = self._notes(database, key)
         if notes is None or size > len(before := notes.before(line, since)):
             return True
@@ -72,7 +72,7 @@ class Lines:
         return is_late
 
     def wait(self, database: int, key: bytes, line: bytes, since: int) -> None:
-        """A client of the line waits for this key. 0: nobody in it does any more."""
+        """Register a line as waiting for a key, or unregister it if *since* is 0."""
         notes = self._notes(database, key) or _Notes({})
         if since and (line in notes.since or len(notes.since) < LINES_MAX):
             notes.since[line] = min(since, notes.since.get(line, since))
@@ -81,12 +81,12 @@ class Lines:
         self._keep(database, key, notes)
 
     def took(self, database: int, key: bytes, line: bytes, following: int | None) -> None:
-        """The first client of the line has taken an element. The next one waits since *following*; 0: there is none.
-        None: it was not the first one that has taken something."""
+        """Record a pop by a client of *line*. *following* is when its next client began to wait: 0 if there is none, or
+        None if the popping client was not first."""
         notes = self._notes(database, key)
         if notes is None:
             return
-        notes.refused_at = 0  # those before others do take what they can
+        notes.refused_at = 0  # the earlier waiters are alive
         if following is not None:
             notes.since.pop(line, None)
         if following:

@@ -1,12 +1,10 @@
-"""How much memory the keys take, and which of them have to go when it is too much (`maxmemory`).
+"""Memory accounting and eviction (`maxmemory`).
 
-Replicas differ in the memory that they really use, and have to remove the same keys. So the size of a key is an
-estimate that follows from its contents alone. As long as there is a limit, the keys that have changed are counted again
-whenever the sum is read, so a script that changes one key often counts it twice. Since format 3 of the state that sum
-has the bytes of every element.
+Real memory use differs between replicas, but all must evict the same keys. So a key's size is estimated from its
+contents alone. While there is a limit, changed keys are recounted whenever the total is read, so a script that changes
+one key many times counts it only twice. Since state format 3 the total includes the bytes of every element.
 
-`lru` and `lfu` go by changes. A read is answered by some replicas without an order, so they could not agree on when a
-key was read last.
+`lru` and `lfu` count only writes. Reads are not ordered, so replicas could not agree on a key's last read.
 """
 
 from __future__ import annotations
@@ -48,34 +46,33 @@ GROWING: Final = frozenset(
 _KEY: Final = 350
 _CONTAINER: Final = 450
 _ELEMENTS: Final[dict[type, int]] = {deque: 80, MemberSet: 120, dict: 180, SortedSet: 250, Stream: 450}
-"""What a key, a container and an element take besides their bytes, as measured with replicas written in Python."""
+"""Overhead in bytes per key, container and element, as measured on Python replicas."""
 _GROUP: Final = 1000
 _IN_A_GROUP: Final = 300
-"""What a group of a stream takes, and each of its consumers and pending entries."""
+"""Overhead in bytes per consumer group, and per consumer or pending entry."""
 _A_COUNTED_ELEMENT: Final = 50
 _A_COUNTED_GROUP: Final = 300
 """The work of counting the bytes of a value."""
 _LOOKED_AT: Final = 5
-"""The bytes of so many elements stand for those of all, as with MEMORY USAGE in redis-server."""
+"""Number of elements sampled to estimate a value's size, as in Redis's MEMORY USAGE."""
 
 _LOOKED_AT_IN_ALL: Final = 256
-"""Without a limit, so many keys stand for all keys of a database."""
+"""Number of keys sampled to estimate a database's size when there is no limit."""
 
 REMOVED_AN_OPERATION: Final = 10_000
-"""So many keys are removed behind an operation at most, which takes a tenth of a second. The next one goes on."""
+"""Maximum evictions after one operation, which take a tenth of a second. The next operation continues."""
 REMOVED_AT_ONCE: Final = 64
 MOST_SAMPLES: Final = 64
-"""`maxmemory-samples` may be larger, and counts as this."""
+"""Upper limit to which `maxmemory-samples` is clamped."""
 _SEARCHED: Final = 16
-"""To find keys that expire, so many neighbours are looked at for each that is wanted. If none expires, the key that
-expires next has to go."""
+"""Keys scanned per sample to find keys with a TTL. If none has one, the next key to expire is evicted."""
 MOST_LOOKS: Final = 20_000
-"""Since format 3, so many keys are compared behind an operation at most. Those that go after that are the ones that
-expire next, or any."""
+"""Maximum eviction candidates compared per operation, since format 3. Further victims are the next to expire, or
+random."""
 
 
 def size_of(key: bytes, value: Any) -> int:
-    """About how many bytes a key and its value take."""
+    """Estimate the bytes of a key and its value from a sample of elements."""
     kind = kind_of(value)
     if kind is bytes:
         return _KEY + len(key) + len(value)
@@ -85,8 +82,8 @@ def size_of(key: bytes, value: Any) -> int:
 
 
 def counted_size_of(key: bytes, value: Any) -> int:
-    """The same with the bytes of all elements. If a few stood for all, one large element at the head of a long list
-    would have every key evicted."""
+    """Like `size_of`, but count every element. With sampling, one large element at the head of a long list would get
+    every key evicted."""
     kind = kind_of(value)
     if kind is bytes:
         return size_of(key, value)
@@ -101,7 +98,7 @@ def counted_size_of(key: bytes, value: Any) -> int:
 
 
 def _work_of_counting(value: Any) -> int:
-    """What `counted_size_of` costs. A value in pages knows its bytes."""
+    """Return the work of `counted_size_of`. A paged value caches its size."""
     work = _A_COUNTED_GROUP * len(value.groups) if isinstance(value, Stream) else 0
     if isinstance(value, bytes | Paged):
         return work
@@ -129,7 +126,7 @@ def _estimate(database: Database) -> int:
 
 
 class Memory:
-    """The memory that all databases take, and the limit. Without a limit nothing is counted."""
+    """Tracks the memory use of all databases, and evicts keys. Without a limit nothing is counted."""
 
     def __init__(self, tables: list[Database], deadlines: Deadlines, clock: Clock, work: Work) -> None:
         self._clock = clock
@@ -137,20 +134,20 @@ class Memory:
         self._tables = tables
         self._deadlines = deadlines
         self.limit = 0
-        """In bytes. 0: there is none."""
+        """`maxmemory` in bytes, or 0 for no limit."""
         self._policy = b"noeviction"
         self._samples = 0
         self._sizes = [0] * len(tables)
-        """What the keys of each table take."""
+        """Estimated bytes per database table."""
         self._changed: dict[tuple[Database, bytes], int] = {}
-        """The keys that have changed since they were counted, and what they were counted as."""
+        """The keys changed since the last count, with their previous sizes."""
         self.counts_all = False
-        """Whether these sums are of `counted_size_of`."""
+        """Whether sizes come from `counted_size_of` rather than from sampling."""
         self.frequencies: Frequencies | None = None
-        """How often keys were changed lately, if the policy asks for it."""
+        """Recent write counts per key, under an LFU policy."""
 
     def apply(self, settings: SharedSettings) -> None:
-        """Take over the present settings."""
+        """Apply the current `maxmemory` settings."""
         self.settle()
         had_limit, self.limit = bool(self.limit), int(settings.get(MEMORY))
         self._policy = settings.get(POLICY)
@@ -163,7 +160,7 @@ class Memory:
             self.frequencies = Frequencies()
 
     def follow_format(self) -> None:
-        """Count anew if the state has changed to format 3 since the sums were made."""
+        """Recount if the state has moved to format 3 since the last count."""
         if self.limit and not self.counts_all and self._clock.state_format >= features.STRICT_MAXMEMORY:
             self._count_anew()
 
@@ -176,7 +173,7 @@ class Memory:
         return (size(key, entry.value) for key in database.table if (entry := get(key)) is not None)
 
     def note(self, database: Database, key: bytes) -> None:
-        """The key is about to change, or to go."""
+        """Record a key's size before it is changed or removed."""
         if self.limit and (database, key) not in self._changed:
             self._changed[database, key] = self._count(database, key)
 
@@ -197,13 +194,13 @@ class Memory:
 
     @property
     def plain(self) -> list[Any] | None:
-        """What a checkpoint has to hold of this."""
+        """The accounting state as plain data for a checkpoint, or None without a limit."""
         self.settle()
         frequencies = None if self.frequencies is None else self.frequencies.plain
         return [self._sizes.copy(), frequencies, *[True] * self.counts_all] if self.limit else None
 
     def restore(self, plain: list[Any] | None) -> None:
-        """Take over what a checkpoint holds."""
+        """Load the accounting state from a checkpoint."""
         sizes, frequencies, *more = plain or ([0] * len(self._tables), None)
         self.counts_all = bool(more)
         self.limit = int(plain is not None)  # `apply` knows the right one
@@ -218,17 +215,17 @@ class Memory:
         return sum(self._sizes)
 
     def estimate(self) -> int:
-        """About the memory that all keys take. Without a limit some keys of each database stand for all."""
+        """Estimate the memory use of all keys, by sampling if there is no limit."""
         return self.used if self.limit else sum(map(_estimate, self._tables))
 
     @property
     def is_full(self) -> bool:
-        """Whether the limit is passed, and no key may be removed for others."""
+        """Whether the limit is exceeded and no key can be evicted."""
         return 0 < self.limit < self.used and not self._may_remove
 
     @property
     def has_to_remove(self) -> bool:
-        """Whether keys have to go."""
+        """Whether the limit is exceeded and keys can be evicted."""
         return 0 < self.limit < self.used and self._may_remove
 
     @property
@@ -238,12 +235,12 @@ class Memory:
         return self._policy != b"noeviction" and any(database.deadlines for database in self._tables)
 
     def forget(self, database: Database) -> None:
-        """All keys of a database are about to go."""
+        """Reset a database's size before it is flushed."""
         self.settle()
         self._sizes[database.number] = 0
 
     def make_room(self, seed: bytes, operation: int) -> None:
-        """Remove keys until the limit holds, or until there have been many."""
+        """Evict keys until the limit holds, up to `REMOVED_AN_OPERATION`."""
         choices = Choices(seed + b"memory", operation)
         left, looks = REMOVED_AN_OPERATION, MOST_LOOKS if self.counts_all else UNLIMITED
         while left > 0 and self.has_to_remove:
@@ -255,7 +252,8 @@ class Memory:
             left, looks = left - len(doomed), looks - looked_at
 
     def _choose(self, choices: Choices, wanted: int, looks: int) -> tuple[list[tuple[Database, bytes]], int]:
-        """The keys that go next: one, or up to as many as are wanted. Also how many *looks* at keys that has taken."""
+        """Choose from one to *wanted* keys to evict. Also return how many keys were examined, out of the budget
+        *looks*."""
         is_random, needs_deadline = self._policy.endswith(b"random") or looks <= 0, self._policy.startswith(b"volatile")
         if self._policy == b"volatile-ttl" or (needs_deadline and looks <= 0):
             return [self._expiring_next()], 0
@@ -273,7 +271,7 @@ class Memory:
         return [(database, key) for key in found[: min(len(found) // samples + 1, wanted)]], looked_at
 
     def _choose_database(self, choices: Choices, needs_deadline: bool) -> Database:
-        """The one that holds a random key."""
+        """Pick a random database, weighted by its number of evictable keys."""
         counts = [len(each.deadlines if needs_deadline else each.table) for each in self._tables]
         place = choices.below(sum(counts))
         for database, count in zip(self._tables, counts, strict=True):
@@ -283,7 +281,7 @@ class Memory:
         return self._tables[0]
 
     def _use_of(self, database: Database, key: bytes) -> tuple[int, int, bytes]:
-        """What keys are sorted by. Those that were used least come first."""
+        """Return the eviction sort key: least used first."""
         entry = database.table.get(key)
         frequency = 0 if self.frequencies is None else self.frequencies.of(key)
         return frequency, 0 if entry is None else entry.version, key

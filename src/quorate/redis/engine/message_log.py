@@ -1,4 +1,4 @@
-"""The newest published messages since format 3 of the state, and the channels of those that are forgotten.
+"""The log of recently published messages since state format 3, and the channels of those it has dropped.
 
 A new message has a row of its own. When these rows are many, they become one block. So publishing costs what the
 message has, and a checkpoint hashes only the blocks that are new.
@@ -19,23 +19,23 @@ from quorate.state import Table
 BURST_BYTES: Final = 32 << 20
 BURST_MILLISECONDS: Final = 60_000
 QUIET_BYTES: Final = 1 << 20
-"""The newest `BURST_BYTES` are kept for so long, and the newest `QUIET_BYTES` whatever their age."""
+"""Retention: the newest `BURST_BYTES` for `BURST_MILLISECONDS`, and the newest `QUIET_BYTES` indefinitely."""
 NAMES_MAX: Final = 512
 NAME_BYTES_MAX: Final = 128
-"""So many channels of forgotten messages are known, each by so many bytes."""
+"""Limits on the channel names remembered for dropped messages: their number and their length."""
 _BLOCK_BYTES: Final = 32 << 10
 _AROUND_A_MESSAGE: Final = 28
-"""What a message counts besides its channel and text. Its reply to a subscriber has more."""
+"""Bytes counted per message besides channel and text. A subscriber's reply has more overhead."""
 _AGED_AT_ONCE: Final = 2
-"""So many blocks are removed for their age with each new one."""
+"""Maximum number of aged blocks dropped per new block."""
 _HEAD: Final = b"head"
 _FORGOTTEN: Final = b"forgotten"
 _label: Final = Struct("<QqQ")
-"""What a block begins with: the number of its first message, its time, and its size."""
+"""A block's header: the number of its first message, its time, and its size."""
 
 
 class _Head(msgspec.Struct, array_like=True, gc=False):
-    """What the log holds."""
+    """The log's metadata row."""
 
     last: int
     """The number of the newest message."""
@@ -56,7 +56,7 @@ _decode_forgotten: Final = msgspec.msgpack.Decoder(list[Forgotten]).decode
 
 
 def size_of(channel: bytes, text: bytes) -> int:
-    """How much a message counts."""
+    """Return the bytes that a message counts towards the limits."""
     return len(channel) + len(text) + _AROUND_A_MESSAGE
 
 
@@ -74,19 +74,19 @@ class MessageLog:
         return self._table.get(_HEAD) is not None
 
     def begin(self, last: int) -> None:
-        """Go on behind the message with this number. Nothing is known of the channels until then."""
+        """Start the log after message number *last*. Earlier messages count as dropped, on unknown channels."""
         self._table.put(_HEAD, _encode(_Head(last)))
         self._table.put(_FORGOTTEN, _encode([Forgotten(b"", False, last)]))
 
     @property
     def span(self) -> tuple[int, int]:
-        """The number of the newest message that is forgotten, and of the newest one of all."""
+        """The numbers of the newest dropped message and of the newest message."""
         head = _decode_head(self._row(_HEAD))
         has_blocks = head.first_block < head.next_block
         return self._first_in(head.first_block) - 1 if has_blocks else head.last - head.loose, head.last
 
     def add(self, messages: Iterable[tuple[bool, bytes, bytes]], milliseconds: int) -> None:
-        """Keep messages: whether each is sharded, its channel and its text."""
+        """Append messages, each given as (is sharded, channel, text)."""
         head = _decode_head(self._row(_HEAD))
         for is_sharded, channel, text in messages:
             size = size_of(channel, text)
@@ -112,11 +112,11 @@ class MessageLog:
             yield _decode_message(self._row(b"loose %d" % place))
 
     def forgotten(self, after: int) -> list[Forgotten]:
-        """The channels of the forgotten messages after this one."""
+        """Return the channels of the dropped messages with a number above *after*."""
         return [each for each in _decode_forgotten(self._row(_FORGOTTEN)) if each.number > after]
 
     def _seal(self, head: _Head, milliseconds: int) -> None:
-        """Make a block of the loose messages, and forget the blocks that have no room any more."""
+        """Pack the loose messages into a block, and drop the blocks beyond the retention limits."""
         keys = [b"loose %d" % place for place in range(head.loose)]
         label = _label.pack(head.last - head.loose + 1, milliseconds, head.loose_size)
         self._table.put(b"block %d" % head.next_block, label + _encode([msgspec.Raw(self._row(key)) for key in keys]))
@@ -137,7 +137,7 @@ class MessageLog:
             self._forget(range(start, head.first_block))
 
     def _forget(self, blocks: range) -> None:
-        """Keep only the channels of these blocks."""
+        """Drop blocks, remembering only their channels."""
         numbers = {(each.name, each.is_whole): each.number for each in self.forgotten(0)}
         for block in blocks:
             numbers.update({(each.channel, True): each.number for each in self._messages_in(block)})
@@ -159,12 +159,12 @@ class MessageLog:
 
 
 _Numbers = dict[tuple[bytes, bool], int]
-"""For a name, and whether it is whole, the number of the newest message."""
+"""Maps (channel name or prefix, is whole name) to the newest message number."""
 
 
 def _shortened(numbers: _Numbers, most: int) -> _Numbers:
-    """The names, cut to the greatest length at which they are few enough. So a flood on the channels of one prefix
-    says nothing about those of another."""
+    """Truncate channel names to the greatest length that leaves at most *most* distinct ones. So a flood under one
+    prefix does not affect another."""
     lengths = range(1, NAME_BYTES_MAX + 1)
     length = bisect_right(lengths, most, key=lambda length: len({name[:length] for name, _ in numbers}))
     return _cut(numbers, length)

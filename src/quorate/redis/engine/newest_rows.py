@@ -1,6 +1,6 @@
-"""The newest rows of something that gateways fetch, such as published messages, in the replicated state.
+"""A bounded log in the replicated state, from which gateways fetch published messages and key changes.
 
-Rows have numbers. The first one ever has the number 1. Whoever has seen a row asks for those after it.
+Rows are numbered from 1. A reader asks for the rows after the last one that it has seen.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 
 
 class _Kept(msgspec.Struct, array_like=True, gc=False):
-    """Which rows are kept."""
+    """The range and total size of the retained rows."""
 
     first: int = 1
     last: int = 0
@@ -26,17 +26,16 @@ _decode: Final = msgspec.msgpack.Decoder(_Kept).decode
 
 
 class NewestRows:
-    """Rows in a table of the checkpointed state, so many and with so many bytes at most. The newest one is always
-    kept."""
+    """A log in a checkpointed table, bounded in rows and bytes. The newest row is always kept."""
 
     __slots__ = ("_bytes_max", "_key", "_name", "_rows_max", "_table")
 
     def __init__(self, table: Table[Any], name: bytes, key: bytes, rows_max: int, bytes_max: int) -> None:
         self._table = table
         self._name = name
-        """What the keys of the rows begin with."""
+        """Key prefix of the rows."""
         self._key = key
-        """The key under which the table says which rows are kept."""
+        """Key of the log's metadata (`_Kept`)."""
         self._rows_max = rows_max
         self._bytes_max = bytes_max
 
@@ -52,11 +51,11 @@ class NewestRows:
         return range(kept.first, kept.last + 1)
 
     def add(self, row: bytes) -> None:
-        """Keep the next row, and forget old ones that have no room any more."""
+        """Append a row, dropping old ones beyond the limits."""
         self.add_all([row])
 
     def add_all(self, rows: list[bytes], skipped: int = 0) -> None:
-        """Keep several rows, whose numbers come behind so many that are *skipped* and missing from now on."""
+        """Append rows, after a gap of *skipped* numbers."""
         if skipped:
             self.interrupt(skipped)
         kept = self._kept()
@@ -71,8 +70,7 @@ class NewestRows:
         self._table.put(self._key, _encode(kept))
 
     def interrupt(self, skipped: int = 1) -> None:
-        """Forget all rows, and pass over some numbers. Whoever asks for what came after an older one is told that rows
-        are missing."""
+        """Drop all rows and skip *skipped* numbers, so that readers see a gap."""
         kept = self._kept()
         for number in range(kept.first, kept.last + 1):
             self._table.delete(self._key_of(number))
@@ -84,7 +82,7 @@ class NewestRows:
         return after != kept.last and not kept.first <= after + 1 <= kept.last
 
     def row(self, number: int) -> bytes:
-        """A row that is kept."""
+        """Return a retained row by number."""
         row: bytes = self._table.get(self._key_of(number)) or b""
         return row
 

@@ -28,7 +28,7 @@ _SMALLEST_DECIMAL_EXPONENT = -4952
 
 
 def parse_integer(text: bytes) -> int | None:
-    """A 64-bit integer, written without plus sign, leading zeros and spaces. None: the text is not one."""
+    """Parse a 64-bit integer without plus sign, leading zeros or spaces. Return None if it is invalid."""
     if len(text) > _LONGEST_INTEGER:
         return None
     try:
@@ -39,10 +39,10 @@ def parse_integer(text: bytes) -> int | None:
 
 
 def parse_double(text: bytes) -> float | None:
-    """A double, also infinity. None: the text is no number, or is too large or too small for a double."""
+    """Parse a double, including infinity. Return None if it is invalid, overflows or underflows."""
     if _FLOAT.match(text):
         value = float(text)
-        # As strtod with ERANGE: neither infinity nor zero may come of a finite number that is neither.
+        # Reject overflow and underflow, like strtod with ERANGE.
         return None if isinf(value) or (value == 0 and not is_zero(text)) else value
     if found := _INFINITY.match(text):
         return -inf if found[1] == b"-" else inf
@@ -55,7 +55,7 @@ def parse_double(text: bytes) -> float | None:
 
 
 def parse_double_loosely(text: bytes) -> float | None:
-    """The double at the beginning of a string, as C's strtod finds it. If there is none it is 0, and what is too large
+    """Parse a double leniently, like C's strtod: skip leading whitespace and stop at NUL. Empty text is 0, and overflow
     is infinity."""
     if not (text := text.partition(b"\0")[0]):
         return 0.0
@@ -69,7 +69,7 @@ def is_zero(text: bytes) -> bool:
 
 
 def parse_long_double(text: bytes) -> Fraction | float | None:
-    """The nearest 80-bit number, or infinity. None: the text is no number in range."""
+    """Parse text to the nearest 80-bit float or infinity. Return None if it is invalid or out of range."""
     if len(text) > _LONGEST_FLOAT:
         return None
     if found := _INFINITY.match(text):
@@ -91,7 +91,7 @@ def parse_long_double(text: bytes) -> Fraction | float | None:
 
 
 def round_long_double(value: Fraction) -> Fraction | None:
-    """The 80-bit number nearest to *value*. If two are equally near, the even one. None: it would be infinite."""
+    """Round to the nearest 80-bit float, ties to even. Return None on overflow."""
     if not value:
         return value
     exponent = value.numerator.bit_length() - value.denominator.bit_length()
@@ -103,7 +103,7 @@ def round_long_double(value: Fraction) -> Fraction | None:
 
 
 def _decimal(number: int) -> str:
-    """Decimal digits. They are written in parts, since Python refuses to write very large integers at once."""
+    """Format an integer in chunks, to avoid Python's limit on digits."""
     high, low = divmod(number, 10**_DIGITS_A_PIECE)
     return f"{_decimal(high)}{low:0{_DIGITS_A_PIECE}d}" if high else str(low)
 

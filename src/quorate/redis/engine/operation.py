@@ -1,4 +1,4 @@
-"""What a gateway asks of the Redis service. Operations are written at the gateway and read at every replica."""
+"""The wire format of the operations that gateways send to the Redis service, and of their results."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Protocol = Literal[2, 3]
 
 
 class Pipeline(msgspec.Struct, tag="P", array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
-    """Commands that are executed one after the other. The result is all their replies, one behind the other.
+    """A sequence of commands. The result is their concatenated replies.
 
     `commands` holds RESP arrays of bulk strings, one after the other. Commands about the connection itself stay at the
     gateway. Only SELECT is executed here too, for the rest of the operation.
@@ -31,7 +31,7 @@ class Pipeline(msgspec.Struct, tag="P", array_like=True, forbid_unknown_fields=T
 
 
 class Watched(msgspec.Struct, array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
-    """A key that must still be as it was when a `Versions` operation gave this version of it."""
+    """A WATCHed key, with the version from `Versions` that it must still have."""
 
     database: DatabaseNumber
     key: bytes
@@ -83,25 +83,25 @@ class Message(msgspec.Struct, array_like=True, frozen=True, gc=False):
 
 
 class Forgotten(msgspec.Struct, array_like=True, frozen=True, gc=False):
-    """A channel that had messages which the replicas no longer have."""
+    """A channel with messages that the replicas have dropped."""
 
     name: bytes
     is_whole: bool
-    """Whether this is the channel. If not, it stands for all channels that begin with it."""
+    """Whether `name` is a complete channel name, rather than a prefix."""
     number: int
-    """The newest of these messages."""
+    """The number of the newest dropped message."""
 
 
 class Heard(msgspec.Struct, array_like=True, frozen=True):
     """The result of a `Messages` operation."""
 
     position: int
-    """The number after which to ask next."""
+    """The cursor for the next `Messages` query."""
     are_missing: bool
     """Whether the replicas have already forgotten some of the messages that were asked for."""
     messages: list[Message]
     forgotten: list[Forgotten] | None = None
-    """The channels of those that are missing. None: they may have been on any."""
+    """The channels of the dropped messages, or None if they are unknown."""
 
 
 class Track(msgspec.Struct, tag="K", array_like=True, forbid_unknown_fields=True, frozen=True):
@@ -118,7 +118,7 @@ class Change(msgspec.Struct, array_like=True, frozen=True, gc=False):
     """What one operation has changed."""
 
     source: bytes
-    """Who has sent the operation, as `Sourced` says. Empty: it does not say."""
+    """The sender's tag from `Sourced`, or empty."""
     keys: list[bytes] | None
     """The keys, in any database. None: all keys may have changed."""
 
@@ -127,14 +127,14 @@ class Changed(msgspec.Struct, array_like=True, frozen=True):
     """The result of a `Changes` operation."""
 
     position: int
-    """The number after which to ask next."""
+    """The cursor for the next `Changes` query."""
     are_missing: bool
     """Whether the replicas have forgotten some of the changes, or have not noted them."""
     changes: list[Change]
 
 
 class Sourced(msgspec.Struct, tag="O", array_like=True, forbid_unknown_fields=True, frozen=True):
-    """An operation of somebody who wants to recognise its own changes among all `Changes`."""
+    """An operation tagged with its sender, which can then recognise its own writes in `Changes`."""
 
     source: Annotated[bytes, msgspec.Meta(max_length=16)]
     operation: bytes
@@ -142,30 +142,31 @@ class Sourced(msgspec.Struct, tag="O", array_like=True, forbid_unknown_fields=Tr
 
 
 class Restricted(msgspec.Struct, tag="R", array_like=True, forbid_unknown_fields=True, frozen=True):
-    """An operation whose scripts may not call all commands. It needs format 3 of the state."""
+    """An operation with a list of commands that its scripts may not call. It needs state format 3."""
 
     denied: Annotated[list[str], msgspec.Meta(max_length=1024)]
-    """Names such as `flushall` and `xinfo|stream`."""
+    """The forbidden commands, such as `flushall` and `xinfo|stream`."""
     operation: bytes
-    """Another operation, encoded."""
+    """The wrapped operation, encoded."""
 
 
 class Waiting(msgspec.Struct, tag="W", array_like=True, forbid_unknown_fields=True, frozen=True):
-    """A command that waits until there is something, such as BLPOP. The result is its reply. If it is nothing, the
-    replicas note that the line waits (`lines`)."""
+    """One attempt at a blocking command, such as BLPOP. If the reply is null, the replicas register the line as waiting
+    (`lines`)."""
 
     line: Annotated[bytes, msgspec.Meta(max_length=16)]
-    """Which clients wait together: those that wait for the same at one gateway."""
+    """Id of the wait queue: the clients of one gateway that wait for the same thing."""
     since: Annotated[int, msgspec.Meta(ge=1)]
-    """Since when the client waits, in microseconds since 1970."""
+    """When the client began to wait, in microseconds since 1970."""
     following: Annotated[int, msgspec.Meta(ge=0)] | None
-    """The same for the next client in the line. 0: there is none. None: the client comes behind those in the line."""
+    """When the line's next client began to wait: 0 if there is none, or None if this client is not first in the
+    line."""
     pipeline: Pipeline
     """The command."""
 
 
 class Leave(msgspec.Struct, tag="L", array_like=True, forbid_unknown_fields=True, frozen=True):
-    """Nobody stands in the line any more. The result is empty."""
+    """Unregisters an empty wait queue from its keys. The result is empty."""
 
     line: Annotated[bytes, msgspec.Meta(max_length=16)]
     database: DatabaseNumber
@@ -173,14 +174,14 @@ class Leave(msgspec.Struct, tag="L", array_like=True, forbid_unknown_fields=True
 
 
 class Turn(msgspec.Struct, tag="N", array_like=True, forbid_unknown_fields=True, frozen=True):
-    """Asks whether the first client of a line could take something now. The answer is one of these three."""
+    """Asks whether the first client of a wait queue could pop now. The answer is `NOTHING`, `NOW` or `LATER`."""
 
     NOTHING: ClassVar[bytes] = b"0"
-    """There is nothing."""
+    """No element is available."""
     NOW: ClassVar[bytes] = b"1"
-    """It could."""
+    """The client may pop now."""
     LATER: ClassVar[bytes] = b"2"
-    """There is something, but others were there before."""
+    """Elements are available, but earlier waiters come first."""
 
     line: Annotated[bytes, msgspec.Meta(max_length=16)]
     since: Annotated[int, msgspec.Meta(ge=1)]
@@ -191,7 +192,7 @@ class Turn(msgspec.Struct, tag="N", array_like=True, forbid_unknown_fields=True,
 
 
 Question = Versions | Messages | Tails | Changes | Turn
-"""What a gateway needs to know itself. It changes nothing."""
+"""The read-only queries that a gateway makes for itself."""
 Operation = Pipeline | Transaction | Question | Track | Waiting | Leave
 
 Result = TypeVar("Result")
@@ -199,8 +200,7 @@ Result = TypeVar("Result")
 _encode = msgspec.msgpack.Encoder().encode
 _decode: Callable[[bytes], Operation | Sourced] = msgspec.msgpack.Decoder(Operation | Sourced).decode
 _decode_first_format: Callable[[bytes], Operation] = msgspec.msgpack.Decoder(Pipeline | Transaction | Versions).decode
-"""Version 0.1 answers other operations with an error. So do newer replicas as long as some of that version take
-part."""
+"""Decoder for state format 1. It rejects newer operations, as replicas of version 0.1 do."""
 _decode_commands: Callable[[bytes], Operation] = msgspec.msgpack.Decoder(Pipeline | Transaction | Waiting).decode
 _decode_restricted = msgspec.msgpack.Decoder(Restricted).decode
 _RESTRICTED = _encode(Restricted([], b""))[:3]
@@ -212,7 +212,7 @@ _decode_versions = msgspec.msgpack.Decoder(list[int]).decode
 
 
 def encode_operation(operation: Operation | Sourced | Restricted) -> bytes:
-    """The bytes to have ordered."""
+    """Encode an operation for a request."""
     return _encode(operation)
 
 
@@ -222,12 +222,12 @@ def encode_command(words: Sequence[bytes]) -> bytes:
 
 
 def decode_operation(data: bytes, state_format: int = 2) -> Operation:
-    """The operation in these bytes. Raises MalformedMessage if there is none in this format of the replicated state."""
+    """Decode an operation. Raises MalformedMessage if it is invalid in *state_format*."""
     return decode_sourced(data, state_format)[1]
 
 
 def decode_sourced(data: bytes, state_format: int = 2) -> tuple[bytes, Operation]:
-    """The operation in these bytes and its source, which is usually empty. Raises MalformedMessage."""
+    """Decode an operation into (source, operation). The source is usually empty. Raises MalformedMessage."""
     try:
         operation = _decode(data) if state_format >= features.EXTENDED_OPERATIONS else _decode_first_format(data)
         if not isinstance(operation, Sourced):
@@ -249,8 +249,8 @@ def unwrap_restricted(data: bytes, state_format: int) -> tuple[frozenset[str], b
 
 
 def no_operation(error: Exception, state_format: int) -> MalformedMessage:
-    """The decoder has refused an operation. The text becomes a result, so it must not depend on the decoder's version.
-    Before format 3 it is the decoder's own, but for the one that its versions word differently."""
+    """Return the error for an undecodable operation. Its text becomes a result, so it must not depend on msgspec's
+    version. Before format 3 it quotes msgspec, except for the one message that varies."""
     if state_format >= features.PORTABLE_DECODE_ERRORS:
         return MalformedMessage("not a Redis operation")
     reason = "Invalid UTF-8 encoded string" if isinstance(error, UnicodeDecodeError) else error
@@ -258,7 +258,7 @@ def no_operation(error: Exception, state_format: int) -> MalformedMessage:
 
 
 def _read(decode: Callable[[bytes], Result], result: bytes, what: str) -> Result:
-    """What the replicas returned. Raises MalformedMessage if it is not *what* it should be."""
+    """Decode a result, or raise a MalformedMessage that names *what* was expected."""
     try:
         return decode(result)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -266,52 +266,52 @@ def _read(decode: Callable[[bytes], Result], result: bytes, what: str) -> Result
 
 
 def encode_versions(versions: list[int]) -> bytes:
-    """The result of a `Versions` operation."""
+    """Encode the result of a `Versions` operation."""
     return _encode(versions)
 
 
 def decode_versions(result: bytes) -> list[int]:
-    """The versions that a `Versions` operation returned; MalformedMessage when the result holds none."""
+    """Decode the result of a `Versions` operation. Raises MalformedMessage."""
     return _read(_decode_versions, result, "a list of versions")
 
 
 def encode_heard(heard: Heard) -> bytes:
-    """The result of a `Messages` operation."""
+    """Encode the result of a `Messages` operation."""
     if heard.forgotten is None:  # as in format 2
         return _encode((heard.position, heard.are_missing, heard.messages))
     return _encode(heard)
 
 
 def decode_heard(result: bytes) -> Heard:
-    """What a `Messages` operation returned; MalformedMessage when the result is nothing of the kind."""
+    """Decode the result of a `Messages` operation. Raises MalformedMessage."""
     return _read(_decode_heard, result, "a list of messages")
 
 
 def encode_tails(ids: list[bytes]) -> bytes:
-    """The result of a `Tails` operation."""
+    """Encode the result of a `Tails` operation."""
     return _encode(ids)
 
 
 def decode_tails(result: bytes) -> list[bytes]:
-    """The ids that a `Tails` operation returned; MalformedMessage when the result holds none."""
+    """Decode the result of a `Tails` operation. Raises MalformedMessage."""
     return _read(_decode_tails, result, "a list of ids")
 
 
 def encode_changed(changed: Changed) -> bytes:
-    """The result of a `Changes` operation."""
+    """Encode the result of a `Changes` operation."""
     return _encode(changed)
 
 
 def decode_changed(result: bytes) -> Changed:
-    """What a `Changes` operation returned. Raises MalformedMessage if the result is nothing of the kind."""
+    """Decode the result of a `Changes` operation. Raises MalformedMessage."""
     return _read(_decode_changed, result, "a list of changes")
 
 
 def encode_position(position: int) -> bytes:
-    """The result of a `Track` operation."""
+    """Encode the result of a `Track` operation."""
     return _encode(position)
 
 
 def decode_position(result: bytes) -> int:
-    """The number that a `Track` operation returned. Raises MalformedMessage if the result is none."""
+    """Decode the result of a `Track` operation. Raises MalformedMessage."""
     return _read(_decode_position, result, "a number")

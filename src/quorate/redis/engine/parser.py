@@ -1,4 +1,4 @@
-"""Finds the commands in the bytes of an operation."""
+"""Parses the RESP commands in an operation."""
 
 from __future__ import annotations
 
@@ -73,8 +73,8 @@ class CommandParser:
 
 
 def _cut(data: bytes) -> list[list[bytes]] | None:
-    """The commands, if they consist of a few large arguments. These are copied once, where hiredis needs four times as
-    long and three times the memory. None: there are many arguments, or something is unusual."""
+    """Parse commands with a few large arguments, copying each once: hiredis needs four times the time and three times
+    the memory. Return None for many arguments or unusual input."""
     room = len(data) // _LARGE_ARGUMENT
     commands, place = [], 0
     while place < len(data):

@@ -28,8 +28,7 @@ COUNTED_KEYS: Final = {
     **dict.fromkeys(("blmpop", "bzmpop", "eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"), (2, ())),
     **dict.fromkeys(("zdiffstore", "zinterstore", "zunionstore"), (2, (1,))),
 }
-"""For commands with a number of keys: the place of that number, which stands before the keys, and the places of other
-keys."""
+"""For commands with a `numkeys` argument: its index, and the indexes of any other keys."""
 
 
 def check_command(command: Command, arguments: list[bytes], prefixes: tuple[bytes, ...]) -> None:

@@ -1,14 +1,14 @@
-"""Operations and replies that are too large for one message. They travel in pieces.
+"""Chunked transfer of operations and replies that are too large for one message.
 
-A gateway first sends the pieces of a large operation, each as an operation of its own, and then `Whole`, which executes
-it. The replicas keep the pieces in the checkpointed state until then, so it makes no difference if the primary changes
-in between. A large reply is kept in the same way, and fetched with questions that only read.
+A gateway sends each piece of a large operation as an operation of its own, and then `Whole`, which executes it. Until
+then the pieces are in the checkpointed state, so they survive a view change. A large reply is stored in the same way,
+and fetched with read-only queries.
 
-What is left behind is forgotten after a minute. All pieces together have a bound. If there is no room for more, the
-client that has the most loses what it began first.
+Abandoned pieces expire after a minute. Their total size is bounded: when it is reached, the client that holds the most
+loses its oldest transfer.
 
-That must not happen to the reply of a write, which may be the only copy of a popped job. Since format 3 of the state
-such a reply is pinned. Pinned replies have a room of their own, and a `Generous` write waits while it is full.
+That must not happen to the reply of a write, which may be the only copy of a popped job. Since state format 3 such a
+reply is pinned. Pinned replies have their own quota, and a `Generous` write waits while it is full.
 """
 
 from __future__ import annotations
@@ -25,19 +25,19 @@ from quorate.redis.engine.operation import no_operation
 from quorate.state import Table
 
 PIECE_BYTES: Final = 1 << 20
-"""How large a piece of a reply is at most."""
+"""Maximum size of a reply piece."""
 KEPT_MILLISECONDS: Final = 60_000
 AT_ONCE: Final = 4
-"""The pieces of so many operations and replies of the largest size have room together."""
+"""Capacity of the piece store, in transfers of the maximum size."""
 SMALLEST_PIECE: Final = 1 << 10
-"""Only the last piece may be smaller, so the number of pieces has a bound too."""
+"""Minimum size of every piece but the last, which bounds their number."""
 _LEAST_BYTES: Final = 1 << 20
-"""A small operation counts as one of so many bytes."""
+"""Minimum bytes charged for a transfer."""
 GONE: Final = "ERR quorate: pieces of the operation are missing, and it was not executed; send it again"
 NO_ROOM: Final = "ERR quorate: too many large operations are in progress; send this one again later"
 _TRANSFERS: Final = b"transfers"
 _KEPT: Final = b"\xc1"
-"""No reply begins with this byte, and nothing else that a gateway gets."""
+"""Prefix of a result that refers to a stored reply. No other result starts with this byte."""
 
 Name = Annotated[bytes, msgspec.Meta(min_length=1, max_length=16)]
 Number = Annotated[int, msgspec.Meta(ge=0, lt=2**32)]
@@ -47,15 +47,15 @@ class Piece(msgspec.Struct, tag="p", array_like=True, forbid_unknown_fields=True
     """A piece of an operation. The result is empty, or an error reply."""
 
     name: Name
-    """Which operation it is, among those of the same client."""
+    """The transfer's id, unique per client."""
     size: Annotated[int, msgspec.Meta(ge=1)]
-    """The bytes of the whole operation."""
+    """Total size of the operation."""
     number: Number
     data: bytes
 
 
 class Whole(msgspec.Struct, tag="w", array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
-    """Execute the operation that these pieces make."""
+    """Assemble and execute an operation that was sent in pieces."""
 
     name: Name
     count: Number
@@ -75,7 +75,7 @@ class Fetch(msgspec.Struct, tag="f", array_like=True, forbid_unknown_fields=True
 
 
 class Forget(msgspec.Struct, tag="d", array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
-    """All pieces of a reply were fetched. The result is empty."""
+    """Release a reply whose pieces have all been fetched. The result is empty."""
 
     name: Name
 
@@ -87,12 +87,12 @@ encode_part: Final = msgspec.msgpack.Encoder().encode
 
 
 def is_part(operation: bytes) -> bool:
-    """Whether an operation is one of those above."""
+    """Whether an encoded operation belongs to a chunked transfer (`Part`)."""
     return operation[1:3] in _HEADS
 
 
 def decode_part(operation: bytes, state_format: int = 2) -> Part:
-    """The operation in these bytes. Raises MalformedMessage."""
+    """Decode a chunked-transfer operation. Raises MalformedMessage."""
     try:
         return _decode(operation)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -100,34 +100,34 @@ def decode_part(operation: bytes, state_format: int = 2) -> Part:
 
 
 class Kept(NamedTuple):
-    """A reply that waits in pieces."""
+    """A handle to a reply that is stored in pieces."""
 
     name: bytes
     pieces: int
 
 
 def kept_reply(result: bytes) -> Kept | None:
-    """What a result says of a reply that waits in pieces. None: it is the reply."""
+    """Decode the handle of a stored reply, or return None if *result* is the reply itself."""
     if not result.startswith(_KEPT):
         return None
     return Kept(*msgspec.msgpack.decode(result[1:], type=tuple[bytes, int]))
 
 
 class Transfer(NamedTuple):
-    """The pieces of one operation or reply."""
+    """Metadata of one chunked operation or reply."""
 
     client: bytes
     name: bytes
     size: int
-    """The bytes that all of them have together."""
+    """Total size in bytes."""
     held: int
-    """The bytes that are here."""
+    """Bytes stored so far."""
     numbers: int
-    """All numbers are below this one."""
+    """One more than the highest piece number."""
     deadline: int
-    """When they are forgotten, in milliseconds."""
+    """Expiry time in milliseconds."""
     is_pinned: bool = False
-    """Whether they never make room for others."""
+    """Whether the transfer is exempt from eviction."""
 
 
 class Pieces:
@@ -157,7 +157,7 @@ class Pieces:
         self._store(transfers)
 
     def take(self, client: bytes, whole: Whole) -> bytes:
-        """The operation that the pieces make. They are forgotten. Raises CommandError if some are missing."""
+        """Remove an operation's pieces and return them joined. Raises CommandError if any is missing."""
         transfers = self._transfers()
         found = _position(transfers, client, whole.name)
         if found is None:
@@ -186,7 +186,7 @@ class Pieces:
             raise CommandError(NO_ROOM if state_format >= features.PINNED_REPLIES else REPLY_HAS_NO_ROOM) from None
 
     def keep(self, client: bytes, name: bytes, reply: bytes, now: int, size: int, *, is_pinned: bool) -> bytes:
-        """Keep a reply in pieces of a size. Returns the result that tells where they are."""
+        """Store a reply in pieces of *size* bytes, and return its encoded handle."""
         count = -(-len(reply) // size)
         transfer = Transfer(client, name, len(reply), len(reply), count, now + KEPT_MILLISECONDS, is_pinned)
         for number in range(count):
@@ -203,7 +203,7 @@ class Pieces:
             self._store(transfers)
 
     def piece(self, client: bytes, fetch: Fetch) -> bytes:
-        """A piece of a reply. Empty: it is not here any more."""
+        """Return a piece of a stored reply, or b"" if it is gone."""
         transfer = Transfer(client, fetch.name, 0, 0, 0, 0)
         piece: bytes = self.table.get(_key(transfer, fetch.number)) or b""
         return piece
@@ -216,11 +216,11 @@ class Pieces:
             self._drop(transfers, found)
 
     def next_deadline(self) -> int | None:
-        """When the next pieces are forgotten, in milliseconds."""
+        """Return the earliest expiry of a transfer in milliseconds, or None."""
         return min((transfer.deadline for transfer in self._transfers()), default=None) if len(self.table) else None
 
     def purge(self, now: int) -> None:
-        """Forget what was left behind."""
+        """Drop expired transfers."""
         transfers = self._transfers() if len(self.table) else []
         for transfer in [each for each in transfers if each.deadline <= now]:
             self._drop(transfers, transfers.index(transfer))
@@ -228,8 +228,8 @@ class Pieces:
     def _make_room(
         self, transfers: list[Transfer], client: bytes, size: int, room: int, *, spares_own: bool = False
     ) -> None:
-        """Forget transfers until there is room for one more of this size. With *spares_own* none of this client's goes:
-        gateways that share a key would otherwise drop each other's replies again and again."""
+        """Evict transfers until one of *size* fits. With *spares_own* this client's are kept: gateways that share a key
+        would otherwise keep evicting each other's replies."""
         while True:
             others = [transfer for transfer in transfers if not transfer.is_pinned]
             taken = _room_taken(others)
@@ -250,7 +250,7 @@ class Pieces:
         self._store(transfers)
 
     def _transfers(self) -> list[Transfer]:
-        """All transfers. Those that began first stand first."""
+        """Return all transfers, oldest first."""
         return [Transfer(*row) for row in self.table.get(_TRANSFERS) or ()]
 
     def _store(self, transfers: list[Transfer]) -> None:

@@ -11,14 +11,14 @@ from math import copysign, frexp, inf, isfinite, isinf, isnan, isqrt, nan
 from typing import Final
 
 _BITS: Final = 160
-"""A fixed-point number is an integer with so many bits behind the point."""
+"""Fractional bits of the fixed-point numbers."""
 _ONE: Final = 1 << _BITS
 _MORE_BITS: Final = 1100
-"""Pi has so many bits more, to find the remainder of the largest double."""
+"""Extra bits of pi, for range reduction of the largest double."""
 _TINY: Final = 2.0**-30
 """Below this, sin(x) and its kin round to x."""
 _EXPONENT_MAX: Final = 800
-"""exp of this is infinite, and of its negative zero."""
+"""Clamp for exponents: exp overflows at this value, and underflows at its negative."""
 _EXACT_POWERS: Final = 64
 
 
@@ -32,7 +32,7 @@ def _odd_series(x: int, sign: int, bits: int = _BITS) -> int:
 
 
 def _pi(bits: int) -> int:
-    """Machin's formula."""
+    """Compute pi in fixed point, by Machin's formula."""
     one = 1 << bits + 16
     return 16 * _odd_series(one // 5, -1, bits + 16) - 4 * _odd_series(one // 239, -1, bits + 16) >> 16
 
@@ -57,7 +57,7 @@ def _quotient(numerator: int, denominator: int) -> float:
 
 
 def _sine(x: float, quarters: int) -> int:
-    """The sine of *x*, which is not negative, and so many quarters of a turn."""
+    """Return sin(x + quarters * pi/2) in fixed point, for x >= 0."""
     if x < 2:
         turned = int(x > 0.8)
         rest = _fixed(x) - turned * _HALF_PI
@@ -208,7 +208,7 @@ def log10(x: float) -> float:
 
 
 def is_small_integer(exponent: float) -> bool:
-    """Whether `power` multiplies, and needs no series."""
+    """Whether `power` computes this exponent exactly, by multiplication."""
     return exponent.is_integer() and abs(exponent) <= _EXACT_POWERS
 
 

@@ -23,11 +23,11 @@ from quorate.state import Table
 
 MESSAGES_MAX: Final = 4096
 BYTES_MAX: Final = 1 << 20
-"""How many messages format 2 keeps, and how many bytes they may have together. The newest one is always kept."""
+"""Retention limits of state format 2: messages, and total bytes. The newest one is always kept."""
 ANSWER_BYTES: Final = 256 * 1024
-"""How large an answer gets before it is ended. The next question continues behind it."""
+"""Size at which an answer is cut off. The next query resumes there."""
 _SEARCHED_BYTES: Final = 1 << 20
-"""An answer ends also when so much was passed over that the client may not hear."""
+"""Maximum bytes scanned per answer, including messages that the client may not see."""
 _KEYSPACE: Final = b"__keyspace@"
 _KEYEVENT: Final = b"__keyevent@"
 
@@ -46,14 +46,14 @@ class Publications:
         self._clock = clock
 
     def add(self, is_sharded: bool, channel: bytes, text: bytes) -> None:
-        """Keep a message, and forget old ones that have no room any more."""
+        """Append a message, dropping old ones beyond the retention limits."""
         if self._clock.state_format >= features.MESSAGE_LOG:
             self._add_to_log([(is_sharded, channel, text)])
         else:
             self._rows.add(_encode(Message(self._rows.last + 1, is_sharded, channel, text)))
 
     def add_all(self, messages: list[tuple[bytes, bytes]]) -> None:
-        """Keep several messages: their channels and texts. Of very many only the newest ones have room."""
+        """Append (channel, text) messages. If there are too many, only the newest are retained."""
         if self._clock.state_format >= features.MESSAGE_LOG:
             self._add_to_log([(False, channel, text) for channel, text in messages])
             return
@@ -75,8 +75,8 @@ class Publications:
         self._log.add(messages, self._clock.milliseconds)
 
     def after(self, number: int | None, prefixes: tuple[bytes, ...]) -> Heard:
-        """The messages after the one with this number, on channels that begin with one of the prefixes, and about keys
-        that do. Without prefixes, all of them. None: no messages, only the number of the newest one."""
+        """Return the messages after *number* whose channel or key matches *prefixes*, or all if that is empty. For
+        None, return only the current position."""
         if not self._log.has_begun:
             return self._in_rows(number, prefixes)
         gone, last = self._log.span
@@ -129,7 +129,7 @@ def _concerns(message: Message, prefixes: tuple[bytes, ...]) -> bool:
 
 
 def _may_concern(forgotten: Forgotten, prefixes: tuple[bytes, ...]) -> bool:
-    """The same for messages of which only the channel is known, or its beginning."""
+    """Whether a client with these prefixes may have missed dropped messages, judging by their channel or its prefix."""
     name, is_whole = forgotten.name, forgotten.is_whole
     if name.startswith(_KEYEVENT) or (not is_whole and (_KEYEVENT.startswith(name) or _KEYSPACE.startswith(name))):
         return True

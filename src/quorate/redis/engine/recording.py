@@ -1,9 +1,9 @@
-"""Stand-ins for containers, which note in a `journal` how to undo each change.
+"""Container proxies that log in a `journal` how to undo each change.
 
-A stand-in has only the methods that commands use. So a command that changes a container in a new way fails in a script
-or transaction, where it would otherwise leave a change that cannot be undone.
+A proxy has only the methods that commands use. So a command that changes a container in a new way fails in a script or
+transaction, instead of leaving a change that cannot be undone.
 
-Only values that are stored whole need one. A large value notes the reverse of its changes itself (`pages`).
+Paged values need no proxy: they log their own undo steps (`pages`).
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from quorate.redis.engine.values import Hash, List, MemberSet
 from quorate.redis.engine.work import Work
 
 _A_FIELD: Final = 10
-"""The work of noting the place of a field."""
+"""Work per field of saving a hash's order."""
 
 
 def recording(value: Any, level: Level, work: Work) -> Any:
-    """What a command changes in place of *value*."""
+    """Wrap a container in a proxy that logs undo steps in *level*."""
     return _STAND_INS[type(value)](value, level, work)
 
 
@@ -94,7 +94,7 @@ class _List(_StandIn):
 
 
 class _Mapping(_StandIn):
-    """A dict whose order means nothing."""
+    """An undo proxy for a dict whose order does not matter."""
 
     __slots__ = ()
     _value: dict[Any, Any]
@@ -122,7 +122,8 @@ class _Mapping(_StandIn):
 
 
 class _Hash(_Mapping):
-    """A dict cannot put a field back into its place. So the order of all fields is noted when the first is removed."""
+    """An undo proxy for a hash. A dict cannot reinsert at a position, so the field order is saved on the first
+    removal."""
 
     __slots__ = ()
 
@@ -156,7 +157,7 @@ class _Set(_StandIn):
 
 
 def _put_back(members: MemberSet, member: bytes, position: int) -> None:
-    """The member that has taken its place goes back to the end."""
+    """Undo a removal: put *member* back at *position*, and move its replacement to the end."""
     members.add(member)
     other = members.members[position]
     members.members[position], members.members[-1] = member, other
@@ -192,7 +193,7 @@ def _put_range_back(members: SortedSet, start: int, removed: list[tuple[float, b
 
 
 def _recorded(name: str) -> Any:
-    """An attribute that is replaced as a whole."""
+    """Return a property that forwards an attribute, and logs assignments for undo."""
 
     def replace(stand_in: _StandIn, part: object) -> None:
         stand_in._note((setattr, stand_in._value, name, getattr(stand_in._value, name)))
@@ -202,7 +203,7 @@ def _recorded(name: str) -> Any:
 
 
 def _read(name: str) -> Any:
-    """An attribute or a method that commands only read with."""
+    """Return a read-only property that forwards an attribute or method."""
     return property(lambda stand_in: getattr(stand_in._value, name))
 
 

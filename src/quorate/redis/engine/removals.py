@@ -1,4 +1,4 @@
-"""When keys were removed last: what WATCH has to know of a key that is absent.
+"""Versions of absent keys, so that WATCH notices removals.
 
 EXEC compares the versions that the watched keys had at WATCH with those that they have now. A key that is absent has no
 entry, and so no version of its own. If its version were always 0, nobody would notice a key that came and went: while A
@@ -20,7 +20,7 @@ from quorate.state import Table
 
 GROUPS: Final = 4096
 _DATABASE_STEP: Final = 256
-"""So equal names in different databases belong to different groups."""
+"""Hash offset per database, which puts equal keys of different databases into different groups."""
 _names: Final = [number.to_bytes(2, "big") for number in range(GROUPS)]
 
 
@@ -34,28 +34,28 @@ class Removals:
         self._table = table
 
     def note(self, database: int, key: bytes, version: int) -> None:
-        """The operation number *version* removed the key."""
+        """Record that operation *version* removed the key."""
         self._table.put(_names[(crc32(key) + _DATABASE_STEP * database) % GROUPS], version)
 
     def count(self, event: bytes) -> None:
-        """One more key has expired, or was evicted."""
+        """Count an expired or evicted key."""
         self._table.put(b"count " + event, self.total(event) + 1)
 
     def total(self, event: bytes) -> int:
-        """How many keys have gone in this way, since format 3 of the state."""
+        """Return the number of expired or evicted keys, counted since state format 3."""
         return self._table.get(b"count " + event) or 0
 
     def note_all(self, database: int, version: int) -> None:
-        """The operation number *version* emptied the database."""
+        """Record that operation *version* flushed the database."""
         self._table.put(b"%c" % database, version)
 
     def note_exchange(self, database: int, version: int) -> None:
-        """The operation number *version* gave the database another number (SWAPDB). For whoever watches a key in it, or
-        in the one that had this number before, the key has changed."""
+        """Record that operation *version* swapped the database (SWAPDB). Watched keys in both databases count as
+        changed."""
         self._table.put(b"exchanged %c" % database, version)
 
     def exchange(self, database: int) -> int:
-        """The operation that gave the database its present number. 0: it had that from the beginning."""
+        """Return the version of the database's last SWAPDB, or 0."""
         return self._table.get(b"exchanged %c" % database) or 0
 
     def version(self, database: int, key: bytes) -> int:

@@ -1,4 +1,4 @@
-"""RESP replies as bytes, in the two versions of the protocol."""
+"""Encoders for RESP2 and RESP3 replies."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ def bulk(value: bytes) -> bytes:
 
 
 class _Room:
-    """How large an array may be. Operations run one at a time, so one place for all is enough."""
+    """The current size limit of array replies. It is global, as operations run one at a time."""
 
     largest = LARGEST_REPLY
 
 
 @contextmanager
 def room_for(size: int) -> Iterator[None]:
-    """Allow larger arrays for a while."""
+    """Raise the size limit of array replies to *size* within the block."""
     _Room.largest = max(LARGEST_REPLY, size)
     try:
         yield
@@ -43,13 +43,13 @@ def room_for(size: int) -> Iterator[None]:
 
 
 def check_room(values: int, their_bytes: int = 0) -> None:
-    """Raise CommandError if a reply of so many bulk strings would be too large, before it is built."""
+    """Raise CommandError if a reply of *values* bulk strings would be too large. Call it before building the reply."""
     if their_bytes + _BYTES_AROUND_A_BULK * values > _Room.largest:
         raise ReplyTooLarge
 
 
 def concatenated_bulks(values: Sequence[bytes]) -> bytes:
-    """Bulk strings one after the other."""
+    """Encode bulk strings without an array header."""
     check_room(len(values), sum(map(len, values)))
     return b"".join([b"$%d\r\n%b\r\n" % (len(value), value) for value in values])
 
@@ -60,8 +60,8 @@ def bulks(values: Sequence[bytes]) -> bytes:
 
 
 def array(replies: Iterable[bytes]) -> bytes:
-    """An array of replies that are written already. Give a generator if they may be large: it is not asked for more
-    replies than have room."""
+    """Wrap encoded replies in an array. Pass a generator if they may be large: it is consumed only up to the size
+    limit."""
     items, room = [], _Room.largest
     for reply in replies:
         room -= len(reply)
@@ -72,7 +72,7 @@ def array(replies: Iterable[bytes]) -> bytes:
 
 
 def lines(texts: Iterable[bytes]) -> bytes:
-    """An array of short texts, as the subcommand HELP has it."""
+    """Encode an array of simple strings, as for HELP."""
     return array(b"+%b\r\n" % text for text in texts)
 
 
@@ -89,7 +89,7 @@ def double_text(value: float) -> bytes:
 
 
 class Dialect:
-    """What differs between RESP2 and RESP3. This is RESP2."""
+    """Encoders for the reply types that differ between RESP2 and RESP3. This base class is RESP2."""
 
     version = 2
     null = b"$-1\r\n"
@@ -100,23 +100,23 @@ class Dialect:
         return bulk(double_text(value))
 
     def set(self, values: Sequence[bytes]) -> bytes:
-        """Bulk strings that are a set."""
+        """Encode a set of bulk strings."""
         return bulks(values)
 
     def map(self, fields: Sequence[bytes]) -> bytes:
-        """Bulk strings: each key, followed by its value."""
+        """Encode a map from alternating keys and values."""
         return bulks(fields)
 
     def map_of_replies(self, replies: Sequence[bytes]) -> bytes:
-        """Replies that are written already: each key, followed by its value."""
+        """Wrap already encoded, alternating keys and values in a map."""
         return array(replies)
 
     def set_of_replies(self, replies: Sequence[bytes]) -> bytes:
-        """Replies that are written already, and are a set."""
+        """Wrap already encoded replies in a set."""
         return array(replies)
 
     def pairs(self, values: Sequence[bytes]) -> bytes:
-        """Bulk strings that belong together in pairs."""
+        """Encode consecutive values as pairs: flat in RESP2, nested in RESP3."""
         return bulks(values)
 
     def scored(self, members: Sequence[tuple[float, bytes]]) -> bytes:
@@ -124,7 +124,7 @@ class Dialect:
         return bulks([part for score, member in members for part in (member, double_text(score))])
 
     def text(self, value: bytes) -> bytes:
-        """Text for people."""
+        """Encode human-readable text: a verbatim string in RESP3."""
         return bulk(value)
 
 

@@ -1,5 +1,5 @@
-"""Which clients may not run scripts, and which may not erase everything. An administrator says so with an operation of
-its own, which no Redis command can send. It needs format 3 of the state."""
+"""Per-client deny lists for scripts and for commands that empty a database. An administrator changes them with an
+operation that no Redis command can send. They need state format 3."""
 
 from __future__ import annotations
 
@@ -25,24 +25,24 @@ class ScriptAccess(msgspec.Struct, tag=_TAG, array_like=True, forbid_unknown_fie
     """Allows or denies scripts to a client. Use `decode_denied` for the result."""
 
     client: Annotated[bytes, msgspec.Meta(min_length=32, max_length=32)] | None
-    """Its public key. None: nothing changes."""
+    """The client's public key, or None to only list the denied clients."""
     is_denied: bool
 
 
 class EraseAccess(ScriptAccess, tag=_ERASE_TAG, frozen=True):
-    """The same for the commands that can empty a database."""
+    """Allows or denies a client the commands that can empty a database."""
 
 
 _KEYS: Final = {ScriptAccess: b"no scripts ", EraseAccess: b"no erasing "}
 
 
 def is_script_access(operation: bytes) -> bool:
-    """Whether an operation is meant as one of the two."""
+    """Whether an encoded operation is a `ScriptAccess` or an `EraseAccess`."""
     return operation.startswith(_HEADS)
 
 
 def decode_denied(result: bytes) -> list[bytes]:
-    """The public keys of all clients that may not run scripts. Raises MalformedMessage with the replicas' refusal."""
+    """Decode the public keys of the denied clients. Raises MalformedMessage with the replicas' refusal."""
     try:
         return msgspec.msgpack.decode(result, type=list[bytes])
     except msgspec.DecodeError:
@@ -50,7 +50,7 @@ def decode_denied(result: bytes) -> list[bytes]:
 
 
 class DeniedClients:
-    """Kept in a table of the checkpointed state, a row for each."""
+    """The deny lists in the checkpointed state, with a row per client and list."""
 
     def __init__(self, table: Table[Any]) -> None:
         self._table = table
@@ -66,7 +66,8 @@ class DeniedClients:
             raise CommandError(ERASING_DENIED.format(what))
 
     def execute(self, operation: bytes, context: Context) -> bytes:
-        """The result of a `ScriptAccess`. Raises MalformedMessage and CommandError."""
+        """Apply a `ScriptAccess` or `EraseAccess`, and return the encoded deny list. Raises MalformedMessage and
+        CommandError."""
         kind = ScriptAccess if operation.startswith(_HEADS[0]) else EraseAccess
         try:
             asked = msgspec.msgpack.decode(operation, type=kind)

@@ -1,7 +1,7 @@
-"""The scripts that clients have sent. EVALSHA names one by its digest, at whatever replica it is executed.
+"""The script cache, in which EVALSHA finds a script at every replica.
 
-They are part of the checkpointed state, with a bound. Beyond it the script that was sent first is forgotten, but one of
-EVAL before any that is *loaded*. Its client is told so, and sends it again, as it does after a restart of redis-server.
+It is a bounded part of the checkpointed state. The oldest script is evicted first, and those from EVAL before those
+from SCRIPT LOAD. A client that gets NOSCRIPT sends the script again, as after a restart of redis-server.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ from quorate.state import Table
 SCRIPTS_MAX: Final = 500
 BYTES_MAX: Final = 4 << 20
 _ORDER: Final = b"scripts"
-"""The key of the digests in the order in which the scripts came, each with the size of its script."""
+"""Key of the index: each script's digest and size, oldest first."""
 _DIGEST_BYTES: Final = 20
 _ENTRY_BYTES: Final = _DIGEST_BYTES + 4
 _IS_LOADED: Final = 1 << 31
-"""The bit in the size of a script that SCRIPT LOAD has sent, since format 3 of the state."""
+"""Flag in an index entry's size that marks a script from SCRIPT LOAD, since state format 3."""
 
 
 class ScriptCache:
-    """Kept in a table of the checkpointed state, so that all replicas know the same scripts."""
+    """Lua scripts by SHA-1 digest, in the checkpointed state, so that all replicas have the same ones."""
 
     __slots__ = ("_table",)
 

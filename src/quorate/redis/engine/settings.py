@@ -44,7 +44,7 @@ def _parse_events(text: bytes) -> bytes:
 
 
 def _shown_events(letters: bytes) -> bytes:
-    """The letters as redis-server shows them: behind `A` it forgets `n`."""
+    """Format event letters like redis-server, which omits `n` after `A`."""
     return letters.replace(_ALL_EVENTS + b"n", b"A").replace(_ALL_EVENTS, b"A")
 
 
@@ -84,7 +84,7 @@ _PARSERS: Final[dict[bytes, Callable[[bytes], bytes]]] = {
     EVENTS: _parse_events,
     LONGEST: _parse_longest,
 }
-"""For each setting how a text is checked. The result is what is stored."""
+"""Each setting's parser, which validates a value and returns its stored form."""
 _DEFAULTS: Final = {
     MEMORY: b"0",
     POLICY: b"noeviction",
@@ -114,7 +114,7 @@ def parse_settings(arguments: list[bytes]) -> dict[bytes, bytes]:
 
 
 def setting_failure(name: bytes, reason: str) -> CommandError:
-    """CONFIG SET cannot change this setting."""
+    """Return the error of a failed CONFIG SET."""
     return CommandError(b"ERR CONFIG SET failed (possibly related to argument '%b') - %b" % (name, reason.encode()))
 
 
@@ -127,7 +127,7 @@ class SharedSettings:
         self._table = table
 
     def get(self, name: bytes) -> bytes:
-        """The value of a setting. Of `notify-keyspace-events` these are all letters, with none for several."""
+        """Return a setting's value. In `notify-keyspace-events`, the alias `A` is expanded."""
         value: bytes = self._table.get(_key_of(name)) or _DEFAULTS[name]
         return value
 

@@ -12,9 +12,9 @@ from quorate.redis.engine.stream import Group, Stream
 from quorate.redis.engine.values import MemberSet
 
 ELEMENT_BYTES: Final = 16
-"""About what an element takes on disk besides its strings."""
+"""Approximate disk overhead per element."""
 PENDING_BYTES: Final = 32
-"""The same for a stream's group, consumer or pending entry."""
+"""Approximate disk overhead per consumer group, consumer or pending entry."""
 
 
 def stored_size(value: Any) -> int:
@@ -29,7 +29,7 @@ def stored_size(value: Any) -> int:
 
 
 def bytes_in(value: Any) -> int:
-    """The bytes of all strings in a value."""
+    """Return the total length of all strings in a value."""
     match value:
         case bytes() | LargeString():
             return len(value)
@@ -46,5 +46,5 @@ def bytes_in(value: Any) -> int:
 
 
 def _names_in(group: Group) -> int:
-    """Each pending entry is stored with the name of its consumer."""
+    """Return the bytes of consumer names in a group, including the copy in each pending entry."""
     return sum(map(len, group.consumers)) + sum(len(name) * count for name, count in group.pending_counts().items())

@@ -8,7 +8,7 @@ from operator import itemgetter
 
 
 class SortedSet:
-    """It finds a score in constant time, and a place in the order in logarithmic time.
+    """A sorted set with O(1) score lookup and O(log n) rank lookup.
 
     Adding, moving or removing a member shifts a part of a list. With a hundred thousand members that takes 5 us.
     Since format 3 of the state a large one is a `LargeSortedSet`, which shifts less.
@@ -36,14 +36,14 @@ class SortedSet:
         return twin
 
     def set(self, member: bytes, score: float) -> None:
-        """Give a member its score, whether it is new or not."""
+        """Add a member, or update its score."""
         self.remove(member)
         score += 0.0
         self.scores[member] = score
         insort(self.ordered, (score, member))
 
     def remove(self, member: bytes) -> bool:
-        """Take a member out; say whether it was in."""
+        """Remove a member, and return whether it was present."""
         score = self.scores.pop(member, None)
         if score is None:
             return False
@@ -51,7 +51,7 @@ class SortedSet:
         return True
 
     def remove_range(self, start: int, stop: int) -> int:
-        """Take out the members at the places from *start* to before *stop*; say how many."""
+        """Remove the members with ranks in [start, stop), and return their number."""
         removed = self.ordered[start:stop]
         del self.ordered[start:stop]
         for _, member in removed:
@@ -59,7 +59,7 @@ class SortedSet:
         return len(removed)
 
     def rank(self, member: bytes) -> int | None:
-        """How many members are before it. None: it is not in the set."""
+        """Return a member's zero-based rank, or None if it is absent."""
         score = self.scores.get(member)
         return None if score is None else self.count_before((score, member))
 
@@ -68,5 +68,5 @@ class SortedSet:
         return bisect_left(self.ordered, bound)
 
     def count_names_before(self, member: bytes) -> int:
-        """How many members are before this one by their names. That means something only if all have one score."""
+        """Count the members that sort before *member* by name. Meaningful only if all scores are equal."""
         return bisect_left(self.ordered, member, key=itemgetter(1))

@@ -15,8 +15,8 @@ from quorate.redis.engine.stream import Stream
 from quorate.redis.engine.values import Entry, MemberSet, Reference
 
 MOST_WHOLE: Final[dict[type, int]] = {bytes: 4096, deque: 128, dict: 512, MemberSet: 128, SortedSet: 128, Stream: 128}
-"""A value with more elements is split. These numbers are part of format 3 of the state, as the sizes of pages are.
-Up to 512 fields, redis-server keeps a hash in the order of their arrival, as a dict does."""
+"""Maximum number of elements in an unpaged value, by type. These numbers are part of format 3 of the state, as the
+sizes of pages are. Up to 512 fields, redis-server keeps a hash in the order of their arrival, as a dict does."""
 
 LARGE: Final[dict[type, type[Paged]]] = {
     each.kind: each for each in (LargeString, LargeList, LargeHash, LargeSet, LargeSortedSet, LargeStream)
@@ -24,38 +24,38 @@ LARGE: Final[dict[type, type[Paged]]] = {
 A_SPLIT_ELEMENT: Final = 2000
 """The work of putting an element into a page, and of writing that at the next checkpoint."""
 _A_PART: Final = 2000
-"""The work of giving a part of a value to another key. Each group of a stream has three."""
+"""Work per part of moving a paged value to another key. Each group of a stream has three."""
 
 
 def has_outgrown(value: Any) -> bool:
-    """Whether a value is a container that is stored whole, and too large for that."""
+    """Whether an unpaged container has grown large enough to be split."""
     kind = type(value)
     return kind is not bytes and kind in MOST_WHOLE and elements_in(value) > MOST_WHOLE[kind]
 
 
 def elements_in(whole: Any) -> int:
-    """The elements of a container. Those of a stream include all parts of its groups."""
+    """Count a container's elements. For a stream, include its groups, consumers and pending entries."""
     if type(whole) is not Stream:
         return len(whole)
     return len(whole) + sum(1 + len(group.pending) + len(group.consumers) for group in whole.groups.values())
 
 
 class LargeKeys:
-    """The keys of one database that hold large values. A value loses its pages when its key loses it."""
+    """Tracks the keys of one database that hold paged values, and frees the pages when a key drops its value."""
 
     __slots__ = ("_store", "values")
 
     def __init__(self, store: Pages) -> None:
         self._store = store
         self.values: dict[bytes, Paged] = {}
-        """It follows from the table, and is kept here so that a key can be overwritten without a look at it."""
+        """The paged values by key. It is derived from the table, so that overwriting a key needs no lookup there."""
 
     def split(self, whole: Any) -> Paged:
-        """The same contents in pages. A key has to get them."""
+        """Convert a value to pages. The caller must assign the result to a key."""
         return LARGE[type(whole)].split(self._store, whole)
 
     def assign(self, key: bytes, value: object) -> None:
-        """A key gets any value."""
+        """Record a key's new value, releasing its old pages if it had any."""
         if key in self.values:
             self.release(key)
         if isinstance(value, Paged):
@@ -65,14 +65,14 @@ class LargeKeys:
             self._store.work.owe(_A_PART * (len(value.numbers()) - 1))
 
     def release(self, key: bytes) -> None:
-        """A key loses its large value."""
+        """Release the pages of a key's value."""
         value = self.values.pop(key)
         self._store.steps.append((self.values.__setitem__, key, value))
         value.keep(False)
 
     def learn(self, key: bytes, entry: Entry, unchanged: dict[int, Paged]) -> None:
-        """Look at an entry of a table that was installed. If its value is large, it is loaded from the pages, unless
-        it is among the *unchanged* ones."""
+        """Index an entry after a state transfer. A paged value is loaded from its pages, unless it is in
+        *unchanged*."""
         named = entry.value
         if isinstance(named, Reference | Paged):
             value = unchanged.get(named.number)

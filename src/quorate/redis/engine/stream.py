@@ -46,7 +46,7 @@ class Pending(NamedTuple):
 
 
 class Group:
-    """Consumers that share the entries of a stream: each entry goes to one of them."""
+    """A consumer group: each entry of the stream is delivered to one of its consumers."""
 
     __slots__ = ("consumers", "last", "pending", "read")
 
@@ -54,7 +54,7 @@ class Group:
         self.last = last
         """The newest entry that was delivered."""
         self.read = read
-        """How many entries were delivered, counted from the first one that ever was. None: this is unknown."""
+        """Number of entries delivered since the stream was created, or None if unknown."""
         self.pending: dict[Identity, Pending] = {}
         self.consumers: dict[bytes, int] = {}
         """For each consumer the time at which it was active last, in milliseconds."""
@@ -67,13 +67,13 @@ class Group:
         return twin
 
     def pending_from(self, start: Identity = ZERO, consumer: bytes | None = None) -> Iterator[Identity]:
-        """The entries from *start* on that are not acknowledged yet, in order: those of all consumers, or those of one.
-        The group must not change meanwhile."""
+        """Iterate over the unacknowledged ids from *start* in order, optionally for one *consumer*. The group must not
+        change meanwhile."""
         ids = sorted(each for each, entry in self.pending.items() if consumer is None or entry.consumer == consumer)
         return iter(ids[bisect_left(ids, start) :])
 
     def pending_counts(self) -> dict[bytes, int]:
-        """How many such entries there are, for each consumer that has some."""
+        """Return the number of unacknowledged entries per consumer that has any."""
         return Counter(entry.consumer for entry in self.pending.values())
 
     def newest_pending(self) -> Identity:
@@ -87,7 +87,7 @@ class Group:
 
 
 class Stream:
-    """Entries can only be added behind the last one that ever was."""
+    """A Redis stream with its consumer groups. A new id must exceed all earlier ones, even deleted ones."""
 
     __slots__ = ("added", "deleted", "entries", "groups", "ids", "last")
 
@@ -97,11 +97,11 @@ class Stream:
         self.entries: dict[Identity, list[bytes]] = {}
         """The fields and values of each entry."""
         self.last = ZERO
-        """The newest id that ever was, or that XSETID set."""
+        """The highest id ever added, or set by XSETID."""
         self.deleted = ZERO
         """The newest id that XDEL removed."""
         self.added = 0
-        """How many entries there ever were."""
+        """Total number of entries ever added."""
         self.groups: dict[bytes, Group] = {}
 
     def __len__(self) -> int:
@@ -124,7 +124,7 @@ class Stream:
 
     @classmethod
     def restored(cls, data: list[Any]) -> Stream:
-        """The stream that was written as plain data."""
+        """Rebuild a stream from the output of `plain`."""
         last, deleted, added, entries, groups = data
         stream = cls()
         stream.last, stream.deleted, stream.added = tuple(last), tuple(deleted), added
@@ -137,7 +137,7 @@ class Stream:
         return stream
 
     def add(self, identity: Identity, fields: list[bytes]) -> None:
-        """Add an entry behind all others."""
+        """Append an entry."""
         self.ids.append(identity)
         self.entries[identity] = fields
         self.last = identity
@@ -166,7 +166,7 @@ class Stream:
         del self.groups[name]
 
     def count_before(self, identity: Identity) -> int:
-        """How many entries are older."""
+        """Count the entries with an id below *identity*."""
         return bisect_left(self.ids, identity)
 
     def between(self, start: Identity, end: Identity, count: int | None = None) -> list[Identity]:
@@ -175,7 +175,7 @@ class Stream:
         return self.ids[first : stop if count is None else min(stop, first + count)]
 
     def between_reversed(self, start: Identity, end: Identity, count: int | None = None) -> list[Identity]:
-        """The same ids, the last one first. With a count, only the last ones."""
+        """Return the ids from *end* down to *start*, inclusive, up to *count* of them."""
         first, stop = self._places(start, end)
         return self.ids[first if count is None else max(first, stop - count) : stop][::-1]
 
@@ -184,7 +184,7 @@ class Stream:
         return self.count_before(start), len(self.ids) if after is None else self.count_before(after)
 
     def read_until(self, identity: Identity) -> int | None:
-        """How many entries there have ever been up to this one. None: that is unknown, since some were deleted."""
+        """Return the number of entries ever added up to *identity*, or None if deletions make it unknown."""
         if not self.added:
             return 0
         if identity > self.last:
@@ -197,6 +197,5 @@ class Stream:
         return None
 
     def has_gap_after(self, identity: Identity) -> bool:
-        """Whether XDEL has removed an entry that is not older than this one, and not older than the first one that is
-        left."""
+        """Whether XDEL has removed an entry at or after both *identity* and the first remaining entry."""
         return bool(self.ids) and self.deleted != ZERO and self.deleted >= max(identity, self.ids[0])

@@ -1,4 +1,4 @@
-"""Lets a command that waits take something only when it is its client's turn (`lines`)."""
+"""Serves blocking commands in the order in which their clients began to wait (`lines`)."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.values import kind_of
 
 _MOVING: Final = frozenset({"blmove", "brpoplpush"})
-"""Of these only the first key is one that something is taken from."""
+"""Blocking commands that pop only from their first key."""
 
 
 def take_in_turn(call: Call, waiting: Waiting, arguments: list[bytes], run: Callable[[], bytes]) -> bytes:
-    """The reply to a command that waits, which *run* executes. If others come first, there is nothing for it."""
+    """Execute a blocking command with *run* if it is the client's turn, or else reply null. Updates the wait queues."""
     command = command_for(arguments)
     check_command(command, arguments, call.prefixes)
     keys = list(dict.fromkeys(keys_of(command, arguments)[: 1 if command.name in _MOVING else None]))
@@ -36,7 +36,7 @@ def take_in_turn(call: Call, waiting: Waiting, arguments: list[bytes], run: Call
 
 
 def _has_turn(call: Call, waiting: Waiting, keys: list[bytes]) -> bool:
-    """Whether the first key that holds something has enough for everybody who was there before."""
+    """Whether the first non-empty key has an element left after all earlier waiters."""
     found = next(((key, entry) for key in keys if (entry := call.database.find(key)) is not None), None)
     if found is None or kind_of(found[1].value) not in (deque, SortedSet):
         return True  # there is nothing, or the command fails
@@ -46,7 +46,7 @@ def _has_turn(call: Call, waiting: Waiting, keys: list[bytes]) -> bool:
 
 
 def answer_turn(keyspace: Keyspace, question: Turn) -> bytes:
-    """Whether there is something for the first client of a line."""
+    """Answer a `Turn` query: whether the first client of a wait queue could pop now."""
     database = keyspace.databases[question.database]
     kind = SortedSet if question.are_sorted else deque
     for key in dict.fromkeys(question.keys):

@@ -1,4 +1,4 @@
-"""What a key of the Redis service holds.
+"""The value types of the Redis service.
 
 A string is bytes, a hash a dict, and a list a deque. Sets, sorted sets and streams have classes of their own. Commands
 show the order in hashes, lists and sets, so this order is part of their contents. A sorted set is in the order of its
@@ -28,17 +28,17 @@ _LIST, _SET, _SORTED_SET, _STREAM, _PAGED = range(5)
 
 
 class Entry(msgspec.Struct, array_like=True, gc=False):
-    """What the table holds for a key. Change it in place only if it came from `Table.modify`."""
+    """A key's value, version and deadline. Change it in place only if it came from `Table.modify`."""
 
     value: Any
     version: int
     """The number of the operation that changed the key last."""
     deadline: int = 0
-    """The agreed time after which the key is gone, in milliseconds. 0: it stays."""
+    """Expiry time in milliseconds, or 0 for none."""
 
 
 class MemberSet:
-    """A set of byte strings that gives any member in constant time, and whose order is the same at every replica.
+    """A set of byte strings with O(1) access by index, and the same order at every replica.
 
     A new member goes to the end; the last one takes the place of one that is removed.
     """
@@ -63,7 +63,7 @@ class MemberSet:
         return twin
 
     def add(self, member: bytes) -> bool:
-        """Put a member in; say whether it is new."""
+        """Add a member, and return whether it is new."""
         if member in self.positions:
             return False
         self.positions[member] = len(self.members)
@@ -71,7 +71,7 @@ class MemberSet:
         return True
 
     def remove(self, member: bytes) -> bool:
-        """Take a member out; say whether it was in."""
+        """Remove a member, and return whether it was present."""
         position = self.positions.pop(member, None)
         if position is None:
             return False
@@ -83,7 +83,7 @@ class MemberSet:
 
 
 class Reference:
-    """What is read of a large value from the leaf of its key. The value takes its place once the pages are there."""
+    """A placeholder for a paged value, decoded from its key's leaf. It is replaced once the pages are loaded."""
 
     __slots__ = ("kind", "number")
 
@@ -93,7 +93,7 @@ class Reference:
 
 
 def kind_of(value: object) -> type:
-    """The class that a value has while it is stored whole."""
+    """Return a value's type, or for a paged value the equivalent unpaged type."""
     return value.kind if isinstance(value, Paged) else type(value)
 
 
@@ -110,10 +110,10 @@ def between(values: Any, start: int, stop: int) -> list[bytes]:
 
 
 class EntryCodec:
-    """Entries as a table sees them."""
+    """The table codec for `Entry`."""
 
     entry_type = Entry
-    """A compiled table keeps the entries of strings in msgpack, and makes objects of this class when it is asked."""
+    """The class that the native table instantiates on demand. It keeps string entries as msgpack."""
 
     def simplify(self, part: Any) -> Any:
         """A container as plain data. Strings and hashes are plain already."""
@@ -148,7 +148,7 @@ class EntryCodec:
 
 
 _KINDS: Final = (bytes, dict, deque, MemberSet, SortedSet, Stream)
-"""The place of a kind is written down with a large value."""
+"""The value types. A paged value stores its type as an index into this tuple."""
 
 
 _RESTORE: dict[int, Any] = {

@@ -1,4 +1,4 @@
-"""Learns of every change of a key, as long as somebody wants to know.
+"""Observes key changes for client tracking, keyspace notifications and `maxmemory`.
 
 Gateways want to know which keys an operation has changed (`changes`), `notify-keyspace-events` asks for messages about
 what happens to keys, and `maxmemory` needs their sizes. Each database tells the watcher which key it is about to
@@ -31,7 +31,7 @@ def discarded_transaction(reason: str) -> CommandError:
 
 
 class Watcher:
-    """Watches one operation."""
+    """Observes the key changes of one operation."""
 
     __slots__ = ("_is_disk_full", "_keyspace", "_later", "_touched", "are_all_changed", "is_full", "keys")
 
@@ -42,11 +42,11 @@ class Watcher:
         """The keys that the operation has changed."""
         self.are_all_changed = False
         self.is_full: bool | None = None
-        """Whether the present command may need no more memory. None: that is found out when it begins."""
+        """Whether commands that grow the data are refused, or None to decide when the next one starts."""
         self._touched: dict[tuple[Database, bytes], bool] = {}
         """The keys that the present command has changed, and whether they were there before."""
         self._later: list[Event] = []
-        """Events that come behind those of the command."""
+        """Extra events to publish after the command's own."""
 
     @property
     def why_full(self) -> str:
@@ -54,30 +54,30 @@ class Watcher:
         return OUT_OF_DISK if self._is_disk_full else OUT_OF_MEMORY
 
     def note(self, database: Database, key: bytes) -> None:
-        """The key is about to change."""
+        """Record that a key is about to change."""
         self.keys.add(key)
         self._keyspace.memory.note(database, key)
         if (database, key) not in self._touched:
             self._touched[database, key] = key in database.table
 
     def note_all(self, database: Database | None = None) -> None:
-        """All keys may change, or all of this database are removed."""
+        """Record that any key may have changed. With *database*, that database is being flushed."""
         self.are_all_changed = True
         if database is not None:
             self._keyspace.memory.forget(database)
 
     def note_end(self, database: Database, key: bytes, event: bytes) -> None:
-        """The key is about to be removed, and no command has asked for it."""
+        """Record that a key is about to expire or be evicted, and publish *event*."""
         self.keys.add(key)
         self._keyspace.memory.note(database, key)
         self._send([Event(event, self._number_of(database), key)])
 
     def add(self, name: bytes, database: Database, key: bytes) -> None:
-        """Besides its own event, the present command has this one."""
+        """Queue an extra event for the current command."""
         self._later.append(Event(name, self._number_of(database), key))
 
     def run(self, call: Call, command: Command, arguments: list[bytes]) -> bytes:
-        """Run a command, and tell and count what it has done. A script runs others in its midst."""
+        """Run a command, publish its events and count its changes. Reentrant, because scripts run commands."""
         around = self._touched, self.is_full
         self._touched = {}
         if self.is_full is None:
@@ -94,7 +94,7 @@ class Watcher:
             self._later.clear()
 
     def begin_transaction(self, names: Iterable[str]) -> None:
-        """All of these commands are run, or none of them if there is no memory left for one."""
+        """Refuse a whole transaction if memory or disk is full and any of its commands could grow the data."""
         self.is_full = self._is_disk_full or self._keyspace.memory.is_full
         if self.is_full and not GROWING.isdisjoint(names):
             raise discarded_transaction(self.why_full)

@@ -1,4 +1,4 @@
-"""The budget of work. It bounds the time and the memory that one operation takes, alike at all replicas.
+"""The work budget, which deterministically bounds the time and memory of one operation.
 
 Work is counted, never timed. A unit is worth about a nanosecond, and `costs` says what each command needs. Before
 format 3 of the state nothing is counted.
@@ -17,15 +17,15 @@ A_COMMAND: Final = 1500
 AN_ARGUMENT: Final = 300
 """What every command costs, besides one unit for each byte of its arguments and of its reply."""
 A_WATCHED_ARGUMENT: Final = 1000
-"""More work for each argument while somebody wants to know what changes."""
+"""Extra work per argument while a `Watcher` is active."""
 AN_ADDITION: Final = 5000
-"""What XADD costs besides that, and ZADD of one member."""
+"""Extra work of XADD, and of ZADD with one member."""
 A_LOOK_AT_A_DEADLINE: Final = 500
-"""To list a key, and to see whether it has expired."""
+"""Work of listing a key and checking its expiry."""
 A_NEW_BYTE: Final = 8
-"""What a byte costs that a command adds to the data and that no client has sent. So the budget bounds memory too."""
+"""Work per stored byte that the client did not send. This makes the budget bound memory too."""
 LONG_STRING: Final = 64 << 10
-"""To look at a key that holds a longer string costs a unit for each byte, since the compiled table copies it."""
+"""String length above which a lookup costs one unit per byte, because the native table copies the value."""
 A_QUERY: Final = 50 * A_MILLISECOND
 """The budget of a query. One that needs more is ordered, so that all replicas do that work at the same point, and none
 looks slow for it."""
@@ -34,11 +34,11 @@ UNLIMITED: Final = 1 << 200
 POSTPONED: Final = (
     "TRYAGAIN not executed: the commands before this one have used up operation_work_ms, ask for less at once"
 )
-"""A gateway sends such a command again. The words are frozen (`messages.legacy`)."""
+"""The error for a command postponed by the budget, which a gateway resends. The text is frozen (`messages.legacy`)."""
 
 
 class OutOfWork(Exception):
-    """The budget does not cover what was about to be done. It is no CommandError, since no script may catch it."""
+    """The work budget is exhausted. This is not a CommandError, so that no script can catch it."""
 
 
 class OutOfMemory(Exception):
@@ -54,13 +54,13 @@ def too_much_work(what: str, budget: int) -> str:
 
 
 def cost_of_compiled(arguments: list[bytes]) -> int:
-    """What a command costs that the compiled part has executed, besides its reply."""
+    """Return the work of a command that the native fast path executed, excluding its reply."""
     addition = AN_ADDITION if arguments[0].lower() in (b"zadd", b"xadd") else 0
     return A_COMMAND + addition + AN_ARGUMENT * len(arguments) + sum(map(len, arguments))
 
 
 class Work:
-    """What the present operation may still do."""
+    """The remaining work budget and disk headroom of the current operation."""
 
     __slots__ = ("headroom", "largest_split", "left", "looked_at", "paid_for", "request_budget")
 
@@ -75,7 +75,7 @@ class Work:
         self.largest_split = 0
 
     def begin(self, budget: int) -> None:
-        """Another operation begins."""
+        """Reset the budget for a new operation."""
         self.left, self.looked_at, self.largest_split = budget, 0, 0
         self.paid_for.clear()
 
@@ -86,8 +86,9 @@ class Work:
             raise OutOfWork
 
     def grow(self, size: int) -> None:
-        """Count bytes that no client has sent or that the alarm allows, before the command changes anything. Raises
-        OutOfHeadroom. The reserve covers the other bytes, so the native commands count nothing."""
+        """Charge *size* bytes to the disk headroom before a command changes anything. Raises OutOfHeadroom. It applies
+        to bytes that no client sent, or that the alarm allows. The reserve covers the rest, so native commands charge
+        nothing."""
         if size > 0:
             if size > self.headroom[0]:
                 raise OutOfHeadroom
@@ -100,5 +101,5 @@ class Work:
         self.largest_split = max(work, self.largest_split)
 
     def owe(self, work: int) -> None:
-        """Pay for work that is done in any case. If it was too much, the next command is refused."""
+        """Charge work without raising. If that overdraws the budget, the next command is refused."""
         self.left -= work
