@@ -1,4 +1,4 @@
-"""The order in which keys expire."""
+"""The expiry heap of all keys with a TTL."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from quorate.redis.engine.keyspace import Database
 
 _VOID_DEADLINES = 1000
-"""The heap may hold so many outdated deadlines, and as many more as there are valid ones."""
+"""Number of stale heap entries tolerated, plus one per valid entry."""
 _CLEANED_AN_ADDITION = 4
 
 
@@ -22,7 +22,7 @@ class Deadlines:
         self._clock = clock
         self._databases: list[Database] = []
         self._heap: list[tuple[int, int, bytes]] = []
-        """The deadlines. Some may be outdated: the database knows the valid one."""
+        """Heap of (deadline, table, key). Entries may be stale: the database has the valid deadline."""
         self._old: list[tuple[int, int, bytes]] = []
         """A heap that is being cleaned. Its valid deadlines move to `_heap` a few at a time."""
         self._most = _VOID_DEADLINES
@@ -32,12 +32,12 @@ class Deadlines:
         return bool(self._heap or self._old)
 
     def watch(self, databases: list[Database]) -> None:
-        """Read the deadlines of these databases, and forget all others."""
+        """Rebuild the heap from these databases."""
         self._databases = databases
         self.rebuild()
 
     def add(self, deadline: int, database: int, key: bytes) -> None:
-        """Note that a key expires."""
+        """Schedule a key's expiry."""
         heappush(self._heap, (deadline, database, key))
         if self._old:
             for _ in range(min(_CLEANED_AN_ADDITION, len(self._old))):
@@ -63,7 +63,7 @@ class Deadlines:
         return heap[0][0] if heap else None
 
     def first(self) -> tuple[int, bytes]:
-        """The key that expires next, and the number of its table. There has to be one."""
+        """Return (table number, key) of the next key to expire. There must be one."""
         self.next()
         _, database, key = self._heap[0]
         return database, key
@@ -75,7 +75,7 @@ class Deadlines:
         return deadline is not None and deadline < self._clock.milliseconds
 
     def purge(self, most: int) -> None:
-        """Remove up to so many expired keys, those first that expired first."""
+        """Remove up to *most* expired keys, oldest first."""
         for _ in range(most):
             deadline = self.next()
             if deadline is None or deadline >= self._clock.milliseconds:

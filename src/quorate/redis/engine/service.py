@@ -77,7 +77,7 @@ from quorate.state import HASHED_A_CALL
 
 _MICROSECONDS = 1000
 _ASKED = ("execute", "query", "only_reads")
-"""The methods whose work the compiled part does."""
+"""The methods that the native fast path replaces. Overriding one disables it."""
 
 
 class RedisService:
@@ -96,8 +96,8 @@ class RedisService:
         self._interpreter = Interpreter()
         is_changed = any(getattr(type(self), name) is not getattr(RedisService, name) for name in _ASKED)
         self.compiled = None if is_changed else new_hot_commands(self._keyspace, self._limits, self.go_on)
-        """Executes ordinary operations, also for compiled rules, which need no Python then. None: it is not there, or a
-        subclass answers in its own way."""
+        """The native fast path, which the native core can call without Python. None without the extension, or if a
+        subclass overrides execution."""
         if self.compiled is not None:
             self.execute = self.compiled.execute  # type: ignore[method-assign]
         self._looked_at: tuple[bytes, Operation, list[list[bytes]]] | None = None
@@ -111,21 +111,21 @@ class RedisService:
 
     @classmethod
     def for_settings(cls, settings: Settings) -> Self:
-        """A service whose replies the cluster can carry, and which tells its clients these limits."""
+        """Create a service with the limits that follow from a cluster's settings."""
         return cls(limits_for(settings.request_bytes_max, settings.reply_bytes_max, settings.operation_work_ms))
 
     def execute(self, operation: bytes, context: Context) -> bytes:
-        """Execute an operation. If the bytes are none, the result is an error reply."""
+        """Execute an operation. A malformed one gets an error reply."""
         return self.go_on(operation, context, None)
 
     def go_on(self, operation: bytes, context: Context, begun: Begun | None) -> bytes:
-        """Execute an operation, of which the compiled part may have executed the first commands."""
+        """Execute an operation in Python, after any commands that the fast path has *begun*."""
         if is_part(operation) and context.state_format >= features.PIECES:
             return self._execute_part(operation, context)
         return self._execute(operation, context, self._limits, begun)
 
     def _execute_part(self, operation: bytes, context: Context) -> bytes:
-        """Execute an operation that is about pieces, or one that has come in pieces."""
+        """Execute an operation of a chunked transfer (`pieces`)."""
         pieces, client, now = self._keyspace.pieces, context.client, self._keyspace.monotonic(context.time)
         largest = self._keyspace.longest_string + AROUND_A_STRING
         pieces.purge(now)
@@ -183,7 +183,7 @@ class RedisService:
             self._keyspace.clock.watcher = Watcher(self._keyspace, is_disk_full=True)
 
     def _execute(self, operation: bytes, context: Context, limits: Limits, begun: Begun | None) -> bytes:
-        """Execute an operation that is whole."""
+        """Execute a complete, unchunked operation."""
         if begun is None:
             self._begin(context)
         replies, done = begun or (b"", 0)
@@ -223,7 +223,7 @@ class RedisService:
             self._keyspace.end(source, context.seed)
 
     def _take_over(self, call: Call, executed: list[list[bytes]], replies: bytes) -> None:
-        """Continue behind the commands that the compiled part has executed, as if they had run here."""
+        """Charge the commands that the fast path executed, as if they had run in Python."""
         clock = self._keyspace.clock
         call.work.owe(len(replies) + sum(map(cost_of_compiled, executed)))
         if clock.is_watching and clock.state_format >= features.INCREMENTAL_EXPIRY:
@@ -239,12 +239,11 @@ class RedisService:
         self._keyspace.end(b"", context.seed)
 
     def time_set_back(self, microseconds: int) -> None:
-        """Let keys keep their time to live, and pending stream entries their idle time."""
+        """Adjust for a clock reset: keys keep their TTL, and pending stream entries their idle time."""
         self._keyspace.time_set_back(microseconds)
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
-        """The answer to commands that only read, or to a question of a gateway. None: the operation has to be
-        ordered."""
+        """Answer read-only commands or a gateway's query, or return None if the operation must be ordered."""
         if self.compiled is not None and (answer := self.compiled.query(operation, context.prefixes)) is not None:
             return answer
         if is_part(operation) and context.state_format >= features.PIECES:
@@ -298,12 +297,12 @@ class RedisService:
         return all(map(is_query, commands)) or not any(map(_may_write, commands))
 
     def runs_on_full_disk(self, operation: bytes) -> bool:
-        """Always: single commands are refused then, as at `maxmemory`."""
+        """Return True: on a full disk, commands are refused individually, as at `maxmemory`."""
         return True
 
     def only_reads_in(self, operation: bytes, state_format: int) -> bool:
-        """`only_reads`, as all replicas decide it while the state has this format. Older replicas do not know the newer
-        commands. There the answer is an error, which changes nothing."""
+        """Whether the operation is read-only under *state_format*. Commands that are too new for it count as reads:
+        they only return an error."""
         if state_format >= features.SCRIPT_PERMISSIONS and is_script_access(operation):
             return False
         if state_format >= features.EXTENDED_COMMANDS:
@@ -316,8 +315,8 @@ class RedisService:
         return not any(map(_may_write_in_first_format, commands))
 
     def _take_apart(self, operation: bytes) -> tuple[Operation, list[list[bytes]]]:
-        """The operation and its commands. The result of `only_reads` is used only once, since handlers may keep or
-        change their arguments."""
+        """Decode an operation and its commands. The copy cached by `only_reads` is used only once, since handlers may
+        keep or modify arguments."""
         looked_at, self._looked_at = self._looked_at, None
         if looked_at is not None and looked_at[0] is operation:
             return looked_at[1], looked_at[2]
@@ -329,7 +328,7 @@ class RedisService:
 
     @property
     def read_tracker(self) -> Tracker | None:
-        """See `quorate.contract.tracking`."""
+        """The tracker of the keys that reads depend on (`quorate.contract.tracking`)."""
         return None if has_own_state(self, RedisService) else self._keyspace.tracker
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
@@ -350,7 +349,7 @@ class RedisService:
         self._keyspace.install(sequence_number, leaves)
 
     def next_deadline(self) -> int | None:
-        """The first agreed time at which the key that expires next is gone; or now, if there are too many keys."""
+        """Return the agreed time of the next expiry, or 0 if keys must be evicted now."""
         clock = self._keyspace.clock
         if self._keyspace.memory.has_to_remove:
             return 0  # not the clock's time, which a rollback does not restore
