@@ -295,7 +295,8 @@ def test_a_full_disk_stops_a_replica_and_room_lets_it_go_on(
     _, hard = resource.prlimit(replicas[1].pid, resource.RLIMIT_FSIZE)
     resource.prlimit(replicas[1].pid, resource.RLIMIT_FSIZE, (1024, hard))
 
-    fill(directory)
+    fill(directory)  # a quorum answers, so replica 1 may not have tried to vote yet
+    helpers.eventually(lambda: status(helpers, directory)["replicas"][1]["storage_trouble"], "a failed write")
     report = status(helpers, directory)
     votes = storage_of(load_replica(directory / "replica-1")) / "votes.log"
     assert report["replicas"][1]["storage_trouble"] == f"{votes} cannot be written: File too large"
