@@ -128,7 +128,8 @@ def test_classes_are_restored_after_changes_of_members_settings_and_code(tmp_pat
         def restores(self):
             return [Restore(PATIENCE, False, 0)]
 
-    verdict = asyncio.run(_run_in(tmp_path, Scripted(PATIENCE, 1, 4, "warehouse", 0, False, "no links are cut here")))
+    terms = Scripted(PATIENCE, 1, 4, "warehouse", 0, False, "no links are cut here", entries=1000)
+    verdict = asyncio.run(_run_in(tmp_path, terms))
 
     assert (verdict.problems, verdict.faults) == ((), {"kill-all": 4, "replace": 1, "settings": 1, "upgrade": 1})
     assert verdict.restores == 1

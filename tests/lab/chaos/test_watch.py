@@ -75,6 +75,18 @@ def test_who_lacks_something_has_not(fields: dict[str, object] | None) -> None:
     assert not recovers(watch_of(replica_2=fields), 2)
 
 
+@pytest.mark.parametrize(("lag", "seconds", "expected"), [(2, 60, True), (10, SOON, False)])
+def test_a_replica_must_catch_up_with_peers_that_move_on(lag, seconds, expected, monkeypatch) -> None:
+    class Moving(Eye):
+        async def inspect(self, replica, timeout):
+            self.reports[replica]["last_executed"] += 1
+            return self.reports[replica]
+
+    monkeypatch.setattr("quorate.lab.chaos.watch._POLL_SECONDS", 0.005)
+    eye = Moving({number: report(last_executed=70 - lag * (number == 2)) for number in range(4)})
+    assert asyncio.run(Watch(eye).has_recovered(2, seconds)) == expected
+
+
 def is_level(watch: Watch, stable: int) -> bool:
     return asyncio.run(watch.all_level(SOON, stable))
 

@@ -10,6 +10,7 @@ import tempfile
 import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 from pathlib import Path
 from random import Random, SystemRandom
 from typing import Final, NamedTuple, cast
@@ -27,14 +28,15 @@ from quorate.errors import ConfigurationError, QuorateError
 from quorate.host.own_command import own_command
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
-from quorate.lab.chaos.course import Course, Work
+from quorate.lab.chaos.course import Course, SideBySide, Work
+from quorate.lab.chaos.large_state import ENTRY_BYTES, ENTRY_BYTES_MAX, DictCaller, LargeState
 from quorate.lab.chaos.members import CLIENTS, GATEWAYS, SETTINGS, make_members
 from quorate.lab.chaos.plan import SPARE_MACHINES, WORDS, Change, ChangeKind, Restore, Step, draw_plan, draw_restores
 from quorate.lab.chaos.processes import NAMESPACE_PORT, LocalMachines
 from quorate.lab.chaos.upgrades import WorkingCopy, upgradable_module
 from quorate.lab.chaos.verdict import Verdict
 from quorate.lab.chaos.watch import Watch
-from quorate.lab.chaos.workload import callers_of_registers
+from quorate.lab.chaos.workload import PATIENCE_SECONDS, DialectCaller, callers_of_registers
 from quorate.lab.relay import Relay
 from quorate.lab.sites import SHAPES, draw_lines
 from quorate.local.addresses import LOOPBACK, free_ports
@@ -62,6 +64,19 @@ class Terms(NamedTuple):
     links: str | None = None
     """The shape of the links that a relay makes; None: there is no relay."""
     has_changes: bool = True
+    entries: int = 0
+    entry_bytes: int = ENTRY_BYTES
+
+    def arguments(self) -> list[str]:
+        """The command-line options that repeat this run."""
+        words = ["--seed", str(self.seed), "--seconds", f"{self.seconds:g}", "--replicas", str(self.replicas)]
+        words += ["--service", self.service]
+        words += ["--in-python", str(self.in_python)] if self.in_python else []
+        words += ["--default-settings"] if self.has_default_settings else []
+        words += [] if self.has_changes else ["--no-changes"]
+        words += ["--links", self.links] if self.links else []
+        words += ["--entries", str(self.entries), "--entry-bytes", str(self.entry_bytes)] if self.entries else []
+        return words
 
     @property
     def quorums(self) -> Quorums:
@@ -112,6 +127,19 @@ class Terms(NamedTuple):
     type=click.Choice(list(SHAPES)),
     help="Put the replicas at different sites, with round trips of 20 to 300 ms. A relay delays and cuts their links.",
 )
+@click.option(
+    "--entries",
+    type=click.IntRange(0, 100_000_000),
+    default=0,
+    help="Begin with this many keys, files or entries of a Dict. Overwrite random ones throughout, and check them all.",
+)
+@click.option(
+    "--entry-bytes",
+    type=click.IntRange(1, ENTRY_BYTES_MAX),
+    default=ENTRY_BYTES,
+    show_default=True,
+    help="Size of each entry's value.",
+)
 @click.option("--no-changes", is_flag=True, help="Keep the members, the settings and the classes, and restore nothing.")
 @click.option("--plan", "plans", is_flag=True, help="Print the seed's fault plan, and exit.")
 @click.option("--output", type=click.Path(path_type=Path), help="A new folder for the logs, the history and the data.")
@@ -125,6 +153,8 @@ def chaos(
     in_python: int,
     default_settings: bool,
     links: str | None,
+    entries: int,
+    entry_bytes: int,
     no_changes: bool,
     plans: bool,
     output: Path | None,
@@ -153,6 +183,7 @@ def chaos(
     \b
     Example:  quorate chaos --seconds 600
               quorate chaos --service bank
+              quorate chaos --entries 1000000
               quorate chaos --in-python 2
               quorate chaos --links uneven
               quorate chaos --seed 7 --plan
@@ -163,7 +194,9 @@ def chaos(
     if in_python > replicas:
         raise ConfigurationError(f"--in-python {in_python}: there are only {replicas} replicas")
     seed = SystemRandom().randrange(_SEEDS) if seed is None else seed
-    terms = Terms(seconds, seed, replicas, service, in_python, default_settings, None, links, not no_changes)
+    terms = Terms(
+        seconds, seed, replicas, service, in_python, default_settings, None, links, not no_changes, entries, entry_bytes
+    )
     if plans:
         _print_plan(terms)
         return
@@ -181,10 +214,7 @@ def chaos(
 
 def _enter_namespaces(terms: Terms, output: Path | None, as_json: bool) -> None:
     """Continue as the same process in a namespace in which it may change the network."""
-    arguments = ["--seconds", str(terms.seconds), "--seed", str(terms.seed), "--replicas", str(terms.replicas)]
-    arguments += ["--service", terms.service, "--in-python", str(terms.in_python), "--inside-namespaces"]
-    arguments += ["--default-settings"] if terms.has_default_settings else []
-    arguments += [] if terms.has_changes else ["--no-changes"]
+    arguments = [*terms.arguments(), "--inside-namespaces"]
     arguments += ["--output", str(output)] if output is not None else []
     arguments += ["--json"] if as_json else []
     command = [*namespaces.entering(), *own_command(), "chaos", *arguments]
@@ -211,13 +241,7 @@ async def _run(terms: Terms, output: Path | None) -> Verdict:
 async def _run_in(folder: Path, terms: Terms) -> Verdict:
     plan = terms.plan()
     progress = _Progress(folder)
-    again = f"quorate chaos --seed {terms.seed} --seconds {terms.seconds:g} --replicas {terms.replicas}"
-    again += f" --service {terms.service}"
-    again += f" --in-python {terms.in_python}" if terms.in_python else ""
-    again += " --default-settings" if terms.has_default_settings else ""
-    again += "" if terms.has_changes else " --no-changes"
-    again += f" --links {terms.links}" if terms.links else ""
-    progress.tell(0, f"seed {terms.seed}; the same plan again: {again}")
+    progress.tell(0, f"seed {terms.seed}; the same plan again: quorate chaos {' '.join(terms.arguments())}")
     if terms.why_no_partitions is not None:
         progress.tell(0, f"no partitions, for there can be no network namespaces here: {terms.why_no_partitions}")
     description = describe(terms.service)
@@ -225,7 +249,10 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
     gateways = [(LOOPBACK, port) for port in free_ports(len(GATEWAYS))] if uses_gateways else []
     async with _cluster(folder, terms, gateways) as machines:
         clients = machines.clients
-        course = Course(machines, clients[0], _callers(terms, clients, gateways), progress.tell)
+        work = _callers(terms, clients, gateways)
+        if terms.entries:
+            work = SideBySide([work, await _fill(terms, clients[-1], progress)])
+        course = Course(machines, clients[0], work, progress.tell)
         try:
             await course.run(plan, terms.seconds, terms.restores())
         finally:
@@ -244,6 +271,14 @@ def _callers(terms: Terms, clients: Sequence[AsyncClient], gateways: Sequence[tu
     if description.dialect:
         return callers_of_registers(clients, description.dialect(), terms.seed)
     return callers_of_classes(clients, terms.service, terms.seed)
+
+
+async def _fill(terms: Terms, client: AsyncClient, progress: _Progress) -> LargeState:
+    dialect, seconds = describe(terms.service).dialect, max(PATIENCE_SECONDS)
+    caller = DialectCaller(client, dialect(), seconds) if dialect else DictCaller(client, seconds)
+    state = LargeState(caller, terms.entries, terms.entry_bytes, terms.seed, partial(progress.tell, 0))
+    await state.fill()
+    return state
 
 
 @asynccontextmanager

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
@@ -20,6 +21,8 @@ _TOLD: Final = (
 )
 _ANSWER_SECONDS: Final = 2.0
 _POLL_SECONDS: Final = 0.1
+_LAG_POLLS: Final = 5
+"""Maximum lag of a recovered replica, in polls. A fixed goal would also be reached by one that never catches up."""
 
 Report = Mapping[str, object]
 
@@ -70,17 +73,16 @@ class Watch:
             return None
 
     async def has_recovered(self, replica: int, seconds: float) -> bool:
-        """Wait until a replica takes part and has executed everything that correct replicas had executed when this
-        began. Returns False if that takes longer."""
-        goal: int | None = None
+        """Wait until a replica participates and has caught up with the others. Returns False on timeout."""
+        goals: deque[int] = deque(maxlen=_LAG_POLLS)
         try:
             async with asyncio.timeout(seconds):
                 while True:
                     reports, weak = await self.look(), quorums_of(len(self.members)).weak
-                    if goal is None and len(reports) >= weak:
+                    if len(reports) >= weak:
                         executed = sorted((number(one, "last_executed") for one in reports.values()), reverse=True)
-                        goal = executed[weak - 1]
-                    if goal is not None and replica in reports and _has_come_to(reports[replica], goal):
+                        goals.append(executed[weak - 1])
+                    if goals and replica in reports and _has_come_to(reports[replica], goals[0]):
                         return True
                     await asyncio.sleep(_POLL_SECONDS)
         except TimeoutError:
