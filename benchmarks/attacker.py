@@ -22,7 +22,7 @@ from quorate.core.quorum import quorums_of
 from quorate.lab.attack.catalogue import Attack, Kind, choose_paused, choose_traitor, find_attack
 from quorate.lab.attack.course import NUDGE_AFTER_SECONDS, NUDGE_TIMEOUTS
 from quorate.lab.attack.dialects import dialect_of
-from quorate.lab.attack.faults import Hands, LabCutter
+from quorate.lab.attack.faults import FaultInjector, LabCutter
 from quorate.lab.attack.liar import LyingClient
 from quorate.lab.attack.members import Laboratory, load_laboratory
 
@@ -44,7 +44,7 @@ async def attack_for(laboratory: Laboratory, attack: Attack, seconds: float, pau
     count = configuration.replica_count
     traitors, _ = roles_in(attack, count)
     folder = laboratory.cluster.replica
-    hands = Hands(folder, count, LabCutter(folder, count))
+    hands = FaultInjector(folder, count, LabCutter(folder, count))
     liars: list[tuple[KeyPair, tuple[str, ...]]] = [(laboratory.callers[1], (FLOOD,))]
     if attack.kind is Kind.CLIENT and attack.name != FLOOD:
         liars.append((laboratory.liar, attack.strategies))

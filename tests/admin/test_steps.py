@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from quorate.admin import changing, members, watching
 from quorate.admin.members import wish_for
-from quorate.admin.standing import Standing
+from quorate.admin.standing import ClusterStatus
 from quorate.cli.common.terminal import Terminal
 from quorate.client.changes import DesiredChange, next_step, preview
 from quorate.config import Member
@@ -31,7 +31,7 @@ def cluster(tmp_path, monkeypatch):
     async def standing_of(client, seconds):
         answers = [one | {"state_format": 3} for one in answers_of(cluster.configuration.replica_count)]
         cluster.fault(answers)
-        return Standing(cluster.configuration, parsed(answers))
+        return ClusterStatus(cluster.configuration, parsed(answers))
 
     async def change_members(step):
         await asyncio.sleep(0)

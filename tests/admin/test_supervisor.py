@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from quorate.admin import supervisor
-from quorate.admin.standing import Standing
+from quorate.admin.standing import ClusterStatus
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.monitor.answers import NoAnswer
@@ -76,5 +76,5 @@ def test_a_cluster_is_idle_only_if_every_replica_is(cluster_folder, change):
     answers = parsed(after)
     if change is None:
         answers[2] = NoAnswer("unreachable")
-    earlier, later = (Standing(cluster_folder.configuration, one) for one in (parsed(before), answers))
+    earlier, later = (ClusterStatus(cluster_folder.configuration, one) for one in (parsed(before), answers))
     assert later.is_idle_since(earlier) == (change == {})

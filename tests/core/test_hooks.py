@@ -9,7 +9,7 @@ import pytest
 from quorate.contract.hooks import Hooks, hooks_of, unwrapped
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.disk import Disk
-from quorate.lab.sim.observed_service import Witness
+from quorate.lab.sim.observed_service import ObservedService
 from quorate.runtime.disk.durable_service import KeptService
 from quorate.runtime.logged_service import WatchedService
 from quorate.runtime.service_exits import ServiceExit, WithoutExits
@@ -21,7 +21,7 @@ WRAPPERS = {
     "replica": (lambda inner: WatchedService(KeptService(inner, None), Telemetry(0, int, dict)), {"execution"}),
     "restore": (WithoutExits, set()),
     "simulator": (
-        lambda inner: Witness(inner, Disk(Random(0)), 0, Judge(set(), set())),
+        lambda inner: ObservedService(inner, Disk(Random(0)), 0, Judge(set(), set())),
         {"compiled", "stored_tree", "read_tracker"},
     ),
 }

@@ -9,7 +9,7 @@ import pytest
 
 from end_to_end.calling import Caller, assert_linearizable, await_progress
 from quorate.lab.attack.callers import now
-from quorate.lab.attack.control import Lie, Told, ask, tell
+from quorate.lab.attack.control import LabStatus, Lie, ask, tell
 from quorate.local.addresses import LOOPBACK
 from quorate.redis.lab.waiting_callers import WaitingCallers
 
@@ -78,7 +78,7 @@ def test_a_replica_that_lies_gets_nothing_past_the_gateway(
     await_progress(callers, helpers)
     waiting = asyncio.run(wait_for_deliveries(cluster.redis_port))
 
-    told: Told | None = asyncio.run(tell(liar))
+    told: LabStatus | None = asyncio.run(tell(liar))
     assert told is not None
     assert (told.lies, told.failure) == (LIES, "")
     assert_linearizable(callers)

@@ -7,7 +7,7 @@ import sys
 import msgspec
 import pytest
 
-from quorate.admin.standing import Standing
+from quorate.admin.standing import ClusterStatus
 from quorate.cli import doctor, status
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster
@@ -66,7 +66,7 @@ def test_a_lie_in_any_field_costs_one_replica_at_most(cluster_folder, monkeypatc
             answers = parsed([liar | lie, *others])
         except msgspec.ValidationError:
             continue
-        standing = Standing(configuration, answers)
+        standing = ClusterStatus(configuration, answers)
         health, evidence = standing.report, Evidence(configuration, answers, Trial(True, []), Trial(True, []), {}, [])
         status._print(configuration, health, None)
         doctor._print(examine(evidence), health)
@@ -77,7 +77,9 @@ def test_a_lie_in_any_field_costs_one_replica_at_most(cluster_folder, monkeypatc
 def test_a_liars_false_does_not_pass_for_zero(cluster_folder):
     answers = answers_of(4)
     answers[0]["settings"] = {"key_refresh_ms": False}
-    assert Standing(cluster_folder.configuration, parsed(answers)).settings == cluster_folder.configuration.settings
+    assert (
+        ClusterStatus(cluster_folder.configuration, parsed(answers)).settings == cluster_folder.configuration.settings
+    )
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from quorate.lab.sim.vote_file import Platter
+from quorate.lab.sim.vote_file import MemoryMedium
 from quorate.messages.records import BatchRecord, KeyRecord, Record, ViewRecord
 from quorate.storage.log_file import Owner
 from quorate.storage.memory import MemoryJournal
@@ -26,7 +26,7 @@ class Log:
     """A file of votes on a platter, and what it has to hold after each commit."""
 
     def __init__(self, records: Iterable[Record] = (), segment_bytes: int = SEGMENT) -> None:
-        self.platter, self.kept = Platter(), PlacedRecords(records)
+        self.platter, self.kept = MemoryMedium(), PlacedRecords(records)
         self.segments = self.kept.begin_file(self.platter, segment_bytes)
         self.memory = MemoryJournal(self.kept.records())
         self.possible = [set(self.memory.records())]
@@ -54,7 +54,7 @@ class Log:
 
 def read(data: bytes | bytearray) -> set[Record] | None:
     """None: the file is damaged."""
-    groups, damage = decode_segments(Platter.number, bytes(data[SECTOR:]))
+    groups, damage = decode_segments(MemoryMedium.number, bytes(data[SECTOR:]))
     records = MemoryJournal(record for _, group in groups for record in decode_group(group)).records()
     return None if damage else set(records)
 
@@ -106,7 +106,7 @@ def test_a_write_that_was_lost_is_found_out_or_was_not_needed(life: Any) -> None
         undo.append([(offset, bytes(log.platter.data[offset:][:SECTOR])) for offset, _ in log.platter.unsynced])
         log.sync()
     data = log.platter.data
-    needed = len(decode_segments(Platter.number, bytes(data[SECTOR:])).groups)
+    needed = len(decode_segments(MemoryMedium.number, bytes(data[SECTOR:])).groups)
     assert needed > 3
     assert all(any(sector) for group in undo[-needed:] for _, sector in group)
 
@@ -135,7 +135,7 @@ def test_what_a_file_begins_with_is_never_a_torn_end() -> None:
     """It was on disk before the file got its name, and the votes in it have left long ago."""
     log = Log([BatchRecord(1, bytes([number]) * 32, bytes(1 << 20)) for number in range(2)], 1 << 20)
     data = log.platter.data
-    sectors, _ = read_sectors(Platter.number, bytes(data[SECTOR:]))
+    sectors, _ = read_sectors(MemoryMedium.number, bytes(data[SECTOR:]))
     second = SECTOR * next(place for place, sector in enumerate(sectors, 1) if sector and sector.group == 2)
 
     for offset in (SECTOR, second, len(data) - 2 * SECTOR):

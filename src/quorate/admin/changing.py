@@ -11,7 +11,7 @@ from quorate.admin.refusals import another_change, refuse_harm, refuse_old_forma
 from quorate.admin.standing import (
     GLANCE_SECONDS,
     AcceptedChange,
-    Standing,
+    ClusterStatus,
     describe,
     describe_group,
     in_time,
@@ -43,7 +43,7 @@ class Change:
         """Whether the newcomers are started once their change is accepted. Otherwise they have to run before."""
         self.when_left: Callable[[Member], object] = lambda member: None
 
-    async def run(self, make_wish: Callable[[Standing], DesiredChange]) -> ClusterConfiguration:
+    async def run(self, make_wish: Callable[[ClusterStatus], DesiredChange]) -> ClusterConfiguration:
         """Resume this command's saved change, or else carry out a new one. Return the new configuration."""
         key_file = client_folder_of(self._options.directory) / KEY_FILE
         passphrase = self._options.ui.passphrase(key_file) if is_encrypted(key_file) else None
@@ -65,7 +65,7 @@ class Change:
         leaving = {word: one for word, one in named if one is not None and one.public_key in wish.leaving}
         return PendingChange(wish, configuration.identity(), leaving)
 
-    async def _resumed(self, client: AsyncClient, standing: Standing) -> PendingChange | None:
+    async def _resumed(self, client: AsyncClient, standing: ClusterStatus) -> PendingChange | None:
         """Return the change saved by an earlier run of this command, or None if this run starts a new one."""
         if (pending := self._file.load()) is None:
             return None
@@ -94,7 +94,7 @@ class Change:
             )
         return pending
 
-    async def _is_still_open(self, client: AsyncClient, standing: Standing, pending: PendingChange) -> bool:
+    async def _is_still_open(self, client: AsyncClient, standing: ClusterStatus, pending: PendingChange) -> bool:
         """Whether a change with no completed step can resume: it is not cancelled, and has its proposal and folders."""
         if standing.change is not None:  # its own, or one that it has to wait for
             return True
@@ -107,7 +107,7 @@ class Change:
         folders = {one: self._options.directory / one.name for one in pending.wish.joining if self.starts_newcomers}
         return all(identify(folder).can_run(one) for one, folder in folders.items())
 
-    async def _take_steps(self, client: AsyncClient, standing: Standing, pending: PendingChange) -> None:
+    async def _take_steps(self, client: AsyncClient, standing: ClusterStatus, pending: PendingChange) -> None:
         """Take the steps that are left, if any, and wait until the cluster works."""
         wish, newcomers = pending.wish, [one.public_key for one in pending.wish.joining]
         while steps := _steps_of(standing, wish):
@@ -118,7 +118,7 @@ class Change:
             standing = await self._until_harmless(client, standing, wish)
         await self._watcher.until_all_vote(client, newcomers)
 
-    async def _until_harmless(self, client: AsyncClient, standing: Standing, wish: DesiredChange) -> Standing:
+    async def _until_harmless(self, client: AsyncClient, standing: ClusterStatus, wish: DesiredChange) -> ClusterStatus:
         """Check that the remaining steps are safe, retrying for `--timeout` seconds while the new links open."""
         patience = time.monotonic() + self._options.timeout
         while True:
@@ -132,7 +132,7 @@ class Change:
             await asyncio.sleep(LOOK_SECONDS)
             standing = await standing_of(client, GLANCE_SECONDS)
 
-    async def _announce(self, client: AsyncClient, standing: Standing, wish: DesiredChange) -> Standing:
+    async def _announce(self, client: AsyncClient, standing: ClusterStatus, wish: DesiredChange) -> ClusterStatus:
         """Describe the change and ask for confirmation. Return a fresh status, as the answer may come much later."""
         if not (steps := await self._checked_steps(standing, wish)):
             return standing
@@ -148,7 +148,7 @@ class Change:
         await self._checked_steps(later, wish)
         return later
 
-    async def _checked_steps(self, standing: Standing, wish: DesiredChange) -> list[Membership]:
+    async def _checked_steps(self, standing: ClusterStatus, wish: DesiredChange) -> list[Membership]:
         """Plan the remaining steps. Raises an error if one is unsafe, or a newcomer does not answer."""
         steps = _steps_of(standing, wish)
         for step in steps if standing.change is None else ():
@@ -199,7 +199,7 @@ def _other_meaning(pending: PendingChange) -> RequestFailed:
     )
 
 
-def _steps_of(standing: Standing, wish: DesiredChange) -> list[Membership]:
+def _steps_of(standing: ClusterStatus, wish: DesiredChange) -> list[Membership]:
     """Return the remaining steps. Raises RequestFailed if a change other than the first step is in progress, even if no
     steps remain, as that change may undo this one."""
     steps = all_steps(standing.configuration, standing.settings, wish, standing.working)

@@ -19,7 +19,7 @@ from quorate.address import Address
 from quorate.admin import newcomers
 from quorate.admin.changing import Change
 from quorate.admin.refusals import another_change
-from quorate.admin.standing import Standing
+from quorate.admin.standing import ClusterStatus
 from quorate.admin.watching import Options
 from quorate.client.changes import DesiredChange, check_size, exchange, has_left, replica_named
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings
@@ -54,7 +54,7 @@ async def change_members(
     change.starts_newcomers = not joining
     change.when_left = partial(newcomers.retire, options.directory)
 
-    def make_wish(standing: Standing) -> DesiredChange:
+    def make_wish(standing: ClusterStatus) -> DesiredChange:
         present = {one.public_key for one in standing.configuration.replicas}
         adds_some = count or any(one.public_key not in present for one in joining)  # it would grow, and not replace
         gone = [] if adds_some else [name for name in leaving if has_left(standing.configuration, name)]
@@ -83,7 +83,7 @@ async def move_member(options: Options, replica: str, host: str, port: int) -> C
     """Give the replica with this id or name another address."""
     host, port = Address.parse(f"{host}:{port}", "address")
 
-    def make_wish(standing: Standing) -> DesiredChange:
+    def make_wish(standing: ClusterStatus) -> DesiredChange:
         present = find_replica(standing, replica)
         newcomers.need_usable_address(options.directory, present, host, port)
         if present.public_key not in standing.working:
@@ -115,13 +115,13 @@ def checked_setting(name: str, value: bool | int | str) -> bool | int | str:
     return converted
 
 
-def wish_for(wanted: dict[str, bool | int | str], standing: Standing) -> DesiredChange:
+def wish_for(wanted: dict[str, bool | int | str], standing: ClusterStatus) -> DesiredChange:
     """Build the change for these settings. It is forced if any replica reports another value, as after a local edit."""
     differs = any(told.get(name, value) != value for told in standing.told_settings for name, value in wanted.items())
     return DesiredChange(settings=wanted, number_min=standing.configuration.number + differs)
 
 
-def find_replica(standing: Standing, name: str) -> Member:
+def find_replica(standing: ClusterStatus, name: str) -> Member:
     """The replica with this id or name."""
     if (found := replica_named(standing.configuration, name)) is None:
         raise ConfigurationError(f"there is no replica {name}: `{own_name()} member list` shows them")

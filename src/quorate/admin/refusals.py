@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Final
 
 from quorate import features
-from quorate.admin.standing import Standing
+from quorate.admin.standing import ClusterStatus
 from quorate.config import Member, Settings, settings_in
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
@@ -25,7 +25,7 @@ def another_change() -> RequestFailed:
     return RequestFailed(f"another change is under way, which `{own_name()} member list` shows: wait, or cancel it")
 
 
-def refuse_old_format(standing: Standing) -> None:
+def refuse_old_format(standing: ClusterStatus) -> None:
     """Raise RequestFailed unless the format of the state allows changes."""
     if (state_format := standing.report.state_format) is None:
         raise RequestFailed(f"nothing was changed: too few replicas answer; `{own_name()} status` says more")
@@ -36,7 +36,7 @@ def refuse_old_format(standing: Standing) -> None:
         )
 
 
-async def refuse_harm(standing: Standing, step: Membership, ignore_old_clients: bool = False) -> None:
+async def refuse_harm(standing: ClusterStatus, step: Membership, ignore_old_clients: bool = False) -> None:
     """Raise an error if a step would stop running clients, or needs replicas, links or addresses that it lacks."""
     refuse_outdated_clients(standing, ignore_old_clients)
     _refuse_lower_limits(standing, settings_in(step))
@@ -63,7 +63,7 @@ async def _addresses_if_known(member: Member) -> set[tuple[str, int]]:
     return set()
 
 
-def refuse_outdated_clients(standing: Standing, ignore: bool) -> None:
+def refuse_outdated_clients(standing: ClusterStatus, ignore: bool) -> None:
     """Raise RequestFailed if a client is connected that would stop with the next change."""
     if not ignore and (names := standing.outdated_clients):
         raise RequestFailed(
@@ -72,7 +72,7 @@ def refuse_outdated_clients(standing: Standing, ignore: bool) -> None:
         )
 
 
-def _refuse_end_of_recovery(standing: Standing, step: Membership) -> None:
+def _refuse_end_of_recovery(standing: ClusterStatus, step: Membership) -> None:
     """Raise ConfigurationError if a replica that may have lost its votes would stay in a group that has no recovery."""
     if quorums_of(len(step.replicas)).faults or not quorums_of(standing.configuration.replica_count).faults:
         return
@@ -81,7 +81,7 @@ def _refuse_end_of_recovery(standing: Standing, step: Membership) -> None:
         raise ConfigurationError(f"recovery needs at least four replicas: first repair or remove {', '.join(names)}")
 
 
-def refuse_dead_links(standing: Standing, step: Membership) -> None:
+def refuse_dead_links(standing: ClusterStatus, step: Membership) -> None:
     """Raise ConfigurationError if the members of a step could form no quorum, as links between them are down."""
     configuration, working = standing.configuration, standing.working
     ids = {member.public_key: at for at, member in enumerate(configuration.replicas)}
@@ -94,7 +94,7 @@ def refuse_dead_links(standing: Standing, step: Membership) -> None:
         raise ConfigurationError(f"the cluster would stop: first repair the links that `{own_name()} status` names")
 
 
-def _refuse_newer_setting(standing: Standing, wanted: Settings) -> None:
+def _refuse_newer_setting(standing: ClusterStatus, wanted: Settings) -> None:
     """Raise RequestFailed for a setting that some replicas may not know yet."""
     if wanted.early_proposals and (state_format := standing.report.state_format or 0) < features.EARLY_PROPOSALS:
         raise RequestFailed(
@@ -103,7 +103,7 @@ def _refuse_newer_setting(standing: Standing, wanted: Settings) -> None:
         )
 
 
-def _refuse_lower_limits(standing: Standing, wanted: Settings) -> None:
+def _refuse_lower_limits(standing: ClusterStatus, wanted: Settings) -> None:
     """Raise ConfigurationError for a limit with which the calls of running clients would fail."""
     for name in registry.describe(standing.configuration.service).fixed_at_start:
         least = min(getattr(standing.settings, name), getattr(Settings(), name))

@@ -40,7 +40,7 @@ class AcceptedChange(NamedTuple):
     border: int
 
 
-class Standing:
+class ClusterStatus:
     """The cluster's status, aggregated from one poll of its replicas."""
 
     def __init__(self, configuration: ClusterConfiguration, answers: list[Answer | NoAnswer]) -> None:
@@ -122,7 +122,7 @@ class Standing:
         told = Counter(answer.approved_version for answer in self._answers)
         return next((version for version, count in told.items() if version and count > self.report.f), None)
 
-    def is_idle_since(self, earlier: Standing) -> bool:
+    def is_idle_since(self, earlier: ClusterStatus) -> bool:
         """Whether all replicas work, have nothing to do, and have done nothing since an earlier survey."""
         positions = [[(one.view, one.last_executed) for one in survey._answers] for survey in (self, earlier)]
         idle = [one for one in self._answers if one.status == NORMAL and not (one.is_waiting or one.change)]
@@ -134,18 +134,18 @@ class Standing:
         return sum(not answer.change for answer in past) > self.report.f
 
 
-async def standing_of(client: AsyncClient, timeout: float) -> Standing:
+async def standing_of(client: AsyncClient, timeout: float) -> ClusterStatus:
     """Poll all replicas. The wait grows beyond `SURVEY_SECONDS` only while no quorum answers, as all may be busy."""
     seconds = SURVEY_SECONDS
     while True:
         answers = await ask_all(client, min(timeout, seconds))
-        standing = Standing(client.configuration, answers)
+        standing = ClusterStatus(client.configuration, answers)
         if standing.has_quorum or timeout <= seconds:
             return standing
         timeout, seconds = timeout - seconds, 2 * seconds
 
 
-async def look(directory: Path, timeout: float) -> Standing:
+async def look(directory: Path, timeout: float) -> ClusterStatus:
     """Connect with the client in *directory* and poll the status. Raises RequestFailed without a quorum."""
     async with connect(directory) as client:
         standing = await standing_of(client, timeout)

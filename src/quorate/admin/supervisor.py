@@ -20,7 +20,7 @@ from quorate.admin.listening import Listener
 from quorate.admin.merged_output import MergedOutput
 from quorate.admin.newcomers import retire
 from quorate.admin.reloading import SourceWatcher, run_upgrade
-from quorate.admin.standing import Standing, standing_of
+from quorate.admin.standing import ClusterStatus, standing_of
 from quorate.admin.start_plan import EXITED, LocalReplicas, StartPlan, plan_start
 from quorate.admin.versions import running_version, switch
 from quorate.client.aio import AsyncClient, connect
@@ -197,7 +197,7 @@ class Supervisor:
         relay.add_done_callback(self._relays.discard)
         return child
 
-    async def _look(self, client: AsyncClient) -> Standing:
+    async def _look(self, client: AsyncClient) -> ClusterStatus:
         """Poll the status and follow membership changes: start newcomers, and stop those of a cancelled change."""
         standing = await standing_of(client, _ANSWER_SECONDS)
         self._cluster, change = self._cluster._replace(configuration=standing.configuration), standing.change
@@ -222,7 +222,7 @@ class Supervisor:
         await self._retire_former(standing)
         return standing
 
-    async def _retire_former(self, standing: Standing) -> None:
+    async def _retire_former(self, standing: ClusterStatus) -> None:
         """MEMBER-12: destroy the keys of former replicas that were stopped before they could do so themselves."""
         if standing.configuration.number > self._retired_in and standing.report.faults_left >= 0:
             self._retired_in = standing.configuration.number

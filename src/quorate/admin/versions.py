@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from quorate.admin.standing import Standing, standing_of
+from quorate.admin.standing import ClusterStatus, standing_of
 from quorate.backup.classes import has_versions
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
@@ -105,7 +105,7 @@ async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float
     """Raise RequestFailed unless all replicas have a version. Newcomers cannot be asked, and check only the versions
     that their checkpoint names."""
     module, answers = client.configuration.service, await ask_all(client, timeout)
-    change = Standing(client.configuration, answers).change
+    change = ClusterStatus(client.configuration, answers).change
     if change is not None and not client.configuration.member_keys().issuperset(change.membership.public_keys()):
         raise RequestFailed(
             "nothing was changed: new replicas are about to join, and may lack this version. Wait for the change that "
@@ -129,7 +129,7 @@ async def running_version(client: AsyncClient) -> str:
     return str(await _ask(client, VERSION))
 
 
-async def pending_version(client: AsyncClient, standing: Standing) -> str | None:
+async def pending_version(client: AsyncClient, standing: ClusterStatus) -> str | None:
     """The version that enough administrators have approved, if it is not in force."""
     approved = standing.approved_version
     return approved if approved and approved != await _ask(client, VERSION) else None

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from quorate.admin.monitors import load_requester
-from quorate.admin.standing import GLANCE_SECONDS, AcceptedChange, Standing, standing_of
+from quorate.admin.standing import GLANCE_SECONDS, AcceptedChange, ClusterStatus, standing_of
 from quorate.admin.ui import UI
 from quorate.client.aio import AsyncClient
 from quorate.client.changes import is_same_step, named_replicas
@@ -92,7 +92,9 @@ class Watcher:
         if not any(is_same_step(one, step) for one in client.configuration.memberships()):
             raise RequestFailed("the change was cancelled, and another one was made")
 
-    async def until_all_vote(self, client: AsyncClient, newcomers: list[str], others: Sequence[str] = ()) -> Standing:
+    async def until_all_vote(
+        self, client: AsyncClient, newcomers: list[str], others: Sequence[str] = ()
+    ) -> ClusterStatus:
         """Wait until *newcomers*, and the *others* that worked before, are voting. A replica may be faulty or moving to
         another machine, so each gets only `timeout`, except for a newcomer that is still fetching the state."""
         patience = time.monotonic() + self._options.timeout
@@ -133,7 +135,7 @@ class Watcher:
             self._options.ui.tell(line)
 
 
-def _divergence(standing: Standing) -> str | None:
+def _divergence(standing: ClusterStatus) -> str | None:
     """Describe a divergence, if there is one. It blocks a change, which needs a stable checkpoint."""
     if found := [one.sequence_number for one in compare_answers(standing.answers) if one.is_split]:
         return f"the replicas have diverged at sequence number {found[0]:,}: run `{own_name()} repair` first"

@@ -13,7 +13,7 @@ from quorate.admin.monitors import load_requester
 from quorate.admin.newcomers import is_made_beside
 from quorate.admin.pending_changes import forget_proposal
 from quorate.admin.refusals import refuse_harm
-from quorate.admin.standing import Standing, describe, describe_group, in_time, standing_of
+from quorate.admin.standing import ClusterStatus, describe, describe_group, in_time, standing_of
 from quorate.admin.versions import carry_out, pending_version, refuse_unless_staged
 from quorate.admin.watching import Options, Watcher
 from quorate.cli.client import KEY_DIGITS, administer, describe_conflicts
@@ -182,7 +182,7 @@ def approve(options: Options, as_json: bool, number: int) -> None:
         say(outcome)
 
 
-async def _check_change(options: Options, watcher: Watcher, standing: Standing, membership: Membership) -> None:
+async def _check_change(options: Options, watcher: Watcher, standing: ClusterStatus, membership: Membership) -> None:
     """Repeat the proposer's safety checks, which may be days old."""
     configuration = standing.configuration
     if membership.previous != configuration.identity():
@@ -204,7 +204,7 @@ async def _open_proposal(client: AsyncClient, number: int, timeout: float) -> Ac
 
 
 async def _approve(options: Options, number: int) -> None:
-    async def check(standing: Standing) -> None:
+    async def check(standing: ClusterStatus) -> None:
         if isinstance(operation, ChangeMembers):
             await _check_change(options, watcher, standing, decode_members(operation.membership, Membership))
         if isinstance(operation, PermitVersion):

@@ -13,7 +13,7 @@ from typing import Any, Final
 import click
 from msgspec.structs import astuple
 
-from quorate.admin.standing import Standing
+from quorate.admin.standing import ClusterStatus
 from quorate.auth.keys import KeyPair
 from quorate.cli.common.directory import (
     ClusterCommand,
@@ -87,7 +87,7 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     """
     key_pair, _ = load_client(directory, ask_passphrase)
     configuration, answers, diverged = asyncio.run(_ask(directory, timeout))
-    standing = Standing(configuration, answers)
+    standing = ClusterStatus(configuration, answers)
     report, notes = standing.report, standing.report.notes
     if calls := [*(one.with_remedy(directory) for one in diverged), *_stuck_calls(directory, standing)]:
         report = report._replace(healthy=False, problems=[*calls, *report.problems])
@@ -107,7 +107,7 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     sys.exit(0 if report.healthy else UNHEALTHY)
 
 
-def _stuck_calls(directory: Path, standing: Standing) -> list[str]:
+def _stuck_calls(directory: Path, standing: ClusterStatus) -> list[str]:
     listening = (one for one in standing.report.replicas if one.reason_code is not Code.CONNECTION_REFUSED)
     if not (silent := [replica.id for replica in listening if not replica.reachable]):
         return []

@@ -22,7 +22,7 @@ from quorate.core.links import Links
 from quorate.core.log import MessageLog, OpenBatch
 from quorate.core.members import Members
 from quorate.core.meter import Meter
-from quorate.core.parts import Parted
+from quorate.core.parts import SplitNode
 from quorate.core.ports import Authenticator, Entropy, Service
 from quorate.core.quorum import primary_of, quorums_of
 from quorate.core.recoveries import Recoveries
@@ -163,7 +163,7 @@ class Core:
         self.backlog = Backlog()
         self.log_sources: dict[int, int] = {}
         """The peers that keep the batches after the checkpoint that this replica fetches, with its number (ST-9)."""
-        self.parted: dict[int, Parted] = {}
+        self.parted: dict[int, SplitNode] = {}
         """The large state node that each peer is fetching in parts."""
         self.backup: tuple[bytes, int] | None = None
         """The client and the nonce of the backup that is being made (BACKUP-2), as long as its checkpoint is kept."""

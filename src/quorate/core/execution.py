@@ -170,7 +170,7 @@ def raise_if_skipped(core: Core, sequence_number: int, digest: bytes) -> None:
 
 def stop_at(core: Core, sequence_number: int, batch: OpenBatch, reason: str) -> None:
     """DISK-7: roll back and halt at a batch whose replay differs, until a restart or a state transfer."""
-    core.guard.batch = guard.Trouble(sequence_number, batch.digest, reason, NEVER, 0)
+    core.guard.batch = guard.Failure(sequence_number, batch.digest, reason, NEVER, 0)
     core.refuse("STATE", "a replay has other results", core.replica_id)
     core.note("execution-stopped", sequence_number=sequence_number, digest=batch.digest, why=reason)
     go_back(core)

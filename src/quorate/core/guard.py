@@ -117,7 +117,7 @@ class Skipping(NoAttempts):
         return sequence_number in self._numbers
 
 
-class Trouble(NamedTuple):
+class Failure(NamedTuple):
     """A failed batch or checkpoint, and when to retry it."""
 
     sequence_number: int
@@ -135,9 +135,9 @@ class Guard:
         self.attempts: Attempts = NoAttempts()
         self.is_skipping = False
         """Whether the batch that is being executed is skipped."""
-        self.batch: Trouble | None = None
+        self.batch: Failure | None = None
         """Why the next batch is not executed."""
-        self.checkpoint: Trouble | None = None
+        self.checkpoint: Failure | None = None
         """Why the newest checkpoint is not frozen, or has no digest."""
         self.unfrozen: int | None = None
         """The checkpoint that the service still has to freeze. Nothing is executed until it does."""
@@ -232,7 +232,7 @@ def may_execute(core: Core, sequence_number: int, digest: bytes) -> bool:
     objection = guard.attempts.objection(*key)
     if objection is None:
         return True
-    guard.batch = Trouble(*key, objection, core.now + FIRST_PAUSE, FIRST_PAUSE)
+    guard.batch = Failure(*key, objection, core.now + FIRST_PAUSE, FIRST_PAUSE)
     if not is_known:
         core.note("execution-stopped", sequence_number=sequence_number, digest=digest, why=objection)
     return False
@@ -247,7 +247,7 @@ def postpone_batch(core: Core, sequence_number: int, digest: bytes, error: Excep
     if isinstance(error.__cause__, NotReady):  # the batch is not at fault, and clients may know its results
         remedy = "mend that, and nothing is lost"
     reason = f"the service cannot execute batch {sequence_number} at this replica: {error}. It is tried again; {remedy}"
-    core.guard.batch = Trouble(sequence_number, digest, reason, core.now + pause, pause)
+    core.guard.batch = Failure(sequence_number, digest, reason, core.now + pause, pause)
     core.refuse("SERVICE", "has trouble of its own", "execute")
     if not is_known:
         core.note("execution-stopped", sequence_number=sequence_number, digest=digest, why=reason)
@@ -266,7 +266,7 @@ def postpone_checkpoint(core: Core, sequence_number: int, error: Exception) -> N
         f"the service cannot make the checkpoint {sequence_number}: {type(error).__name__}: {error}. "
         "Mend the service and restart the replicas, one after the other: nothing is lost"
     )
-    core.guard.checkpoint = Trouble(sequence_number, b"", reason, core.now + pause, pause)
+    core.guard.checkpoint = Failure(sequence_number, b"", reason, core.now + pause, pause)
     core.refuse("SERVICE", f"raised {type(error).__name__}", "checkpoint")
     if not is_known:
         core.note("checkpoint-failed", sequence_number=sequence_number, why=reason)

@@ -47,7 +47,7 @@ def on_fetch_backup(core: Core, opened: Opened) -> None:
         state_transfer.pin(core, asker, number)
         found = pieces.look_up(core, asker, number, message.paths, lambda: pieces.root_entry_of(held))
     else:
-        found = pieces.Found((), backup.vouching_for(core, Target(core.log.low_watermark, held.digest)), 0)
+        found = pieces.FetchResponse((), backup.vouching_for(core, Target(core.log.low_watermark, held.digest)), 0)
     allowance.charge(core, asker, state_transfer.NODE_CHARGE * max(1, len(message.paths)), found.size)
     given = BackupPieces(message.client, message.nonce, number, found.paths, BackupAnswer.GIVEN, core.replica_id)
     core.reply(given, found.pieces)

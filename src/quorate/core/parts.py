@@ -18,7 +18,7 @@ ALONE_MAX: Final = 1024
 """Maximum number of parts (256 MiB) in a list that fewer than f + 1 sources have sent."""
 
 
-class Parted(NamedTuple):
+class SplitNode(NamedTuple):
     """A node of a held checkpoint that is sent in parts."""
 
     sequence_number: int

@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.core import guard
 from quorate.core.context import Core
-from quorate.core.parts import Parted
+from quorate.core.parts import SplitNode
 from quorate.core.state import HeldCheckpoint
 from quorate.core.tables import encode_snapshot
 from quorate.messages.tree import PARTS, ROOT_ENTRY, Path, list_of_parts, may_have_parts, part_of, parted_node_of
@@ -25,7 +25,7 @@ RootEntry = Callable[[], tuple[bytes, ...]]
 """Returns a checkpoint's root entry: the data above the root of the service's tree."""
 
 
-class Found(NamedTuple):
+class FetchResponse(NamedTuple):
     """The contents of a response to a fetch."""
 
     paths: tuple[Path, ...]
@@ -55,13 +55,15 @@ def largest_piece(core: Core) -> int:
     return max(PIECES_BYTES_MAX, core.settings.reply_bytes_max, core.settings.batch_bytes_max)
 
 
-def look_up(core: Core, asker: int, sequence_number: int, paths: tuple[Path, ...], root_entry: RootEntry) -> Found:
+def look_up(
+    core: Core, asker: int, sequence_number: int, paths: tuple[Path, ...], root_entry: RootEntry
+) -> FetchResponse:
     """Return as many of the nodes at *paths* as fit one message, or the root entry if *paths* is empty."""
     if not paths:
         pieces = root_entry()
         size = sum(map(len, pieces))
         if size <= largest_piece(core):
-            return Found((), pieces, size)
+            return FetchResponse((), pieces, size)
         paths = ((*ROOT_ENTRY, PARTS),)
     found: list[Piece] = []
     size, room = 0, PIECES_BYTES_MAX
@@ -74,7 +76,7 @@ def look_up(core: Core, asker: int, sequence_number: int, paths: tuple[Path, ...
             break
         found.append(piece)
         room -= piece.size if piece.path == path else room  # one large node at a time
-    return Found(tuple(piece.path for piece in found), tuple(piece.data for piece in found), size)
+    return FetchResponse(tuple(piece.path for piece in found), tuple(piece.data for piece in found), size)
 
 
 def find(core: Core, asker: int, sequence_number: int, path: Path, root_entry: RootEntry) -> Piece | None:
@@ -91,14 +93,14 @@ def find(core: Core, asker: int, sequence_number: int, path: Path, root_entry: R
         size = len(data)
         if node is None and (size <= largest_piece(core) or not may_have_parts(path)):
             return Piece(path, data, size)
-        known = Parted(sequence_number, whole, data, list_of_parts(whole, data))
+        known = SplitNode(sequence_number, whole, data, list_of_parts(whole, data))
         core.parted[asker] = known
     place = (*path, PARTS) if node is None else path
     piece = known.digests if place[-1] == PARTS else part_of(known.data, place[-1])
     return Piece(place, piece, max(size, len(piece))) if piece else None
 
 
-def known_parts(core: Core, asker: int, sequence_number: int, node: Path) -> Parted | None:
+def known_parts(core: Core, asker: int, sequence_number: int, node: Path) -> SplitNode | None:
     """Return a large node's cached parts, if an earlier request has split it.
 
     Root entries are not shared between requesters, because that of a backup contains more.

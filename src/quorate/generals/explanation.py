@@ -10,7 +10,7 @@ from quorate.generals.problem import Problem
 
 
 @dataclass(frozen=True)
-class Word:
+class RelayedOrder:
     """One colleague's report of the commander's order, and the vote that a lieutenant derives from it."""
 
     colleague: int
@@ -35,7 +35,7 @@ class Explanation:
     lieutenant: int
     told: Utterance
     """The order received directly from the commander."""
-    words: tuple[Word, ...]
+    words: tuple[RelayedOrder, ...]
     decision: Order
 
     @property
@@ -57,10 +57,10 @@ def explain(run: OralRun, lieutenant: int) -> Explanation:
     return Explanation(lieutenant, run.heard((), lieutenant), words, run.decisions[lieutenant])
 
 
-def _word(run: OralRun, lieutenant: int, colleague: int, counts_as: Order) -> Word:
+def _word(run: OralRun, lieutenant: int, colleague: int, counts_as: Order) -> RelayedOrder:
     asked = set(run.problem.lieutenants) - {lieutenant, colleague} if len(run.levels) > 2 else set()
     others = {other: run.taken_for((colleague, other), lieutenant) for other in sorted(asked)}
-    return Word(colleague, run.heard((colleague,), lieutenant), others, counts_as)
+    return RelayedOrder(colleague, run.heard((colleague,), lieutenant), others, counts_as)
 
 
 def _role(problem: Problem, general: int) -> str:

@@ -40,7 +40,7 @@ def oral_messages_on_graph(
     graph.require_generals(problem.n)
     _require_defined(problem, p)
     require_regular(graph, p)
-    campaign = _Campaign(problem, strategy)
+    campaign = _RunState(problem, strategy)
     obtained = campaign.command(graph, (problem.commander,), problem.order, problem.m, p)
     sent = tuple(sorted(campaign.messages, key=lambda message: message[:4]))
     return OralGraphRun(
@@ -83,7 +83,7 @@ def _require_defined(problem: Problem, p: int) -> None:
     require_affordable(what, messages_at_least(n, m, p), RECORDED_MESSAGES_MAX)
 
 
-class _Campaign:
+class _RunState:
     """The state of one run: what was sent so far, and the regular sets that were found."""
 
     def __init__(self, problem: Problem, strategy: OralStrategy) -> None:

@@ -16,7 +16,7 @@ N_MIN, N_MAX = 4, 10
 
 
 @dataclass(frozen=True)
-class Riddle:
+class Question:
     """A quiz question: the messages that the student's lieutenant receives."""
 
     n: int
@@ -36,7 +36,7 @@ class Answer:
     """A run of OM(1) for each general who may be the traitor."""
 
 
-def riddle(n: int, seed: int) -> Riddle:
+def riddle(n: int, seed: int) -> Question:
     """Generate a question. At least one report contradicts the commander, or it would be trivial."""
     if not N_MIN <= n <= N_MAX:
         raise GeneralsError(
@@ -46,10 +46,10 @@ def riddle(n: int, seed: int) -> Riddle:
     told, lie = die.sample((RETREAT, ATTACK), 2)
     others = range(YOU + 1, n)
     liars = die.sample(others, die.choice((1, die.randint(1, len(others)))))
-    return Riddle(n, told, {other: lie if other in liars else told for other in others})
+    return Question(n, told, {other: lie if other in liars else told for other in others})
 
 
-def answer(question: Riddle) -> Answer:
+def answer(question: Question) -> Answer:
     """Run OM(1) with each other general as the traitor, and keep the runs in which the student hears the same."""
     runs = [_run(question, traitor) for traitor in (*question.reports, 0)]
     worlds = tuple(run for run in runs if _sounds_like(question, run))
@@ -57,7 +57,7 @@ def answer(question: Riddle) -> Answer:
     return Answer(worlds[0].decisions[YOU], tuple(votes.values()), worlds)
 
 
-def _run(question: Riddle, traitor: int) -> OralRun:
+def _run(question: Question, traitor: int) -> OralRun:
     """Run OM(1) with this traitor sending the messages that the question needs."""
 
     def says(problem: Problem, occasion: Occasion) -> Utterance:
@@ -68,6 +68,6 @@ def _run(question: Riddle, traitor: int) -> OralRun:
     return oral_messages(Problem(question.n, 1, question.told, traitors=frozenset({traitor})), says)
 
 
-def _sounds_like(question: Riddle, run: OralRun) -> bool:
+def _sounds_like(question: Question, run: OralRun) -> bool:
     reports = {other: run.heard((other,), YOU) for other in question.reports}
     return run.heard((), YOU) == question.told and reports == question.reports

@@ -66,7 +66,7 @@ def signed_messages(
         depth = signed_depth(problem, graph)
     if depth < 0:
         raise GeneralsError(f"The depth is {depth}, but SM has at least one round: give depth >= 0.")
-    campaign = _Campaign(problem, strategy, graph or complete_graph(n), depth)
+    campaign = _RunState(problem, strategy, graph or complete_graph(n), depth)
     campaign.run()
     held = {lieutenant: tuple(sorted(campaign.held[lieutenant])) for lieutenant in problem.loyal_lieutenants}
     obtained = {lieutenant: problem.choice(orders) for lieutenant, orders in held.items()}
@@ -134,7 +134,7 @@ def _place_in_round(posted: tuple[int, Letter]) -> tuple[object, ...]:
     return receiver, signed_order.signers, sender, signed_order.order, signed_order.signatures
 
 
-class _Campaign:
+class _RunState:
     """The state of one SM run: each lieutenant's orders, and the next round's messages."""
 
     def __init__(self, problem: Problem, strategy: SignedStrategy, graph: Graph, depth: int) -> None:

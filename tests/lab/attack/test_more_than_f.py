@@ -13,16 +13,16 @@ from quorate.cli.laboratory import attack
 from quorate.cli.laboratory.attack import own_cluster
 from quorate.lab.attack import course
 from quorate.lab.attack.catalogue import find_attack
-from quorate.lab.attack.course import Course
-from quorate.lab.attack.verdict import Look, Verdict
+from quorate.lab.attack.course import AttackRun
+from quorate.lab.attack.verdict import Snapshot, Verdict
 
 pytestmark = pytest.mark.processes
 
 
-class Unlimited(Course):
+class Unlimited(AttackRun):
     """It lets more than f replicas attack."""
 
-    def _refuse_too_many(self, look: Look, replicas: Sequence[int]) -> None:
+    def _refuse_too_many(self, look: Snapshot, replicas: Sequence[int]) -> None:
         """Nothing is too many."""
 
 

@@ -18,16 +18,16 @@ from quorate.lab.attack.control import (
     Command,
     Cut,
     Jump,
+    LabStatus,
     Lie,
     NotRunning,
     Tell,
-    Told,
     ask,
     obeying,
 )
 from quorate.lab.attack.dialects import REGISTER_SERVICE, dialect_of
 from quorate.lab.attack.faults import LabCutter
-from quorate.lab.attack.lossy_links import Wire
+from quorate.lab.attack.lossy_links import LinkFilter
 from quorate.lab.attack.members import is_laboratory, load_laboratory
 from quorate.lab.attack.paths import lost_paths
 from quorate.lab.attack.replica import LabFittings
@@ -77,19 +77,19 @@ def test_its_replicas_recover_on_schedule_but_not_those_that_have_lied(cluster: 
 # --------------------------------------------------------------------------------------------- the socket
 
 
-def told(replica_id: int) -> Told:
-    return Told(replica_id, 1, (), False, "")
+def told(replica_id: int) -> LabStatus:
+    return LabStatus(replica_id, 1, (), False, "")
 
 
 def test_commands_arrive_as_they_were_sent(tmp_path: Path) -> None:
     commands: list[Command] = [Lie(("mute",), 3), Behave(), Jump(-5), Cut(frozenset({2})), Tell(True)]
     obeyed: list[Command] = []
 
-    def obey(command: Command) -> Told:
+    def obey(command: Command) -> LabStatus:
         obeyed.append(command)
         return told(len(obeyed))
 
-    async def main() -> list[Told]:
+    async def main() -> list[LabStatus]:
         async with obeying(tmp_path, obey):
             assert stat.S_IMODE((tmp_path / SOCKET_FILE).stat().st_mode) == 0o600
             return [await ask(tmp_path, command) for command in commands]
@@ -102,7 +102,7 @@ def test_commands_arrive_as_they_were_sent(tmp_path: Path) -> None:
 
 
 def test_a_refusal_is_told(tmp_path: Path) -> None:
-    def obey(command: Command) -> Told:
+    def obey(command: Command) -> LabStatus:
         raise ConfigurationError("there is no strategy 'x'")
 
     async def main() -> None:
@@ -118,7 +118,7 @@ def test_the_socket_of_a_killed_process_is_replaced(tmp_path: Path) -> None:
     deep.mkdir(parents=True)
     (deep / SOCKET_FILE).write_text("left over")
 
-    async def main() -> Told:
+    async def main() -> LabStatus:
         async with obeying(deep, lambda _: told(7)):
             return await ask(deep, Tell())
 
@@ -155,7 +155,7 @@ class Recorder:
 @pytest.mark.parametrize(("deaf_to", "heard"), [(set(), [b"of a replica", b"of a client"]), ({1}, [b"of a client"])])
 def test_what_a_replica_is_deaf_to_is_lost(deaf_to: set[int], heard: list[bytes]) -> None:
     node, peer, client = Recorder(0), Recorder(1), Recorder(None)
-    wire: Any = Wire(node)  # type: ignore[arg-type]
+    wire: Any = LinkFilter(node)  # type: ignore[arg-type]
     wire.link_opened(peer)
     wire.link_opened(client)
     wire.deaf_to = frozenset(deaf_to)
@@ -190,7 +190,7 @@ def test_receivers_are_told_what_they_lose_and_one_that_is_gone_is_left_out(tmp_
         (tmp_path / str(replica)).mkdir()
 
     def obedience(replica: int) -> Any:
-        def obey(command: Command) -> Told:
+        def obey(command: Command) -> LabStatus:
             obeyed[replica].append(command)
             return told(replica)
 

@@ -13,7 +13,7 @@ from quorate.core.effects import Broadcast, Effect, Persist, Trace
 from quorate.core.ports import Opened
 from quorate.folders.folder import ClusterFolder, load_replica
 from quorate.lab.adversary.traitor import Conspiracy, Process, Tools
-from quorate.lab.attack.turncoat import Turncoat
+from quorate.lab.attack.turncoat import SwitchableCore
 from quorate.messages.codec import Envelope
 from quorate.messages.protocol import Commit
 
@@ -51,8 +51,8 @@ def tools(cluster: ClusterFolder) -> Callable[[Random], Tools]:
     return lambda random: Tools(0, authenticator, folder.configuration, random, Conspiracy())
 
 
-def turncoat_of(process: Process, tools: Callable[[Random], Tools]) -> Turncoat:
-    return Turncoat(process, Scripted, tools)
+def turncoat_of(process: Process, tools: Callable[[Random], Tools]) -> SwitchableCore:
+    return SwitchableCore(process, Scripted, tools)
 
 
 def test_an_honest_replica_is_left_alone(tools: Any) -> None:
@@ -105,7 +105,7 @@ def test_the_first_of_two_twins_is_the_replica_as_it_is(tools: Any) -> None:
         made.append(Scripted())
         return made[-1]
 
-    Turncoat(Scripted(), make, tools).lie(("twins",), 1)
+    SwitchableCore(Scripted(), make, tools).lie(("twins",), 1)
 
     assert len(made) == 1
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import Any
 
 from quorate.core.admission import KNOWN
-from quorate.lab.attack.control import Event, Refusal, Told
-from quorate.lab.attack.verdict import Look, Verdict, absent, broken_rules, noticed, unexplained
+from quorate.lab.attack.control import Event, LabStatus, Refusal
+from quorate.lab.attack.verdict import Snapshot, Verdict, absent, broken_rules, noticed, unexplained
 from quorate.lab.sim.linearizability import Call
 
 ONE, OTHER = b"1" * 32, b"2" * 32
 
 
-def told(replica: int, *events: Event, refusals: tuple[Refusal, ...] = ()) -> Told:
-    return Told(replica, 1000 + replica, (), False, "", refusals, events)
+def told(replica: int, *events: Event, refusals: tuple[Refusal, ...] = ()) -> LabStatus:
+    return LabStatus(replica, 1000 + replica, (), False, "", refusals, events)
 
 
 def committed(time: int, number: int, digest: bytes) -> Event:
@@ -59,8 +59,8 @@ def test_a_state_that_diverged() -> None:
 
 
 def test_the_view_of_the_cluster_is_not_that_of_one_that_was_cut_off() -> None:
-    def look(*views: tuple[int, str]) -> Look:
-        return Look({replica: {"view": view, "status": status} for replica, (view, status) in enumerate(views)}, {})
+    def look(*views: tuple[int, str]) -> Snapshot:
+        return Snapshot({replica: {"view": view, "status": status} for replica, (view, status) in enumerate(views)}, {})
 
     here, leaving = (3, "normal"), (4, "view-change")
 
@@ -72,7 +72,7 @@ def test_the_view_of_the_cluster_is_not_that_of_one_that_was_cut_off() -> None:
 
 
 def test_a_correct_replica_that_is_gone() -> None:
-    look = Look({}, {0: told(0), 2: told(2)})
+    look = Snapshot({}, {0: told(0), 2: told(2)})
 
     assert absent({0, 1}, look) == ["replica 1 is correct and does not run any more"]
 
@@ -96,8 +96,8 @@ def test_what_was_noticed_names_the_attacker() -> None:
     ]
     left = Event(20, "view-change", {"view": 1, "reason": "request-timeout"})
     early = Event(5, "view-change", {"view": 1, "reason": "joined"})
-    before = Look({0: {}}, {0: told(0)})
-    after = Look({0: report | {"refused": frames}}, {0: told(0, early, left, refusals=(refusal, slander))})
+    before = Snapshot({0: {}}, {0: told(0)})
+    after = Snapshot({0: report | {"refused": frames}}, {0: told(0, early, left, refusals=(refusal, slander))})
 
     counts = noticed({0}, {3}, "lab-liar", before, after, since=10)
 
@@ -111,8 +111,8 @@ def test_what_was_noticed_names_the_attacker() -> None:
 def test_an_incident_is_noticed_whatever_its_wording() -> None:
     refusal = Refusal("PrePrepare", "not from the primary of its view", 3, 2)
     incident = f"{refusal.type}: {refusal.reason}"
-    before = Look({0: {}}, {0: told(0)})
-    after = Look({0: {"incidents": {incident: 2}}}, {0: told(0, refusals=(refusal,))})
+    before = Snapshot({0: {}}, {0: told(0)})
+    after = Snapshot({0: {"incidents": {incident: 2}}}, {0: told(0, refusals=(refusal,))})
 
     assert noticed({0}, {3}, "lab-liar", before, after, since=0) == {f"{incident} of replica 3": 2}
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 
 from quorate.core.effects import Trace
-from quorate.lab.attack.witness import PATIENCE, Witness
+from quorate.lab.attack.witness import PATIENCE, TraceSampler
 
 
-def numbers_told(witness: Witness, executed: range) -> list[int]:
+def numbers_told(witness: TraceSampler, executed: range) -> list[int]:
     """The watcher asks for every number, these are executed, and it asks again."""
     after, _ = witness.tell(0, 1, False)
     witness.does(Trace("executed", {"sequence_number": number}) for number in executed)
@@ -16,13 +16,13 @@ def numbers_told(witness: Witness, executed: range) -> list[int]:
 
 
 def test_a_sudden_load_is_thinned_out_before_the_watcher_knows_of_it() -> None:
-    witness = Witness()
+    witness = TraceSampler()
     assert numbers_told(witness, range(1, 1000)) == [1, 2, 3, 4, 8, 16, 64, 256]
     assert numbers_told(witness, range(1000, 1003)) == [1000, 1001, 1002]
 
 
 def test_a_replica_that_has_stood_still_goes_on_looking_until_it_could_have_been_asked(monkeypatch) -> None:
-    witness, times = Witness(), [1]
+    witness, times = TraceSampler(), [1]
     monkeypatch.setattr("quorate.lab.attack.witness.now", lambda: times[-1])
     witness.tell(0, 1, False)
     times.append(10 * PATIENCE)

@@ -10,7 +10,7 @@ from typing import Any
 from msgspec import json
 
 from quorate.lab.campaign.chunk import Chunk
-from quorate.lab.campaign.crew import Crew
+from quorate.lab.campaign.crew import WorkerPool
 from quorate.lab.campaign.selection import Seeds
 from quorate.lab.campaign.sources import sources_digest
 from quorate.lab.campaign.summary import Cell, Failure, Summary
@@ -35,12 +35,12 @@ class AtOnce(Executor):
         return future
 
 
-def crew_of(executor: Executor, size: int = 2) -> Crew:
-    return Crew(executor, lambda: size, "this process")
+def crew_of(executor: Executor, size: int = 2) -> WorkerPool:
+    return WorkerPool(executor, lambda: size, "this process")
 
 
 @contextmanager
-def assembled(executor: Executor) -> Iterator[Crew]:
+def assembled(executor: Executor) -> Iterator[WorkerPool]:
     yield crew_of(executor)
 
 

@@ -17,7 +17,7 @@ from quorate.lab.campaign.record import Record
 from quorate.lab.campaign.report import Subject, moments_of, noticed_of, render, write_report
 from quorate.lab.campaign.selection import Seeds, Selection
 from quorate.lab.campaign.sources import sources_digest
-from quorate.lab.campaign.summary import Met
+from quorate.lab.campaign.summary import StrategyStats
 
 SUBJECT = Subject(sources_digest(), {"mute": "replica", "big-mac": "client"}, "It was stopped.")
 SELECTION = Selection()
@@ -41,7 +41,7 @@ def test_a_failure_stands_there_with_its_command(record: Record) -> None:
 
 def test_strategies_that_nobody_met_are_named(record: Record) -> None:
     summary = all_well(Chunk(SELECTION, Seeds(0, 10), 1.0))
-    summary.strategies["mute"] = Met(3, 2, {"Prepare: at or below the low watermark": 2, "Commit: forged": 1})
+    summary.strategies["mute"] = StrategyStats(3, 2, {"Prepare: at or below the low watermark": 2, "Commit: forged": 1})
     summary.innocent = {"Prepare: at or below the low watermark": 9}
     record.append(summary)
     page = render(record, SUBJECT)

@@ -16,7 +16,7 @@ from click.testing import CliRunner
 from quorate.cli.main import cli
 from quorate.errors import ConfigurationError
 from quorate.lab.adversary.registry import CLIENT_STRATEGIES, REPLICA_STRATEGIES
-from quorate.lab.page.experiment import Deed, Experiment, decode_experiment, run_experiment
+from quorate.lab.page.experiment import Experiment, Injection, decode_experiment, run_experiment
 from quorate.lab.page.lies import describe_lies
 from quorate.lab.page.routes import routes_of
 from quorate.lab.page.server import PageServer
@@ -43,7 +43,7 @@ def ask(
     return connection.getresponse()
 
 
-def run(*deeds: Deed, seed: int = 1, end: int = 120_000) -> list[dict[str, Any]]:
+def run(*deeds: Injection, seed: int = 1, end: int = 120_000) -> list[dict[str, Any]]:
     lines: list[bytes] = []
     run_experiment(Experiment(seed=seed, end=end, deeds=deeds), lines.append)
     return [json.loads(line) for line in lines]
@@ -102,7 +102,7 @@ def test_a_wrong_experiment_is_refused_with_the_reason(page: PageServer) -> None
 
 def test_one_liar_changes_nothing_and_two_of_four_break_the_promise() -> None:
     """What the page tells people about 3f + 1."""
-    one, two = Deed(60_000, "lie", 0, how="collude"), Deed(60_000, "lie", 3, how="collude")
+    one, two = Injection(60_000, "lie", 0, how="collude"), Injection(60_000, "lie", 3, how="collude")
     assert not [line for line in run(one) if line["k"] == "verdict"]
     verdicts = [line for line in run(one, two) if line["k"] == "verdict"]
     assert verdicts[0]["rule"] == "agreement"
@@ -111,7 +111,7 @@ def test_one_liar_changes_nothing_and_two_of_four_break_the_promise() -> None:
 
 def test_whoever_is_dead_cut_off_or_stands_still_comes_back() -> None:
     for what in ("kill", "cut", "pause"):
-        events = run(Deed(30_000, what, 1, 70_000), end=300_000)  # type: ignore[arg-type]
+        events = run(Injection(30_000, what, 1, 70_000), end=300_000)  # type: ignore[arg-type]
         numbers = [line["sequence_number"] for line in events if line.get("e") == "executed" and line["by"] == 1]
         assert max(numbers) >= 15, what
 

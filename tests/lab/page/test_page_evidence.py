@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from quorate.lab.page.experiment import Deed, Experiment, run_experiment
+from quorate.lab.page.experiment import Experiment, Injection, run_experiment
 from quorate.lab.page.lies import describe_lies
 from quorate.lab.page.routes import routes_of
 from support.page.browsing import browsing, open_at, serving
@@ -43,36 +43,36 @@ def find():
 
 
 def test_backing_a_view_change_that_was_sent_again_is_evidence(find):
-    deeds = (Deed(40_000, "lie", 3, how="inflate-timeouts"), Deed(60_000, "cut", 2, 300_000))
+    deeds = (Injection(40_000, "lie", 3, how="inflate-timeouts"), Injection(60_000, "cut", 2, 300_000))
     [(_, text)] = find(Experiment(end=470_000, deeds=deeds))
     assert "joined the call for view 1" in text
 
 
 def test_two_proposals_are_evidence_although_a_third_was_lost(find):
-    deeds = (Deed(51_432, "cut", 1), Deed(52_213, "lie", 0, how="equivocate"))
+    deeds = (Injection(51_432, "cut", 1), Injection(52_213, "lie", 0, how="equivocate"))
     [(_, text), *_] = find(Experiment(clients=2, end=120_000, deeds=deeds))
     assert re.search(r"it told replica [23] “.*” and replica [23] “", text)
 
 
 def test_a_count_that_is_compared_stays_true_when_the_others_catch_up(find):
-    [(_, text)] = find(Experiment(clients=2, end=330_000, deeds=(Deed(44_239, "lie", 1, how="lying-status"),)))
+    [(_, text)] = find(Experiment(clients=2, end=330_000, deeds=(Injection(44_239, "lie", 1, how="lying-status"),)))
     assert "STATUS messages before all honest replicas together had sent as many" in text
 
 
 def test_a_checkpoint_that_is_stable_without_a_quorum_of_equal_ones_claims_none(find):
-    deeds = tuple(Deed(64_000, "lie", who, how="lying-checkpoint") for who in (2, 3))
+    deeds = tuple(Injection(64_000, "lie", who, how="lying-checkpoint") for who in (2, 3))
     texts = [text for _, text in find(Experiment(end=260_000, deeds=deeds))]
     assert any("Its CHECKPOINT for number 8" in text for text in texts)
     assert not any("quorum" in text for text in texts)
 
 
 def test_a_time_that_lies_behind_is_evidence(find):
-    [(_, text)] = find(Experiment(seed=4, end=90_000, deeds=(Deed(50_000, "lie", 0, how="wrong-time"),)))
+    [(_, text)] = find(Experiment(seed=4, end=90_000, deeds=(Injection(50_000, "lie", 0, how="wrong-time"),)))
     assert "60 s behind" in text
 
 
 def test_silence_is_evidence_again_once_the_liar_has_caught_up(find):
-    deeds = (Deed(30_000, "pause", 2, 50_000), Deed(90_000, "lie", 2, how="mute"))
+    deeds = (Injection(30_000, "pause", 2, 50_000), Injection(90_000, "lie", 2, how="mute"))
     [(_, text)] = find(Experiment(end=120_000, deeds=deeds))
     assert "It sent nothing" in text
 
@@ -82,13 +82,13 @@ def test_silence_is_evidence_again_once_the_liar_has_caught_up(find):
 def test_a_liar_that_is_away_before_it_can_act_leaves_no_evidence(find, name, what):
     """Each lie has its own scene, so all would be ready for it. Clients can be neither killed nor cut off."""
     scene = LIES[name]["scene"]
-    deeds = [Deed(**deed) for deed in scene["deeds"]]
+    deeds = [Injection(**deed) for deed in scene["deeds"]]
     *_, lie = (deed for deed in deeds if deed.what == "lie")
     # Among seven, the others get through view changes without the liar and a primary that is away.
     replicas = 7 if LIES[name]["group"] == "takes over" and not LIES[name]["needs_recovery"] else scene["replicas"]
     if name == "withhold-new-view":
-        deeds = [lie, Deed(lie.at, "kill", 0)]
-    away = Deed(lie.at - 3_000, what, lie.who)  # nothing of it is on its way any more when the lie begins
+        deeds = [lie, Injection(lie.at, "kill", 0)]
+    away = Injection(lie.at - 3_000, what, lie.who)  # nothing of it is on its way any more when the lie begins
     end = lie.at + (480_000 if name == "withhold-new-view" else 220_000)
     experiment = Experiment(replicas=replicas, end=end, deeds=(away, *deeds), variant=scene["variant"])
     assert [text for who, text in find(experiment) if who == lie.who] == []
@@ -98,7 +98,7 @@ def test_a_liar_that_is_away_before_it_can_act_leaves_no_evidence(find, name, wh
 @pytest.mark.parametrize("name", LIES)
 def test_a_liar_that_is_not_away_leaves_evidence_in_its_scene(find, name):
     scene = LIES[name]["scene"]
-    deeds = tuple(Deed(**deed) for deed in scene["deeds"])
+    deeds = tuple(Injection(**deed) for deed in scene["deeds"])
     *_, lie = (deed for deed in deeds if deed.what == "lie")
     # Most show at once. Others depend on chance, so the page too tries several seeds.
     tries = [(1, 60_000), (1, 220_000), *((seed, 800_000) for seed in range(1, 5))]
@@ -110,14 +110,14 @@ def test_a_liar_that_is_not_away_leaves_evidence_in_its_scene(find, name):
 
 
 INNOCENT = {
-    "a primary without a quorum": (Deed(49_000, "pause", 2, 260_000), Deed(49_000, "pause", 3, 260_000)),
-    "a backup that calls alone": (Deed(45_000, "cut", 2, 250_000),),
-    "a restart": (Deed(70_000, "kill", 2, 150_000),),
-    "a short pause of the primary": (Deed(60_000, "pause", 0, 100_000),),
-    "a primary that comes back": (Deed(60_000, "cut", 0, 250_000),),
-    "a dead next primary": (Deed(50_000, "kill", 1), Deed(60_000, "pause", 0, 300_000)),
-    "a recovery": (Deed(30_000, "recover", 2),),
-    "a backup that is far behind": (Deed(20_000, "kill", 3, 400_000),),
+    "a primary without a quorum": (Injection(49_000, "pause", 2, 260_000), Injection(49_000, "pause", 3, 260_000)),
+    "a backup that calls alone": (Injection(45_000, "cut", 2, 250_000),),
+    "a restart": (Injection(70_000, "kill", 2, 150_000),),
+    "a short pause of the primary": (Injection(60_000, "pause", 0, 100_000),),
+    "a primary that comes back": (Injection(60_000, "cut", 0, 250_000),),
+    "a dead next primary": (Injection(50_000, "kill", 1), Injection(60_000, "pause", 0, 300_000)),
+    "a recovery": (Injection(30_000, "recover", 2),),
+    "a backup that is far behind": (Injection(20_000, "kill", 3, 400_000),),
 }
 
 

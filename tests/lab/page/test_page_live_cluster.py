@@ -13,9 +13,9 @@ import pytest
 
 from quorate.errors import QuorateError
 from quorate.folders.folder import renew_incarnation
-from quorate.lab.attack.control import Told, tell
+from quorate.lab.attack.control import LabStatus, tell
 from quorate.lab.page.live import LiveCluster
-from quorate.lab.page.live_history import Highest
+from quorate.lab.page.live_history import RunningMaximum
 from quorate.lab.page.live_recorder import LiveRecorder
 from support.page.live_script import SECOND, Script
 
@@ -36,7 +36,7 @@ def troubles_of(live):
 def hear(live, replica, *lines, **more):
     seen = tuple(json.dumps(line).encode() for line in lines)
     told = {"pid": 1, "lies": (), "has_lied": False, "failure": "", "seen": seen, "seen_until": 99, "view": 0} | more
-    live._take(live._places[replica], Told(replica, **told))
+    live._take(live._places[replica], LabStatus(replica, **told))
 
 
 def execute(live, number, request, t):
@@ -139,7 +139,7 @@ def test_a_replica_without_a_view_recovers(script):
 
 def test_the_highest_number_does_not_depend_on_the_order_of_reports():
     for reports in permutations([(1, 1), (2, 3), (2, 2), (4, 2), (5, 4)]):
-        highest = Highest(kept=9)
+        highest = RunningMaximum(kept=9)
         for report in reports:
             highest.note(*report)
         assert [highest.at(moment) for moment in range(6)] == [0, 1, 3, 3, 3, 4]

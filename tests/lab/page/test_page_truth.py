@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.lab.adversary.registry import CLIENT_STRATEGIES, REPLICA_STRATEGIES
-from quorate.lab.page.experiment import Deed, Experiment, Stage, plan_of, record, run_experiment
+from quorate.lab.page.experiment import Experiment, Injection, Stage, plan_of, record, run_experiment
 from quorate.lab.page.lies import describe_lies
 from quorate.lab.page.live_recorder import LiveRecorder
 from quorate.lab.page.routes import routes_of
@@ -98,12 +98,12 @@ def random_experiment(seed):
         who = random.choice((0, 0, 1, random.randrange(replicas + (clients if what == "lie" else 0))))
         lies = CLIENT_STRATEGIES if who >= replicas else random.choice((REPLICA_STRATEGIES,) * 4 + (["collude"],))
         if what == "lie":
-            deeds.append(Deed(at, what, who, how=random.choice(sorted(lies))))
+            deeds.append(Injection(at, what, who, how=random.choice(sorted(lies))))
         else:
-            deeds.append(Deed(at, what, who, random.choice((None, at + random.randrange(200_000)))))
+            deeds.append(Injection(at, what, who, random.choice((None, at + random.randrange(200_000)))))
     variant = random.choice(("", "", "", "reads", "signed"))
     if deeds[0].who < replicas and random.random() < 0.25:
-        deeds.append(Deed(deeds[0].at + random.randrange(1, 100_000), "recover", deeds[0].who))
+        deeds.append(Injection(deeds[0].at + random.randrange(1, 100_000), "recover", deeds[0].who))
     return Experiment(seed, replicas, clients, end=330_000, deeds=tuple(deeds), variant=variant)
 
 
@@ -114,7 +114,7 @@ def test_a_random_experiment_is_shown_truly(page, link, seed):
 
 
 def test_nothing_is_called_certain_before_the_replicas_diverge(page, link):
-    deeds = (Deed(26_789, "lie", 0, how="collude"), Deed(29_095, "lie", 3, how="collude"))
+    deeds = (Injection(26_789, "lie", 0, how="collude"), Injection(29_095, "lie", 3, how="collude"))
     judge, seen = play(page, link, Experiment(end=60_000, deeds=deeds))
     told = " ".join(caption["text"] for caption in seen["told"])
     assert "Safety is broken. Under sequence number" in told
@@ -123,16 +123,20 @@ def test_nothing_is_called_certain_before_the_replicas_diverge(page, link):
 
 
 def lies(how, *liars, at=40_000):
-    return tuple(Deed(at, "lie", liar, how=how) for liar in liars)
+    return tuple(Injection(at, "lie", liar, how=how) for liar in liars)
 
 
 HARD = {
     "a false answer": (lies("wrong-replies", 1, 2), 266_000, "Client A accepts a false result of A16"),
-    "a crash and silence": ((Deed(40_000, "kill", 2), *lies("mute", 3, at=50_000)), 90_000, "Only replicas 0 and 1"),
+    "a crash and silence": (
+        (Injection(40_000, "kill", 2), *lies("mute", 3, at=50_000)),
+        90_000,
+        "Only replicas 0 and 1",
+    ),
     "a silent primary": (lies("mute", 0), 230_000, "gave up waiting"),
     "three colluders": (lies("collude", 0, 1, 2), 60_000, "with the key of replica"),
     "a second NEW-VIEW": (
-        (*lies("too-few-senders", 1, at=63_000), Deed(63_000, "pause", 0, 233_000)),
+        (*lies("too-few-senders", 1, at=63_000), Injection(63_000, "pause", 0, 233_000)),
         225_000,
         "view 1 began with the liar",
     ),
@@ -150,22 +154,26 @@ def test_the_panel_says_what_became_of_a_lie(page, link, name):
 
 SAID = {
     "a replica that is left behind": (
-        Experiment(end=240_000, deeds=(Deed(63_000, "cut", 0),)),
+        Experiment(end=240_000, deeds=(Injection(63_000, "cut", 0),)),
         "Replica 0 wants view 1: a request has waited for too long. View 1 has begun, so far without it.",
     ),
-    "a primary that gives up": (Experiment(end=200_000, deeds=(Deed(63_000, "cut", 0),)), "It gives up its own view"),
+    "a primary that gives up": (
+        Experiment(end=200_000, deeds=(Injection(63_000, "cut", 0),)),
+        "It gives up its own view",
+    ),
     "a request that is ordered again": (
         Experiment(end=200_000, deeds=lies("duplicate-requests", 0, at=23_490)),
         "Request: B2 and A2 are sent",
     ),
     "a quorum that is not 2f + 1": (Experiment(replicas=5, end=60_000, variant="reads"), "It waits for a quorum"),
     "faults that overlap": (
-        Experiment(end=130_000, deeds=(Deed(30_000, "kill", 2, 60_000), Deed(50_000, "kill", 2, 110_000))),
+        Experiment(end=130_000, deeds=(Injection(30_000, "kill", 2, 60_000), Injection(50_000, "kill", 2, 110_000))),
         "Replica 2 starts again",
     ),
     "forgeries for a replica that is away": (
         Experiment(
-            end=110_000, deeds=(*lies("partial-macs", 2), Deed(30_000, "pause", 1, 90_000), Deed(30_000, "kill", 3))
+            end=110_000,
+            deeds=(*lies("partial-macs", 2), Injection(30_000, "pause", 1, 90_000), Injection(30_000, "kill", 3)),
         ),
         "Replica 1 goes on",
     ),
@@ -181,7 +189,7 @@ def test_what_would_puzzle_a_reader_of_the_paper_is_explained(page, link, name):
 
 @pytest.mark.parametrize("what", ["kill", "cut", "pause"])
 def test_a_fault_that_is_over_before_the_first_request_is_not_told(page, link, what):
-    _, seen = play(page, link, Experiment(seed=7, clients=2, end=60_000, deeds=(Deed(1_000, what, 2, 8_000),)), 2)
+    _, seen = play(page, link, Experiment(seed=7, clients=2, end=60_000, deeds=(Injection(1_000, what, 2, 8_000),)), 2)
     assert not [caption for caption in seen["told"] if caption.get("mark") == what and "again" not in caption["text"]]
 
 
@@ -205,7 +213,7 @@ def test_each_lie_of_one_liar_is_shown_with_its_own_evidence(page, link):
 @pytest.mark.parametrize("size", [WIDE, NARROW], ids=("wide", "narrow"))
 def test_a_ballot_stands_where_its_deciding_vote_arrives(page, link, size):
     page.set_viewport_size(size)
-    deeds = (*lies("equivocate", 0), Deed(55_000, "kill", 0))
+    deeds = (*lies("equivocate", 0), Injection(55_000, "kill", 0))
     play(page, link, Experiment(seed=5, clients=2, end=230_000, deeds=deeds), 3)
     page.evaluate("lab.goTo(lab.run.viewChanges.get(1).ballots[0].step.t + 1)")
     assert page.locator('.ballot[data-about*="view-change"] .tick').count() == 1
@@ -222,13 +230,13 @@ def test_a_view_change_alone_is_evidence_of_two_proposals(page, link):
 
 
 def test_a_new_view_that_backups_had_to_pass_on_is_evidence(page, link):
-    deeds = (Deed(63_000, "kill", 0), *lies("withhold-new-view", 1))
+    deeds = (Injection(63_000, "kill", 0), *lies("withhold-new-view", 1))
     play(page, link, Experiment(seed=2, replicas=7, clients=2, end=222_000, deeds=deeds), 1)
     assert "only to replicas 5 and 6. Replica 2 got it from another backup" in text_of(page, "#findings")
 
 
 def test_all_troubles_of_a_replica_are_named(page, link):
-    play(page, link, Experiment(end=60_000, deeds=(*lies("wrong-replies", 3), Deed(45_000, "cut", 3))), 1)
+    play(page, link, Experiment(end=60_000, deeds=(*lies("wrong-replies", 3), Injection(45_000, "cut", 3))), 1)
     assert text_of(page, '.node[data-node="3"] .fault') == "lies, is cut off"
 
 
@@ -250,7 +258,7 @@ def test_a_recording_names_the_replicas_that_an_attacker_took_over(page, link):
 
 @pytest.mark.parametrize("liars", [((1, 30_000), (2, 30_000)), ((2, 23_670), (3, 24_308))])
 def test_a_false_error_that_a_client_believes_is_a_false_result(page, link, liars):
-    deeds = tuple(Deed(at, "lie", who, how="wrong-replies") for who, at in liars)
+    deeds = tuple(Injection(at, "lie", who, how="wrong-replies") for who, at in liars)
     judge, _ = play(page, link, Experiment(clients=2, end=430_000, deeds=deeds), 1)
     failures = {say["t"] for say in judge.says if say["text"].startswith("fails")}
     assert failures & set(page.evaluate("lab.run.accepted.filter(({ isFalse }) => isFalse).map(({ t }) => t)"))
@@ -294,7 +302,7 @@ def test_a_lie_is_shown_truly_and_with_its_own_evidence(page, link, name):
 
 
 @pytest.mark.parametrize(
-    "fault", [Deed(63_000, "pause", 0, 233_000), Deed(63_000, "cut", 3, 200_000)], ids=("pause", "cut")
+    "fault", [Injection(63_000, "pause", 0, 233_000), Injection(63_000, "cut", 3, 200_000)], ids=("pause", "cut")
 )
 def test_no_sign_of_any_lie_is_found_in_an_honest_node(page, link, fault):
     find = """async (text) => {
@@ -628,7 +636,7 @@ def test_a_dead_replica_does_not_lie(page, script):
 
 
 def test_a_view_change_counts_only_where_it_has_arrived(page, link):
-    deeds = (*lies("omit-f-backups", 0), Deed(30_000, "cut", 3))
+    deeds = (*lies("omit-f-backups", 0), Injection(30_000, "cut", 3))
     play(page, link, Experiment(end=320_000, deeds=deeds), 1)
     assert "its primary, replica 1, has got only" in text_of(page, "#findings")
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.lab.small_worlds.bounds import Bounds
-from quorate.lab.small_worlds.narration import Story, tell
+from quorate.lab.small_worlds.narration import Counterexample, tell
 from quorate.lab.small_worlds.search import Limits
 from quorate.lab.small_worlds.weakened import WEAKENED
 from support.samples import long_except
@@ -50,7 +50,7 @@ def test_two_traitors_of_four_break_safety(traitors: tuple[int, ...]) -> None:
     assert story.is_real
 
 
-def print_story(story: Story) -> None:
+def print_story(story: Counterexample) -> None:
     """Shown when the test fails, or with -s."""
     print(story.verdict)
     print("\n".join(story.lines))

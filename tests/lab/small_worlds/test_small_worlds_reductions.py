@@ -14,13 +14,13 @@ from quorate.lab.small_worlds.bounds import Bounds
 from quorate.lab.small_worlds.cluster import SymbolicAuthenticator, batches_of, replica_of, request_of
 from quorate.lab.small_worlds.copying import copy_of, state_of
 from quorate.lab.small_worlds.forgetting import forget, let_time_pass
-from quorate.lab.small_worlds.search import Place, World
+from quorate.lab.small_worlds.search import GlobalState, World
 from quorate.messages.protocol import Prepare
 
 NULL = next(digest for digest, (name, _) in batches_of(Bounds()).items() if name == "null")
 
 
-def reached(world: World) -> list[Place]:
+def reached(world: World) -> list[GlobalState]:
     """All states of a world."""
     seen = {world.initial}
     places = [world.initial]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from quorate.lab.attack.control import Told
+from quorate.lab.attack.control import LabStatus
 from quorate.lab.page.live import LiveCluster
 
 SECOND = 1_000_000
@@ -40,7 +40,7 @@ class Script:
             self.live._note_silence(place, silence)
             return
         told = {"lies": (), "has_lied": False, "view": 0, "seen": tuple(self.seen[at])} | self.states[at]
-        self.live._take(place, Told(at, pid=1, failure="", seen_until=9, **told))
+        self.live._take(place, LabStatus(at, pid=1, failure="", seen_until=9, **told))
         self.seen[at] = []
 
     def request(self, voters=range(4), late=()):

@@ -29,7 +29,7 @@ from quorate.folders.folder import create_cluster
 from quorate.host.own_command import own_command
 from quorate.lab.attack import namespaces
 from quorate.lab.attack.catalogue import ATTACKS, Attack, find_attack
-from quorate.lab.attack.course import BEFORE_SECONDS, Course
+from quorate.lab.attack.course import BEFORE_SECONDS, AttackRun
 from quorate.lab.attack.dialects import REGISTER_SERVICE
 from quorate.lab.attack.faults import Cutter
 from quorate.lab.attack.members import Laboratory, load_laboratory, make_laboratory
@@ -163,7 +163,7 @@ def _target(what: tuple[str, ...], directory: str | None) -> tuple[Attack, Path]
 
 async def _run_one(attack: Attack, directory: Path, replicas: Sequence[int], terms: Terms) -> Verdict:
     line = f"{attack.name}: a workload, after {BEFORE_SECONDS:g} s the attack for {terms.seconds:g} s, then the verdict"
-    course = Course(load_laboratory(directory), attack, terms.seconds, terms.seed)
+    course = AttackRun(load_laboratory(directory), attack, terms.seconds, terms.seed)
     return await course.run(replicas, announce=lambda: click.echo(line, err=True))
 
 
@@ -190,7 +190,7 @@ async def _run_on_own_cluster(attack: Attack, terms: Terms) -> Verdict:
     cutter: Cutter | None = namespaces.NamespaceCutter() if attack.in_namespaces else None
     with tempfile.TemporaryDirectory(prefix="quorate-attack-") as folder:
         async with own_cluster(Path(folder) / "cluster", attack.in_namespaces) as laboratory:
-            return await Course(laboratory, attack, terms.seconds, terms.seed, cutter).run()
+            return await AttackRun(laboratory, attack, terms.seconds, terms.seed, cutter).run()
 
 
 async def _run_in_namespaces(attack: Attack, terms: Terms) -> Verdict:

@@ -15,7 +15,7 @@ from rich.progress import SpinnerColumn, TextColumn, TimeElapsedColumn
 from quorate.cli.common.output import print_json, say
 from quorate.errors import ConfigurationError
 from quorate.lab.small_worlds.bounds import REPLICAS, Bounds
-from quorate.lab.small_worlds.narration import Story, tell
+from quorate.lab.small_worlds.narration import Counterexample, tell
 from quorate.lab.small_worlds.search import Limits, Progress, Report, World, search
 from quorate.lab.small_worlds.traitor import POWERS
 from quorate.lab.small_worlds.weakened import WEAKENED
@@ -102,7 +102,7 @@ class _Finding(NamedTuple):
     """The report of one exploration, with its counterexample if any."""
 
     report: Report
-    story: Story | None
+    story: Counterexample | None
 
 
 def _types(text: str | None) -> frozenset[str] | None:
@@ -150,7 +150,7 @@ def _title(bounds: Bounds) -> str:
     return f"{numbers}, view{'s 0 to ' + str(last) if last else ' 0'}, {traitors}{more}"
 
 
-def _print(report: Report, story: Story | None) -> None:
+def _print(report: Report, story: Counterexample | None) -> None:
     if report.verdict is not None:
         ending = "A RULE IS BROKEN"
     elif report.is_complete:
@@ -172,7 +172,7 @@ def _print(report: Report, story: Story | None) -> None:
             say("  Fresh replicas did not break the rule: the reductions added this run. Please report it.")
 
 
-def _document(report: Report, story: Story | None) -> dict[str, object]:
+def _document(report: Report, story: Counterexample | None) -> dict[str, object]:
     verdict = report.verdict if story is None else story.verdict
     powers = report.bounds.powers
     return {

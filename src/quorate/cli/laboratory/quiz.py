@@ -9,7 +9,7 @@ import click
 from quorate.cli.common.output import print_json, say
 from quorate.generals.oral import OralRun
 from quorate.generals.orders import Order
-from quorate.generals.quiz import YOU, Answer, Riddle, answer, riddle
+from quorate.generals.quiz import YOU, Answer, Question, answer, riddle
 from quorate.generals.words import numbers
 
 COUNTS: Final = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine")
@@ -36,7 +36,7 @@ def quiz(n: int, seed: int, is_answered: bool, as_json: bool) -> None:
         _print_question(question)
 
 
-def _print_question(question: Riddle) -> None:
+def _print_question(question: Question) -> None:
     say(f"You are lieutenant {YOU}. One of the other {COUNTS[question.n - 1]} is a traitor.")
     say(f"  0, your commander, says  {question.told}")
     for other, said in question.reports.items():
@@ -77,7 +77,7 @@ def _story(world: OralRun) -> str:
     return f"he said {order} to {whom}; {obeys} all the same"
 
 
-def _document(question: Riddle, found: Answer | None) -> dict[str, object]:
+def _document(question: Question, found: Answer | None) -> dict[str, object]:
     document: dict[str, object] = {
         "you": YOU,
         "n": question.n,

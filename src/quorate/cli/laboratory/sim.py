@@ -18,7 +18,7 @@ from quorate.lab.run_file.recorder import record_run
 from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.explore import Campaign, SeedReport, Totals, names_in, run_seeds
 from quorate.lab.sim.introduction import introduce, liars_in
-from quorate.lab.sim.life import Life
+from quorate.lab.sim.life import SequenceTracer
 from quorate.lab.sim.plan import Plan, decode_plan, encode_plan, liars_of
 from quorate.lab.sim.profiles import MIXED, PROFILES
 from quorate.lab.sim.rules import RULES, RULES_HELP, RulesName
@@ -222,7 +222,7 @@ def _traced(plan: Plan, view: _View) -> Outcome:
         say(line)
     if view.number is None:
         return world_of(plan, Tracer(plan.replicas, say, liars)).run()
-    life = Life(view.number, plan.replicas, liars, view.all_of_it)
+    life = SequenceTracer(view.number, plan.replicas, liars, view.all_of_it)
     outcome = world_of(plan, life).run()
     if not life.tell(say):
         say(f"sequence number {view.number} was never used: the highest one that was executed is {outcome.executed}")

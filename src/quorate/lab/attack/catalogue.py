@@ -37,7 +37,7 @@ class Role(Enum):
     BACKUP = 2
 
 
-class Nudge(Enum):
+class Trigger(Enum):
     """An extra fault that triggers an attack: a correct replica is paused for a while."""
 
     NONE = "nothing"
@@ -50,7 +50,7 @@ class Row(NamedTuple):
 
     role: Role
     expect: str
-    nudge: Nudge = Nudge.NONE
+    nudge: Trigger = Trigger.NONE
 
 
 class Attack(NamedTuple):
@@ -62,7 +62,7 @@ class Attack(NamedTuple):
     text: str
     """What it does, in one line."""
     role: Role
-    nudge: Nudge
+    nudge: Trigger
     expect: str
     in_namespaces: bool = False
 
@@ -91,28 +91,28 @@ ROWS: Final[dict[str, Row]] = {
     "P4": Row(Role.PRIMARY, _VIEW),
     "P7": Row(Role.PRIMARY, "the starved client makes the view change, then as before"),
     "P8": Row(Role.PRIMARY, "left when the backups have seen that it proposes late without need (TIMER-5)"),
-    "P9": Row(Role.NEXT_PRIMARY, "slower while it leads; progress brings time-outs down again", Nudge.VIEW_CHANGE),
+    "P9": Row(Role.NEXT_PRIMARY, "slower while it leads; progress brings time-outs down again", Trigger.VIEW_CHANGE),
     "P10": Row(Role.PRIMARY, "the forged batch is not prepared: as slow as P8, or a view change"),
     "P11": Row(Role.PRIMARY, "each request is executed once; slower for as long as it leads"),
     "P12": Row(Role.PRIMARY, _VIEW),
     "P13": Row(Role.PRIMARY, "what cannot be read is not prepared: as slow as P8, or a view change"),
     "P14": Row(Role.PRIMARY, "those left out catch up by the others"),
-    "P15": Row(Role.NEXT_PRIMARY, _REFUSED_VIEW, Nudge.VIEW_CHANGE),
-    "P16": Row(Role.NEXT_PRIMARY, _REFUSED_VIEW, Nudge.VIEW_CHANGE),
-    "P17": Row(Role.NEXT_PRIMARY, "who did not hear of the view goes on to the next", Nudge.VIEW_CHANGE),
+    "P15": Row(Role.NEXT_PRIMARY, _REFUSED_VIEW, Trigger.VIEW_CHANGE),
+    "P16": Row(Role.NEXT_PRIMARY, _REFUSED_VIEW, Trigger.VIEW_CHANGE),
+    "P17": Row(Role.NEXT_PRIMARY, "who did not hear of the view goes on to the next", Trigger.VIEW_CHANGE),
     "P19": Row(Role.PRIMARY, "no harm; while a replica recovers and clients are silent, a view change"),
     "B1": Row(Role.BACKUP, "no harm: the others are a quorum"),
     "B2": Row(Role.BACKUP, _NOTHING),
     "B3": Row(Role.BACKUP, _NOTHING),
     "B5": Row(Role.BACKUP, "no harm: one replica moves nobody"),
-    "B7": Row(Role.BACKUP, "its VIEW-CHANGEs are refused, the others' suffice", Nudge.VIEW_CHANGE),
-    "B8": Row(Role.BACKUP, "what it claims alone is not chosen", Nudge.VIEW_CHANGE),
+    "B7": Row(Role.BACKUP, "its VIEW-CHANGEs are refused, the others' suffice", Trigger.VIEW_CHANGE),
+    "B8": Row(Role.BACKUP, "what it claims alone is not chosen", Trigger.VIEW_CHANGE),
     "B9": Row(Role.PRIMARY, "slow until it is left when it leads (TIMER-7), no harm otherwise"),
     "B11": Row(Role.BACKUP, "its digests make no checkpoint stable"),
-    "B12": Row(Role.BACKUP, "the window may fill while one more is away, and moves on when it is back", Nudge.LAG),
+    "B12": Row(Role.BACKUP, "the window may fill while one more is away, and moves on when it is back", Trigger.LAG),
     "B13": Row(Role.BACKUP, "no client believes it"),
     "B14": Row(Role.BACKUP, "no harm: the other replies are enough"),
-    "B15": Row(Role.BACKUP, "who has to catch up, or makes a backup, does so by the others", Nudge.LAG),
+    "B15": Row(Role.BACKUP, "who has to catch up, or makes a backup, does so by the others", Trigger.LAG),
     "B18": Row(Role.BACKUP, _NOTHING),
     "B19": Row(Role.PRIMARY, "no two batches at one number; as slow as P8, or a view change"),
     "B20": Row(Role.BACKUP, "no harm: what it sends is bounded, and costs itself"),
@@ -159,7 +159,7 @@ def _all() -> dict[str, Attack]:
     found += [_of_strategy(name, Kind.CLIENT, strategy) for name, strategy in CLIENT_STRATEGIES.items()]
     attacks = {attack.name: attack for attack in sorted(found, key=lambda attack: (attack.kind.value, attack.name))}
     for name, row, role, text, expect in _PERTURBATIONS:
-        attacks[name] = Attack(name, Kind.PERTURBATION, row, text, role, Nudge.NONE, expect)
+        attacks[name] = Attack(name, Kind.PERTURBATION, row, text, role, Trigger.NONE, expect)
     for name in SHAPES:
         own_name, text = name + NAMESPACES_SUFFIX, f"{attacks[name].text}; by routes between network namespaces"
         attacks[own_name] = attacks[name]._replace(name=own_name, text=text, in_namespaces=True)
@@ -200,10 +200,10 @@ def choose_traitor(attack: Attack, view: int, replica_count: int, faulty: Collec
 def choose_paused(attack: Attack, view: int, replica_count: int, traitors: Sequence[int]) -> int | None:
     """The correct replica that has to be paused for the attack, if any."""
     match attack.nudge:
-        case Nudge.NONE:
+        case Trigger.NONE:
             return None
-        case Nudge.VIEW_CHANGE:
+        case Trigger.VIEW_CHANGE:
             candidates = [primary_of(view, replica_count)]
-        case Nudge.LAG:
+        case Trigger.LAG:
             candidates = [primary_of(view + ahead, replica_count) for ahead in range(1, replica_count)]
     return next((replica for replica in candidates if replica not in traitors), None)

@@ -88,7 +88,7 @@ class Refusal(Struct, frozen=True, array_like=True):
     count: int
 
 
-class Told(Struct, frozen=True):
+class LabStatus(Struct, frozen=True):
     """A lab replica's status, returned for every accepted command."""
 
     replica_id: int
@@ -133,12 +133,12 @@ class NoAnswer(NotRunning):
 
 _encode: Final = msgspec.msgpack.encode
 _decode_command: Final = msgspec.msgpack.Decoder(Command)
-_decode_told: Final = msgspec.msgpack.Decoder(Told)
+_decode_told: Final = msgspec.msgpack.Decoder(LabStatus)
 _decode_refused: Final = msgspec.msgpack.Decoder(Refused)
 
 
 @asynccontextmanager
-async def obeying(folder: Path, obey: Callable[[Command], Told]) -> AsyncIterator[None]:
+async def obeying(folder: Path, obey: Callable[[Command], LabStatus]) -> AsyncIterator[None]:
     """Serve the socket in *folder* while the block runs. An error that *obey* raises on purpose is sent as the
     answer."""
 
@@ -156,7 +156,7 @@ async def obeying(folder: Path, obey: Callable[[Command], Told]) -> AsyncIterato
         (folder / SOCKET_FILE).unlink(missing_ok=True)
 
 
-def _answer(request: bytes, obey: Callable[[Command], Told]) -> bytes:
+def _answer(request: bytes, obey: Callable[[Command], LabStatus]) -> bytes:
     try:
         return b"T" + _encode(obey(_decode_command.decode(request)))
     except (msgspec.DecodeError, QuorateError) as error:
@@ -187,7 +187,7 @@ def _address(folder: Path) -> Iterator[str]:
         yield f"{short}/{SOCKET_FILE}"
 
 
-async def ask(folder: Path, command: Command, seconds: float = _SECONDS) -> Told:
+async def ask(folder: Path, command: Command, seconds: float = _SECONDS) -> LabStatus:
     """Send the replica in *folder* a command. Raises NotRunning if there is none, and QuorateError if it refuses."""
     try:
         async with asyncio.timeout(seconds):
@@ -201,7 +201,7 @@ async def ask(folder: Path, command: Command, seconds: float = _SECONDS) -> Told
     return _decode_told.decode(answer[1:])
 
 
-async def tell(folder: Path, seconds: float = _SECONDS, record: bool = False) -> Told | None:
+async def tell(folder: Path, seconds: float = _SECONDS, record: bool = False) -> LabStatus | None:
     """Return the status of the lab replica in *folder*, or None if it does not answer in time."""
     try:
         return await ask(folder, Tell(record), seconds)

@@ -11,14 +11,14 @@ from quorate.client.aio import AsyncClient
 from quorate.core.quorum import primary_of, quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.lab.attack.callers import now
-from quorate.lab.attack.catalogue import Attack, Kind, Nudge, Role, choose_paused, choose_traitor
+from quorate.lab.attack.catalogue import Attack, Kind, Role, Trigger, choose_paused, choose_traitor
 from quorate.lab.attack.control import tell
 from quorate.lab.attack.dialects import dialect_of
-from quorate.lab.attack.faults import Cutter, Hands, LabCutter
+from quorate.lab.attack.faults import Cutter, FaultInjector, LabCutter
 from quorate.lab.attack.liar import LyingClient
 from quorate.lab.attack.measure import account, availability, rate
 from quorate.lab.attack.members import LIAR, Laboratory
-from quorate.lab.attack.verdict import Look, Verdict, absent, broken_rules, noticed, unexplained
+from quorate.lab.attack.verdict import Snapshot, Verdict, absent, broken_rules, noticed, unexplained
 from quorate.lab.attack.workload import Workload
 
 BEFORE_SECONDS: Final = 1.0
@@ -46,7 +46,7 @@ class Times(NamedTuple):
     over: int
 
 
-class Course:
+class AttackRun:
     """One run of an attack against a lab cluster."""
 
     def __init__(
@@ -59,7 +59,7 @@ class Course:
         self._seconds = seconds
         self._seed = seed
         folder, count = laboratory.cluster.replica, self._quorums.replica_count
-        self._hands = Hands(folder, count, cutter or LabCutter(folder, count))
+        self._hands = FaultInjector(folder, count, cutter or LabCutter(folder, count))
         self._dialect = dialect_of(self._configuration.service)
         self._run = f"attack-{secrets.token_hex(4)}"
 
@@ -83,7 +83,7 @@ class Course:
 
     # ------------------------------------------------------------------------------------------ who it is
 
-    def _choose(self, look: Look, wanted: Sequence[int]) -> tuple[int, ...]:
+    def _choose(self, look: Snapshot, wanted: Sequence[int]) -> tuple[int, ...]:
         count = self._quorums.replica_count
         if not look.told:
             raise ConfigurationError(
@@ -108,7 +108,7 @@ class Course:
         self._refuse_too_many(look, replicas)
         return replicas
 
-    def _refuse_too_many(self, look: Look, replicas: Sequence[int]) -> None:
+    def _refuse_too_many(self, look: Snapshot, replicas: Sequence[int]) -> None:
         """Refuse attacks by more than f replicas. They can break anything, so that would prove nothing."""
         count, faults = self._quorums.replica_count, self._quorums.faults
         faulty = {replica for replica in range(count) if replica not in look.told or look.told[replica].has_lied}
@@ -120,7 +120,7 @@ class Course:
                 f"quorate up --lab --fresh --dir {self._laboratory.cluster.path}"
             )
 
-    def _correct(self, look: Look, replicas: Sequence[int]) -> frozenset[int]:
+    def _correct(self, look: Snapshot, replicas: Sequence[int]) -> frozenset[int]:
         """The replicas that have to be right and up to date at the end. Slow ones, those that are cut off and those
         with a wrong clock are among them."""
         gone = set(replicas) if self._attack.is_lie or self._attack.name == "kill" else set()
@@ -129,7 +129,7 @@ class Course:
     # ------------------------------------------------------------------------------------------ the course
 
     async def _attack_and_judge(
-        self, eye: AsyncClient, before: Look, workload: Workload, replicas: Sequence[int], correct: frozenset[int]
+        self, eye: AsyncClient, before: Snapshot, workload: Workload, replicas: Sequence[int], correct: frozenset[int]
     ) -> Verdict:
         started = now()
         await workload.start()
@@ -159,7 +159,7 @@ class Course:
         pairs = zip(self._configuration.replicas, eye.configuration.replicas, strict=False)
         return replicas & {at for at, (old, new) in enumerate(pairs) if old.public_key == new.public_key}
 
-    async def _attack_for_a_while(self, look: Look, replicas: Sequence[int]) -> None:
+    async def _attack_for_a_while(self, look: Snapshot, replicas: Sequence[int]) -> None:
         attack = self._attack
         view = look.view(self._quorums.replica_count)
         paused = choose_paused(attack, view, self._quorums.replica_count, replicas)
@@ -208,20 +208,20 @@ class Course:
         if values:
             await workload.forget([*values, f"{self._run}-liar"])
 
-    async def _look(self, eye: AsyncClient, record: bool = False) -> Look:
+    async def _look(self, eye: AsyncClient, record: bool = False) -> Snapshot:
         """Collect the status of all replicas."""
         everyone = range(self._quorums.replica_count)
         told = await asyncio.gather(*(tell(self._laboratory.cluster.replica(one), record=record) for one in everyone))
         here = {replica: one for replica, one in zip(everyone, told, strict=True) if one is not None}
         reports = await asyncio.gather(*(_inspect(eye, replica) for replica in here))
-        return Look({replica: one for replica, one in zip(here, reports, strict=True) if one is not None}, here)
+        return Snapshot({replica: one for replica, one in zip(here, reports, strict=True) if one is not None}, here)
 
     # ----------------------------------------------------------------------------------------- the verdict
 
     def _judge(
         self,
-        before: Look,
-        after: Look,
+        before: Snapshot,
+        after: Snapshot,
         workload: Workload,
         values: dict[str, str],
         times: Times,
@@ -255,12 +255,12 @@ class Course:
             remarks=self._remarks(before, after, replicas),
         )
 
-    def _remarks(self, before: Look, after: Look, replicas: Sequence[int]) -> tuple[str, ...]:
+    def _remarks(self, before: Snapshot, after: Snapshot, replicas: Sequence[int]) -> tuple[str, ...]:
         remarks = []
         primary = primary_of(before.view(self._quorums.replica_count), self._quorums.replica_count)
         if self._attack.is_lie and self._attack.role is Role.PRIMARY and primary not in replicas:
             remarks.append(f"replica {primary} was the primary when it began: what only a primary can do was not tried")
-        if self._attack.nudge is not Nudge.NONE:
+        if self._attack.nudge is not Trigger.NONE:
             remarks.append(self._attack.nudge.value)
         for replica in replicas:
             told = after.told.get(replica)

@@ -47,7 +47,7 @@ class LabCutter:
         await self.cut(())
 
 
-class Hands:
+class FaultInjector:
     """Starts and ends attacks on replica processes."""
 
     def __init__(self, folder: Callable[[int], Folder], replica_count: int, cutter: Cutter) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.net.links import Link, LinkHandler
 
 
-class Wire:
+class LinkFilter:
     """A link handler that drops frames from selected replicas, and forwards everything else."""
 
     def __init__(self, handler: LinkHandler) -> None:

@@ -18,11 +18,11 @@ from quorate.core.state import Mode
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import LEFT, HasLeft, ReplicaFolder, load_replica
 from quorate.lab.adversary.traitor import Conspiracy, Process, Tools
-from quorate.lab.attack.control import Behave, Command, Cut, Jump, Lie, Tell, Told, Watch, obeying
-from quorate.lab.attack.lossy_links import Wire
+from quorate.lab.attack.control import Behave, Command, Cut, Jump, LabStatus, Lie, Tell, Watch, obeying
+from quorate.lab.attack.lossy_links import LinkFilter
 from quorate.lab.attack.members import is_laboratory
-from quorate.lab.attack.turncoat import Turncoat
-from quorate.lab.attack.witness import WitnessedReception
+from quorate.lab.attack.turncoat import SwitchableCore
+from quorate.lab.attack.witness import TracedReception
 from quorate.net.links import LinkHandler
 from quorate.runtime.assembly import Assembly, Fittings
 from quorate.runtime.bootstrap import run_replica
@@ -49,8 +49,8 @@ class ShiftedClock(SystemClock):
 class LabFittings(Fittings):
     """The lab's additions to a replica: a Byzantine wrapper, links that can be cut, and the control socket."""
 
-    turncoat: Turncoat
-    wire: Wire
+    turncoat: SwitchableCore
+    wire: LinkFilter
 
     def __init__(self, folder: ReplicaFolder) -> None:
         super().__init__()
@@ -62,7 +62,7 @@ class LabFittings(Fittings):
         """Whether the replica may recover. One that has lied counts as faulty from then on, so it may not."""
         return not self.turncoat.has_lied
 
-    def core_of(self, assembly: Assembly) -> Turncoat:
+    def core_of(self, assembly: Assembly) -> SwitchableCore:
         """Wrap the core so that it can be turned Byzantine."""
         folder = self._folder = assembly.folder
         configuration = folder.configuration
@@ -74,8 +74,8 @@ class LabFittings(Fittings):
         def tools(random: Random) -> Tools:
             return Tools(folder.replica_id, assembly.authenticator, configuration, random, Conspiracy())
 
-        before: Turncoat | None = getattr(self, "turncoat", None)
-        self.turncoat = Turncoat(assembly.replica, fresh, tools)
+        before: SwitchableCore | None = getattr(self, "turncoat", None)
+        self.turncoat = SwitchableCore(assembly.replica, fresh, tools)
         if before is not None:  # a traitor stays one in the next configuration
             self.turncoat.has_lied = before.has_lied
             if before.lies:
@@ -85,11 +85,11 @@ class LabFittings(Fittings):
 
     def reception_of(self, assembly: Assembly, refusals: Refusals) -> Reception:
         """Return the usual frame authentication, extended to record refused frames for the lab page."""
-        return WitnessedReception(assembly.authenticator, refusals, self.turncoat.witness)
+        return TracedReception(assembly.authenticator, refusals, self.turncoat.witness)
 
     def handler_of(self, assembly: Assembly) -> LinkHandler:
         """Wrap the node's link handler in a filter that can drop frames."""
-        self.wire = Wire(super().handler_of(assembly))
+        self.wire = LinkFilter(super().handler_of(assembly))
         return self.wire
 
     @asynccontextmanager
@@ -98,7 +98,7 @@ class LabFittings(Fittings):
         async with obeying(self._folder.path, self.obey):
             yield
 
-    def obey(self, command: Command) -> Told:
+    def obey(self, command: Command) -> LabStatus:
         """Carry out a command."""
         match command:
             case Lie(strategies, seed):
@@ -113,7 +113,7 @@ class LabFittings(Fittings):
                 pass
         return self._told(command)
 
-    def _told(self, command: Command) -> Told:
+    def _told(self, command: Command) -> LabStatus:
         turncoat = self.turncoat
         until, seen = 0, tuple[bytes, ...]()
         view, wanted_view, executed = None, None, 0
@@ -122,7 +122,7 @@ class LabFittings(Fittings):
             report = turncoat.report()
             view, executed = report.view if report.status == Mode.NORMAL.value else None, report.last_executed
             wanted_view = report.view if report.status == Mode.VIEW_CHANGE.value else None
-        return Told(
+        return LabStatus(
             replica_id=self._folder.replica_id,
             pid=os.getpid(),
             lies=turncoat.lies,

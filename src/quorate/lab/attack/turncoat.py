@@ -13,7 +13,7 @@ from quorate.core.replica import Replica
 from quorate.lab.adversary.registry import make_traitor
 from quorate.lab.adversary.traitor import Process, Tools
 from quorate.lab.attack.control import Event, Refusal
-from quorate.lab.attack.witness import Witness
+from quorate.lab.attack.witness import TraceSampler
 
 EVENTS_MAX: Final = 100_000
 REFUSALS_MAX: Final = 1_000
@@ -29,7 +29,7 @@ ORDINARY: Final = frozenset({"pre-prepared", "prepared", "committed", "executed"
 """Routine trace events. Like refusals, they are logged only while somebody is watching."""
 
 
-class Turncoat:
+class SwitchableCore:
     """A `runtime.node.Core` that can switch between correct and Byzantine behaviour, and records its trace events."""
 
     def __init__(self, replica: Replica, make: Callable[[], Process], tools: Callable[[Random], Tools]) -> None:
@@ -38,7 +38,7 @@ class Turncoat:
         self.failure = ""
         self.is_watched = False
         """Whether routine trace events are logged."""
-        self.witness = Witness()
+        self.witness = TraceSampler()
         """The trace recorder for the lab page."""
         self._replica = replica
         self._make = make

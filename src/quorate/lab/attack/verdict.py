@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from quorate.core.admission import ORDINARY
 from quorate.core.quorum import quorums_of
-from quorate.lab.attack.control import Event, Told
+from quorate.lab.attack.control import Event, LabStatus
 from quorate.lab.attack.measure import grown
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.linearizability import Call, is_linearizable, unexplained_prefix
@@ -60,11 +60,11 @@ class Verdict(Struct, frozen=True, kw_only=True):
         return bool(self.failed) or not (self.safe and self.linearizable and self.available)
 
 
-class Look(Struct, frozen=True):
+class Snapshot(Struct, frozen=True):
     """A snapshot of the replicas' answers to INSPECT and `Tell`. Replicas that did not answer are omitted."""
 
     reports: dict[int, dict[str, object]]
-    told: dict[int, Told]
+    told: dict[int, LabStatus]
 
     def view(self, replica_count: int) -> int:
         """The view in which the cluster works: the latest one that f + 1 replicas have reached. A replica that was cut
@@ -83,7 +83,7 @@ class Look(Struct, frozen=True):
         return [number for number in found if isinstance(number, int)]
 
 
-def broken_rules(correct: Collection[int], told: Mapping[int, Told], faults: int) -> list[str]:
+def broken_rules(correct: Collection[int], told: Mapping[int, LabStatus], faults: int) -> list[str]:
     """Run the simulator's judge on the correct replicas' events, and return the violations. Events are merged by time,
     but each replica's keep their order whatever its clock did."""
     judge = Judge(set(correct), set(), faults)
@@ -95,11 +95,11 @@ def broken_rules(correct: Collection[int], told: Mapping[int, Told], faults: int
     return [f"{rule}: {text}" for rule, text in judge.verdicts[:_PROBLEMS_MAX]]
 
 
-def _steps(correct: Collection[int], told: Mapping[int, Told]) -> list[tuple[int, Event]]:
+def _steps(correct: Collection[int], told: Mapping[int, LabStatus]) -> list[tuple[int, Event]]:
     return [(replica, event) for replica in sorted(correct) if replica in told for event in told[replica].events]
 
 
-def absent(correct: Collection[int], look: Look) -> list[str]:
+def absent(correct: Collection[int], look: Snapshot) -> list[str]:
     """The correct replicas that do not answer any more."""
     gone = [replica for replica in sorted(correct) if replica not in look.told]
     return [f"replica {replica} is correct and does not run any more" for replica in gone]
@@ -121,7 +121,7 @@ def _line(call: Call) -> str:
 
 
 def noticed(
-    correct: Collection[int], attackers: Collection[int], liar: str, before: Look, after: Look, since: int
+    correct: Collection[int], attackers: Collection[int], liar: str, before: Snapshot, after: Snapshot, since: int
 ) -> Counts:
     """What the correct replicas have noticed: messages that they refused in the attacker's name, broken frames on the
     attacker's link, and why they have left views after *since*."""
@@ -139,11 +139,11 @@ def noticed(
     return dict(sorted(counts.items(), key=lambda item: -item[1]))
 
 
-def _grown(before: Look, after: Look, replica: int, count: Callable[[Mapping[str, object]], Counts]) -> Counts:
+def _grown(before: Snapshot, after: Snapshot, replica: int, count: Callable[[Mapping[str, object]], Counts]) -> Counts:
     return grown(count(before.reports.get(replica, {})), count(after.reports.get(replica, {})))
 
 
-def _named(told: Told, attackers: Collection[int]) -> Counts:
+def _named(told: LabStatus, attackers: Collection[int]) -> Counts:
     """The refused messages in an attacker's name that an honest network does not explain."""
     found = (one for one in told.refusals if one.sender in attackers and one.reason not in ORDINARY)
     return {f"{one.type}: {one.reason} of replica {one.sender}": one.count for one in found}

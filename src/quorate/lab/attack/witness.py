@@ -72,7 +72,7 @@ class KeyNames(Names):
         return beginning
 
 
-class Witness:
+class TraceSampler:
     """Samples one replica's trace lines, and buffers them until the watcher polls."""
 
     def __init__(self) -> None:
@@ -238,10 +238,10 @@ def _naming(proposal: Line, followed: list[str]) -> Line:
     return proposal | {"r": followed} | ({"more": others} if others else {})
 
 
-class WitnessedReception(Reception):
+class TracedReception(Reception):
     """A `Reception` that records refused frames, which would otherwise look like lost ones."""
 
-    def __init__(self, authenticator: Authenticator, refusals: Refusals, witness: Witness) -> None:
+    def __init__(self, authenticator: Authenticator, refusals: Refusals, witness: TraceSampler) -> None:
         super().__init__(authenticator, refusals)
         self._witness = witness
 

@@ -30,7 +30,7 @@ _SHARES: Final = (("append", 0.25), ("read", 0.55), ("write", 0.8), ("swap", 1.0
 """Cumulative probabilities of the operation kinds."""
 
 
-class Seen(NamedTuple):
+class HistoryEntry(NamedTuple):
     """One operation of a caller."""
 
     key: str
@@ -47,7 +47,7 @@ class Workload:
         self._dialect = dialect
         self._random = Random(f"{run} {seed}")
         self._clients = [AsyncClient(pair, configuration) for pair in keys * CALLERS_PER_CLIENT]
-        self._seen: list[Seen] = []
+        self._seen: list[HistoryEntry] = []
         self._appends = 0
         self._values: dict[str, str] = {}
         self._callers = Callers()
@@ -138,7 +138,7 @@ class Workload:
             returned = END_OF_TIME if result is None else now()
             results = None if result is None else (result,)
             key = key_of(encoded).decode()
-            self._seen.append(Seen(key, Call(f"caller {caller}", invoked, returned, (encoded,), results)))
+            self._seen.append(HistoryEntry(key, Call(f"caller {caller}", invoked, returned, (encoded,), results)))
         self._learn(operation, result.decode())
         return result.decode()
 

@@ -20,7 +20,7 @@ from quorate.lab.campaign.sources import sources_digest
 CONNECT_SECONDS: Final = 30
 
 
-class Crew(NamedTuple):
+class WorkerPool(NamedTuple):
     """A pool of local or remote workers."""
 
     executor: Executor
@@ -36,7 +36,7 @@ def has_dask() -> bool:
 
 
 @contextmanager
-def assemble(scheduler: str | None, jobs: int) -> Iterator[Crew]:
+def assemble(scheduler: str | None, jobs: int) -> Iterator[WorkerPool]:
     """Provide a worker pool for the block: a Dask scheduler's, or *jobs* local processes that end with it."""
     if scheduler is not None:
         with _of_scheduler(scheduler) as crew:
@@ -50,10 +50,10 @@ def assemble(scheduler: str | None, jobs: int) -> Iterator[Crew]:
 
 
 @contextmanager
-def _of_processes(jobs: int) -> Iterator[Crew]:
+def _of_processes(jobs: int) -> Iterator[WorkerPool]:
     executor = ProcessPoolExecutor(jobs, mp_context=get_context("spawn"), initializer=_ignore_interrupts)
     try:
-        yield Crew(executor, lambda: jobs, f"{jobs} processes")
+        yield WorkerPool(executor, lambda: jobs, f"{jobs} processes")
     finally:
         executor.shutdown(wait=True, cancel_futures=True)
 
@@ -75,7 +75,7 @@ def _interrupts_held_back() -> Iterator[None]:
 
 
 @contextmanager
-def _of_local_cluster(jobs: int) -> Iterator[Crew]:
+def _of_local_cluster(jobs: int) -> Iterator[WorkerPool]:
     """Worker processes on this machine that only this machine can reach, without a dashboard."""
     import dask
     from distributed import Client, LocalCluster
@@ -101,7 +101,7 @@ def _of_local_cluster(jobs: int) -> Iterator[Crew]:
 
 
 @contextmanager
-def _of_scheduler(address: str) -> Iterator[Crew]:
+def _of_scheduler(address: str) -> Iterator[WorkerPool]:
     if not has_dask():
         raise ConfigurationError("--scheduler needs Dask: pip install 'quorate[campaign]'")
     from distributed import Client
@@ -118,11 +118,11 @@ def _of_scheduler(address: str) -> Iterator[Crew]:
         yield _crew_of(client, f"the Dask cluster at {address}")
 
 
-def _crew_of(client: Any, place: str) -> Crew:
+def _crew_of(client: Any, place: str) -> WorkerPool:
     def size() -> int:
         return max(1, len(client.nthreads()))
 
-    return Crew(client.get_executor(pure=False), size, place)
+    return WorkerPool(client.get_executor(pure=False), size, place)
 
 
 def _check_workers(client: Any, address: str) -> None:

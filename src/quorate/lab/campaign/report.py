@@ -12,7 +12,7 @@ from quorate.lab.campaign.charts import Moment, seeds_over_time, shares
 from quorate.lab.campaign.observation import FileBranches, branches_of
 from quorate.lab.campaign.page import Column, Html, element, folded, joined, page, section, table
 from quorate.lab.campaign.record import Record
-from quorate.lab.campaign.summary import Cell, Counts, Failure, Met, Summary, Tally
+from quorate.lab.campaign.summary import Cell, Counts, Failure, StrategyStats, Summary, Tally
 
 _PAUSE_SECONDS: Final = 300.0
 """Longest gap between results that counts as running time."""
@@ -159,7 +159,7 @@ def _strategies(tally: Tally, strategies: Mapping[str, str]) -> Html:
     columns += [Column("what correct replicas noticed of it then")]
     rows = []
     for name in sorted({*strategies, *tally.strategies}, key=lambda name: (strategies.get(name, ""), name)):
-        met = tally.strategies.get(name, Met())
+        met = tally.strategies.get(name, StrategyStats())
         seeds: object = f"{met.seeds:,}" if met.seeds else element("b", "never met", css="bad")
         rows.append((name, strategies.get(name, ""), seeds, f"{met.alone:,}", noticed_of(met, tally.innocent)))
     note = (
@@ -170,7 +170,7 @@ def _strategies(tally: Tally, strategies: Mapping[str, str]) -> Html:
     return section("Strategies", element("p", note, css="soft"), table(columns, rows))
 
 
-def noticed_of(met: Met, innocent: Counts) -> str:
+def noticed_of(met: StrategyStats, innocent: Counts) -> str:
     """Describe the most frequent refusals that a strategy caused, omitting those that also occur without liars."""
     reasons = [(count, reason) for reason, count in met.noticed.items() if reason not in innocent]
     reasons.sort(key=lambda entry: (-entry[0], entry[1]))

@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.errors import QuorateError
 from quorate.lab.campaign.chunk import Chunk, run_chunk
-from quorate.lab.campaign.crew import Crew
+from quorate.lab.campaign.crew import WorkerPool
 from quorate.lab.campaign.record import Record
 from quorate.lab.campaign.selection import Seeds, Selection
 from quorate.lab.campaign.sources import sources_digest
@@ -34,7 +34,7 @@ class Runner:
         self,
         selection: Selection,
         pending: Iterable[Seeds],
-        crew: Crew,
+        crew: WorkerPool,
         record: Record,
         stop: Event,
         seconds: float | None = None,

@@ -65,7 +65,7 @@ class Cell(Struct):
         self.highest_view = max(self.highest_view, other.highest_view)
 
 
-class Met(Struct):
+class StrategyStats(Struct):
     """Statistics for one strategy: the seeds that used it, and the refusals seen when it was the only one."""
 
     seeds: int = 0
@@ -74,7 +74,7 @@ class Met(Struct):
     noticed: Counts = {}
     """Number of single-strategy seeds with a refusal, by reason."""
 
-    def add(self, other: Met) -> None:
+    def add(self, other: StrategyStats) -> None:
         """Add the counts of *other*."""
         self.seeds += other.seeds
         self.alone += other.alone
@@ -85,7 +85,7 @@ class Tally(Struct):
     """Statistics aggregated over any number of seeds."""
 
     cells: list[Cell] = []
-    strategies: dict[str, Met] = {}
+    strategies: dict[str, StrategyStats] = {}
     networks: Counts = {}
     faults: Counts = {}
     refusals: Counts = {}
@@ -144,7 +144,7 @@ class Tally(Struct):
         for cell in other.cells:
             self._cell(Campaign(cell.profile, cell.replicas)).add(cell)
         for name, met in other.strategies.items():
-            self.strategies.setdefault(name, Met()).add(met)
+            self.strategies.setdefault(name, StrategyStats()).add(met)
         for file, arcs in other.arcs.items():
             self.arcs.setdefault(file, set()).update(arcs)
         add_counts(self.networks, other.networks)
@@ -175,7 +175,7 @@ class Tally(Struct):
         if not lies:
             add_counts(self.innocent, refusals)
         for name in sorted(set(lies)):
-            met = self.strategies.setdefault(name, Met())
+            met = self.strategies.setdefault(name, StrategyStats())
             met.seeds += 1
             if len(lies) == 1:
                 met.alone += 1

@@ -51,7 +51,7 @@ SETTINGS: Final = Settings(
 )
 
 
-class Deed(Struct, frozen=True, forbid_unknown_fields=True):
+class Injection(Struct, frozen=True, forbid_unknown_fields=True):
     """A fault or recovery that a visitor injects at a replica or a client."""
 
     at: Annotated[int, Meta(ge=0, le=END_MAX)]
@@ -70,7 +70,7 @@ class Experiment(Struct, frozen=True, forbid_unknown_fields=True):
     replicas: Annotated[int, Meta(ge=4, le=10)] = 4
     clients: Annotated[int, Meta(ge=1, le=2)] = 2
     end: Annotated[int, Meta(ge=1, le=END_MAX)] = 400_000
-    deeds: Annotated[tuple[Deed, ...], Meta(max_length=32)] = ()
+    deeds: Annotated[tuple[Injection, ...], Meta(max_length=32)] = ()
     variant: Literal["", "signed", "reads", "quiet"] = ""
     """Other settings, which some lies need: replicas sign all messages, clients also read without ordering, or clients
     stop after a few requests."""
@@ -102,7 +102,7 @@ def decode_experiment(data: bytes) -> Experiment:
     return experiment
 
 
-def _check(deed: Deed, experiment: Experiment) -> None:
+def _check(deed: Injection, experiment: Experiment) -> None:
     is_client = deed.who >= experiment.replicas
     if deed.who >= experiment.replicas + experiment.clients:
         raise ConfigurationError(f"there is no node {deed.who}")
@@ -131,9 +131,9 @@ def plan_of(experiment: Experiment) -> Plan:
     )
 
 
-def _merged(deeds: Iterable[Deed]) -> list[Deed]:
+def _merged(deeds: Iterable[Injection]) -> list[Injection]:
     """Merge overlapping faults of one kind at one replica, or the end of the first would also end the second."""
-    merged: list[Deed] = []
+    merged: list[Injection] = []
     for deed in sorted(deeds, key=lambda deed: deed.at):
         for place, first in enumerate(merged):
             is_alike = deed.what != "lie" and (first.what, first.who) == (deed.what, deed.who)
@@ -146,7 +146,7 @@ def _merged(deeds: Iterable[Deed]) -> list[Deed]:
     return merged
 
 
-def _fault(deed: Deed, replicas: int) -> Fault:
+def _fault(deed: Injection, replicas: int) -> Fault:
     until = NEVER if deed.until is None else max(deed.at, deed.until)
     match deed.what:
         case "lie":
@@ -160,7 +160,7 @@ def _fault(deed: Deed, replicas: int) -> Fault:
             return Cut(deed.at, until, f"replica {deed.who}", two_way_cut([deed.who], others))
 
 
-class Referee(Judge):
+class ExperimentJudge(Judge):
     """A `Judge` that reports only `SERIOUS` violations, and each rule only once."""
 
     def accuse(self, rule: str, text: str) -> None:
@@ -176,7 +176,7 @@ class Stage(World):
 
     def _make_judge(self) -> Judge:
         clients = {pair.public_key for pair in self._cluster.client_keys}
-        return Referee(set(range(self.plan.replicas)), clients)
+        return ExperimentJudge(set(range(self.plan.replicas)), clients)
 
     def _is_over(self) -> bool:
         return False

@@ -15,12 +15,12 @@ from quorate.core.quorum import Quorums
 from quorate.errors import ConfigurationError
 from quorate.lab.attack.catalogue import Attack, find_attack
 from quorate.lab.attack.control import Behave, NotRunning, ask
-from quorate.lab.attack.faults import Hands, LabCutter
+from quorate.lab.attack.faults import FaultInjector, LabCutter
 
 PAUSE_SECONDS: Final = 5.0
 
 
-class LiveDeed(Struct, frozen=True, forbid_unknown_fields=True):
+class LiveInjection(Struct, frozen=True, forbid_unknown_fields=True):
     """A request to inject a fault at a live replica, or to end its faults."""
 
     what: Literal["lie", "cut", "kill", "pause", "end"]
@@ -29,10 +29,10 @@ class LiveDeed(Struct, frozen=True, forbid_unknown_fields=True):
     """Name of the Byzantine strategy."""
 
 
-def decode_deed(body: bytes) -> LiveDeed:
+def decode_injection(body: bytes) -> LiveInjection:
     """Parse a fault request from JSON. Raises ConfigurationError."""
     try:
-        return msgspec.json.decode(body, type=LiveDeed)
+        return msgspec.json.decode(body, type=LiveInjection)
     except msgspec.DecodeError as error:
         raise ConfigurationError(f"this cannot be done: {error}") from None
 
@@ -42,12 +42,12 @@ class Interventions:
 
     def __init__(self, folder: Callable[[int], Path], quorums: Quorums) -> None:
         self._quorums = quorums
-        self._hands = Hands(folder, quorums.replica_count, LabCutter(folder, quorums.replica_count))
+        self._hands = FaultInjector(folder, quorums.replica_count, LabCutter(folder, quorums.replica_count))
         self._folder = folder
         self._begun: dict[int, list[Attack]] = {}
         self._tasks: set[asyncio.Task[None]] = set()
 
-    async def do(self, deed: LiveDeed, faulty: set[int]) -> None:
+    async def do(self, deed: LiveInjection, faulty: set[int]) -> None:
         """Inject or end a fault. Raises ConfigurationError if too many replicas would be faulty."""
         if deed.who >= self._quorums.replica_count:
             raise ConfigurationError("the clients of a running cluster are not ours: only its replicas can be broken")

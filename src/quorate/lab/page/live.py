@@ -20,12 +20,12 @@ import msgspec
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.lab.attack.callers import now
-from quorate.lab.attack.control import NoAnswer, Told, Watch, ask, is_held
+from quorate.lab.attack.control import LabStatus, NoAnswer, Watch, ask, is_held
 from quorate.lab.attack.members import Laboratory, load_laboratory
-from quorate.lab.page.interventions import Interventions, decode_deed
+from quorate.lab.page.interventions import Interventions, decode_injection
 from quorate.lab.page.live_episodes import MARGIN, Episode, Episodes, is_of_view_change
 from quorate.lab.page.live_fates import join
-from quorate.lab.page.live_history import SETTLED, SILENT, Highest, Place, with_changes
+from quorate.lab.page.live_history import SETTLED, SILENT, RunningMaximum, WatchedReplica, with_changes
 from quorate.lab.page.live_proofs import Proofs
 from quorate.lab.page.routes import LINES
 from quorate.lab.page.server import Answer, Route, as_json
@@ -44,7 +44,7 @@ PATIENCE: Final = 5_000_000
 _decode_moment: Final = msgspec.json.Decoder(int | None).decode
 
 
-class Seen(NamedTuple):
+class Observations(NamedTuple):
     """A batch of observations for a recording. Times are on the machine's monotonic clock."""
 
     header: Line
@@ -78,11 +78,11 @@ class LiveCluster:
         self._quorums = quorums_of(laboratory.configuration.replica_count)
         self._interval = settings.checkpoint_interval
         self._answers = self._quorums.quorum if settings.read_only_path else self._quorums.weak
-        self._places = [Place(at, folder) for at, folder in enumerate(laboratory.cluster.replicas())]
+        self._places = [WatchedReplica(at, folder) for at, folder in enumerate(laboratory.cluster.replicas())]
         self._events: list[Line] = []
         self._clients: dict[str, int] = {}
         self._stride = 1
-        self._numbers = Highest(EVENTS_MAX)
+        self._numbers = RunningMaximum(EVENTS_MAX)
         """The sequence number that honest replicas have executed."""
         self._stepped_at = 0
         """When a correct replica last reported an execution or a view change."""
@@ -92,7 +92,7 @@ class LiveCluster:
         self._interventions = Interventions(laboratory.cluster.replica, self._quorums)
         self._visitor = Visitor(laboratory)
         self._proofs = Proofs(laboratory.cluster.replicas(), laboratory.configuration)
-        self._views = Highest(VIEWS_MAX)
+        self._views = RunningMaximum(VIEWS_MAX)
         """The view that honest replicas have entered."""
         self._settled_views: Line | None = None
 
@@ -146,7 +146,7 @@ class LiveCluster:
         with self._lock:
             self._notice_new_start()
             unobserved = {place.replica: place.folder for place in self._places if place.has("unobserved")}
-        deed = decode_deed(body)
+        deed = decode_injection(body)
         if deed.who in unobserved:
             raise ConfigurationError(
                 f"replica {deed.who} runs without the laboratory, so this page can do nothing to it. "
@@ -169,7 +169,7 @@ class LiveCluster:
         while self._places:
             self._loop.run_until_complete(asyncio.gather(*map(self._follow, self._places)))
 
-    async def _follow(self, place: Place) -> None:
+    async def _follow(self, place: WatchedReplica) -> None:
         """Poll one replica for events until the cluster's incarnation ends."""
         why = ""
         while place in self._places:
@@ -197,7 +197,7 @@ class LiveCluster:
 
     # -------------------------------------------------------------------------------------------- what was seen
 
-    def _take(self, place: Place, told: Told) -> None:
+    def _take(self, place: WatchedReplica, told: LabStatus) -> None:
         is_new = told.seen_until < place.after or (place.told is not None and place.told.pid != told.pid)
         if is_new and place.after:  # the process has started again, and counts its lines from 0
             place.after = 0
@@ -224,7 +224,7 @@ class LiveCluster:
             self._views.note(place.heard_at, told.view or 0)
             self._numbers.note(place.heard_at, told.executed)
 
-    def _note_step(self, place: Place, event: Line) -> None:
+    def _note_step(self, place: WatchedReplica, event: Line) -> None:
         step = event.get("e")
         if step in ("view-change", "entered-view"):
             place.history.note_view(event["t"], event["view"], step == "entered-view", event.get("reason"))
@@ -238,7 +238,7 @@ class LiveCluster:
     def _lied_by(self, moment: float) -> list[int]:
         return [place.replica for place in self._places if place.has_lied_by(moment)]
 
-    def _note_silence(self, place: Place, why: str) -> None:
+    def _note_silence(self, place: WatchedReplica, why: str) -> None:
         """Record that a replica did not answer. Its last reported faults still hold, unless its process has changed."""
         found = {what: trouble.how for what, trouble in place.history.troubles.items() if what not in SILENT}
         since = place.heard_at and place.heard_at + 1
@@ -314,14 +314,14 @@ class LiveCluster:
         others = {"troubles": troubles, "lied": self._lied_by(math.inf), "waits": self._visitor.waits}
         return self._settled_views and self._settled_views | others
 
-    def since(self, after: int) -> Seen:
+    def since(self, after: int) -> Observations:
         """All episodes after a moment, for a recording."""
         self._wanted_at = now()
         with self._lock:
             episodes = self._episodes().all_after(after)
             lines = self._lines_of(episodes)
             until = episodes[-1].moment if episodes else after
-            return Seen(self._header(lines), self._changes(), self._with_numbers(lines), until, self._settled())
+            return Observations(self._header(lines), self._changes(), self._with_numbers(lines), until, self._settled())
 
     def catch_up(self) -> None:
         """Wait until the replicas have reported everything up to now, with a timeout, as they may never do so."""

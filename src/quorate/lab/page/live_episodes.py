@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from quorate.core.quorum import Quorums
 from quorate.lab.page.live_fates import key_of
-from quorate.lab.page.live_history import SETTLED, Place
+from quorate.lab.page.live_history import SETTLED, WatchedReplica
 from quorate.lab.run_file.lines import Line
 
 EPISODE_LINES_MAX: Final = 1_500
@@ -36,7 +36,9 @@ class Episode(NamedTuple):
 class Episodes:
     """The episodes in what has been reported so far."""
 
-    def __init__(self, events: Sequence[Line], places: Sequence[Place], quorums: Quorums, settled: int) -> None:
+    def __init__(
+        self, events: Sequence[Line], places: Sequence[WatchedReplica], quorums: Quorums, settled: int
+    ) -> None:
         self._events = events
         self._places = places
         self._quorums = quorums

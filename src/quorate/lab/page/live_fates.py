@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from quorate.lab.page.live_history import SETTLED, SILENT, Place
+from quorate.lab.page.live_history import SETTLED, SILENT, WatchedReplica
 from quorate.lab.run_file.lines import Line
 
 Key = tuple[Any, ...]
@@ -18,7 +18,7 @@ def key_of(event: Line) -> Key:
     return (event["m"], event.get("as"), event.get("v"), event.get("n"), event.get("d"))
 
 
-def join(events: Sequence[Line], reported: Sequence[Line], places: Sequence[Place]) -> list[Line]:
+def join(events: Sequence[Line], reported: Sequence[Line], places: Sequence[WatchedReplica]) -> list[Line]:
     """Convert *events*, a subset of all *reported* ones, to run file lines, with one per receiver of a message."""
     if not events:
         return []
@@ -27,7 +27,7 @@ def join(events: Sequence[Line], reported: Sequence[Line], places: Sequence[Plac
 
 
 class _Fates:
-    def __init__(self, events: Sequence[Line], reported: Sequence[Line], places: Sequence[Place]) -> None:
+    def __init__(self, events: Sequence[Line], reported: Sequence[Line], places: Sequence[WatchedReplica]) -> None:
         self._places = places
         self._tellers = {event["by"] for event in events}
         self._arrivals: defaultdict[Key, list[int]] = defaultdict(list)

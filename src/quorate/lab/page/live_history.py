@@ -15,7 +15,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
-from quorate.lab.attack.control import Told
+from quorate.lab.attack.control import LabStatus
 from quorate.lab.attack.witness import BURST
 from quorate.lab.run_file.lines import Line
 
@@ -32,7 +32,7 @@ Holding = dict[tuple[int, str], Line]
 
 
 @dataclass
-class Trouble:
+class FaultInterval:
     """A fault of a replica. It began after `since` and ended before `until`: replicas are asked only now and then."""
 
     what: str
@@ -70,7 +70,7 @@ class Trouble:
                 self.until = max(before + 1, after - 1)
 
 
-class Highest:
+class RunningMaximum:
     """The history of a non-decreasing number, such as the cluster's view, built from unordered reports."""
 
     def __init__(self, kept: int) -> None:
@@ -96,9 +96,9 @@ class History:
 
     def __init__(self, replica: int) -> None:
         self.replica = replica
-        self.troubles: dict[str, Trouble] = {}
+        self.troubles: dict[str, FaultInterval] = {}
         """The replica's current faults, by kind."""
-        self._past: deque[Trouble] = deque(maxlen=CHANGES_MAX)
+        self._past: deque[FaultInterval] = deque(maxlen=CHANGES_MAX)
         self._views: deque[Line] = deque(maxlen=CHANGES_MAX)
 
     def note_troubles(
@@ -117,7 +117,7 @@ class History:
         for what, how in found.items():
             if what not in self.troubles:
                 since = started if what == "recover" else before or moment  # a process recovers from its start on
-                self.troubles[what] = Trouble(what, since, how)
+                self.troubles[what] = FaultInterval(what, since, how)
                 self.troubles[what].narrow(events)
 
     def note_contacts(self, messages: Sequence[Line], known_until: int) -> None:
@@ -158,7 +158,7 @@ class History:
         yield from self._views
 
 
-class Place:
+class WatchedReplica:
     """The watcher's state for one live replica."""
 
     def __init__(self, replica: int, folder: Path) -> None:
@@ -167,7 +167,7 @@ class Place:
         self.after = 0
         self.heard_at = 0
         """When the replica last answered a poll."""
-        self.told: Told | None = None
+        self.told: LabStatus | None = None
         self.lied_since: int | None = None
         """Earliest time at which the replica's process may have turned Byzantine, or None if it has not."""
         self.history = History(replica)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from quorate.core.effects import Trace
 from quorate.core.replica import Replica
 from quorate.errors import ConfigurationError
-from quorate.lab.page.experiment import NEVER, Deed, Experiment, Stage, plan_of, record
+from quorate.lab.page.experiment import NEVER, Experiment, Injection, Stage, plan_of, record
 from quorate.lab.sim.nodes import Behaviour, ReplicaNode
 from quorate.lab.sim.plan import Loss, Plan
 from quorate.messages.records import Record
@@ -51,8 +51,8 @@ class LostCommits(Stage):
             self._losses.faults.clear()
 
 
-def _lies(how: str, *liars: int) -> tuple[Deed, ...]:
-    return tuple(Deed(BEGIN, "lie", liar, how=how) for liar in liars)
+def _lies(how: str, *liars: int) -> tuple[Injection, ...]:
+    return tuple(Injection(BEGIN, "lie", liar, how=how) for liar in liars)
 
 
 SCENES: Final[dict[str, tuple[Callable[[Plan], Stage], Experiment]]] = {
@@ -63,7 +63,7 @@ SCENES: Final[dict[str, tuple[Callable[[Plan], Stage], Experiment]]] = {
     "three split": (Stage, Experiment(replicas=3, end=SHORT, deeds=_lies("collude", 0))),
     "four hold": (Stage, Experiment(end=SHORT, deeds=_lies("collude", 0))),
     "four split": (Stage, Experiment(end=SHORT, deeds=_lies("collude", 0, 3))),
-    "view change": (LostCommits, Experiment(clients=1, end=300_000, deeds=(Deed(69_500, "kill", 0),))),
+    "view change": (LostCommits, Experiment(clients=1, end=300_000, deeds=(Injection(69_500, "kill", 0),))),
 }
 
 

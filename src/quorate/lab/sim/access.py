@@ -8,7 +8,7 @@ from typing import Final
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.core.replica import Replica
 from quorate.lab.sim.cluster import Cluster
-from quorate.lab.sim.nodes import ReplicaNode, Surroundings
+from quorate.lab.sim.nodes import Environment, ReplicaNode
 from quorate.lab.sim.plan import AccessChange, Plan
 from quorate.messages.access import AddClient, Grant, RevokeClient, encode_access
 from quorate.messages.protocol import Request
@@ -33,7 +33,7 @@ def frame_of(
 class AccessChanges:
     """Submits a plan's access changes in order, each once some replica has executed the previous one."""
 
-    def __init__(self, world: Surroundings, plan: Plan, cluster: Cluster, replicas: Sequence[ReplicaNode]) -> None:
+    def __init__(self, world: Environment, plan: Plan, cluster: Cluster, replicas: Sequence[ReplicaNode]) -> None:
         self._world: Final = world
         self._changes: Final = plan.access
         self._keys: Final = cluster.client_keys

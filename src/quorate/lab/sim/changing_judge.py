@@ -15,7 +15,7 @@ from quorate.messages.protocol import Commit, Message, Prepare, PrePrepare
 from quorate.messages.records import Record, ViewRecord
 
 
-class Places(Protocol):
+class AddressBook(Protocol):
     """Maps between node addresses and replica ids."""
 
     configurations: dict[int, ClusterConfiguration]
@@ -30,7 +30,7 @@ class Places(Protocol):
 class ChangingJudge(Judge):
     """A `Judge` that also checks that each sequence number is voted on in only one configuration (MEMBER-4)."""
 
-    def __init__(self, places: Places, correct_replicas: set[int], correct_clients: set[bytes]) -> None:
+    def __init__(self, places: AddressBook, correct_replicas: set[int], correct_clients: set[bytes]) -> None:
         super().__init__(correct_replicas, correct_clients)
         self._places = places
         self._votes_in: defaultdict[int, Votes] = defaultdict(lambda: Votes(self.accuse))

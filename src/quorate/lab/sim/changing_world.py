@@ -42,7 +42,7 @@ from quorate.lab.sim.network import Network
 from quorate.lab.sim.nodes import Behaviour, Link, Machine, ReplicaNode
 from quorate.lab.sim.plan import ClockPlan, MemberChange, Plan
 from quorate.lab.sim.rules import Rules
-from quorate.lab.sim.signature_cache import Remembering
+from quorate.lab.sim.signature_cache import CachingAuthenticator
 from quorate.lab.sim.world import EVENTS_MAX, Recorder, World
 from quorate.messages.access import ChangeMembers, encode_access
 from quorate.messages.codec import decode, decode_envelope
@@ -310,7 +310,7 @@ class ChangingWorld(World):
         address, configuration = node.address, self.configurations[node.address]
         entropy = Random(f"{self.plan.seed} entropy {address} {node.incarnation} {configuration.number}").randbytes
         known = self._opened.setdefault(configuration.number, {})
-        node.authenticator = Remembering(authenticator_of(self._keys[address], configuration), known)  # type: ignore[arg-type]
+        node.authenticator = CachingAuthenticator(authenticator_of(self._keys[address], configuration), known)  # type: ignore[arg-type]
         strategies = self._liars.get(address)
         rules = self.rules if strategies is None else Rules(lambda replica: False)
         honest = rules.start(configuration, node.service, node.authenticator, records, lost, entropy, predecessor)
@@ -326,7 +326,7 @@ class ChangingWorld(World):
         key = self._keys[address] = key_pair("newcomer", address)
         self._addresses[key.public_key], self.configurations[address] = address, self.latest
         machine = Machine(self._new_service, ClockPlan(), 0, Disk(Random(f"{self.plan.seed} disk {address}")))
-        known = Remembering(authenticator_of(key, self.latest), {})
+        known = CachingAuthenticator(authenticator_of(key, self.latest), {})
         node = self._nodes[address] = ReplicaNode(self, self.judge, known, self._behave, machine, True)
         node.address, node.when_moved = address, self._move
         self.replicas.append(node)

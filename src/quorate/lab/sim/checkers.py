@@ -20,7 +20,7 @@ from quorate.core.ports import Context
 from quorate.lab.sim.linearizability import END_OF_TIME, Call, is_linearizable, unexplained_prefix
 from quorate.lab.sim.register import key_of
 from quorate.lab.sim.revocations import Revocations
-from quorate.lab.sim.rot import Rotten
+from quorate.lab.sim.rot import CorruptReplicas
 from quorate.lab.sim.timeliness import Timeliness
 from quorate.lab.sim.votes import Votes
 from quorate.messages.codec import encode_batch
@@ -110,7 +110,7 @@ class Judge:
         """Sequence number at which each (client, session, timestamp) was first executed."""
         self._executed_here: dict[int, int] = {}
         """Last sequence number executed by each replica's current process."""
-        self.rotten = Rotten()
+        self.rotten = CorruptReplicas()
         self.state_incidents: set[str] = set()
         """Keys of the incident counters under which replicas have reported a damaged state."""
         self.revocations = Revocations(self.accuse)

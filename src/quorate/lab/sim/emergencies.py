@@ -12,7 +12,7 @@ from quorate.auth.authenticator import ClientAuthenticator
 from quorate.lab.sim.access import BETWEEN_CHANGES, FIRST_TIMESTAMP
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.cluster import Cluster
-from quorate.lab.sim.nodes import Surroundings
+from quorate.lab.sim.nodes import Environment
 from quorate.lab.sim.plan import ClockJump, Plan
 from quorate.messages.access import ResetTime, encode_access
 from quorate.messages.protocol import Request
@@ -31,7 +31,7 @@ def with_emergencies(plan: Plan, random: Random) -> Plan:
     )
 
 
-def schedule_emergencies(world: Surroundings, cluster: Cluster, judge: Judge) -> None:
+def schedule_emergencies(world: Environment, cluster: Cluster, judge: Judge) -> None:
     """Tell the judge what to expect, and send each request for a reset once. It may get lost."""
     plan = world.plan
     judge.skipped, judge.may_reset_time = plan.skipped, bool(plan.time_resets)

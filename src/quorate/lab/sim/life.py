@@ -35,7 +35,7 @@ class _Line(NamedTuple):
     """The request that this line concerns. Whether it belongs to the sequence number is known only after execution."""
 
 
-class Life:
+class SequenceTracer:
     """A `world.Recorder` that keeps the events of one sequence number.
 
     Retransmissions and STATUS messages are omitted unless *all_of_it* is set.

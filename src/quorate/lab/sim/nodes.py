@@ -16,10 +16,10 @@ from quorate.errors import AuthenticationFailed, InvariantViolation, MalformedMe
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.clock import Clock
 from quorate.lab.sim.disk import BitRotFound, Disk
-from quorate.lab.sim.observed_service import Witness
+from quorate.lab.sim.observed_service import ObservedService
 from quorate.lab.sim.plan import ClockPlan, Plan
 from quorate.lab.sim.rules import STATE_EVERY, Rules
-from quorate.lab.sim.signature_cache import Remembering
+from quorate.lab.sim.signature_cache import CachingAuthenticator
 from quorate.lab.sim.space import SpaceWatch
 from quorate.lab.sim.stored import open_on
 from quorate.lab.sim.trace import NoteKind
@@ -45,7 +45,7 @@ class Behaviour(Protocol):
         """Return the replica's status."""
 
 
-class Surroundings(Protocol):
+class Environment(Protocol):
     """The simulator's interface to its nodes."""
 
     now: int
@@ -122,9 +122,9 @@ class ReplicaNode:
 
     def __init__(
         self,
-        world: Surroundings,
+        world: Environment,
         judge: Judge,
-        authenticator: Remembering,
+        authenticator: CachingAuthenticator,
         make: MakeBehaviour,
         machine: Machine,
         is_correct: bool,
@@ -135,7 +135,7 @@ class ReplicaNode:
         self.has_failed = self.has_lost_votes = False
         self.stay_alive()
         self.clock = Clock(machine.clock)
-        self.service: Witness
+        self.service: ObservedService
         self.behaviour: Behaviour | None = None
         self.incarnation = self.unauthentic = 0
         self.when_moved: Callable[[ReplicaNode, Move], None] = lambda node, effect: None
@@ -169,7 +169,7 @@ class ReplicaNode:
         kind = NoteKind.RESTART if self.incarnation > 1 else None
         self._world.tell(self.address, "starts again" if kind else "starts", kind)
         self._judge.see_start(self.address)
-        self.service = Witness(self._machine.service(), self.disk, self.address, self._judge)
+        self.service = ObservedService(self._machine.service(), self.disk, self.address, self._judge)
         self._space_watch = SpaceWatch(self._world.plan, self.service.hooks)
         try:
             records = self._read_disk()
@@ -244,7 +244,7 @@ class ReplicaNode:
     def lose_votes(self) -> None:
         """Replace the disk with an empty one, and mark the votes as lost."""
         self.disk = Disk(Random(self.address))
-        self.service = Witness(self._machine.service(), self.disk, self.address, self._judge)
+        self.service = ObservedService(self._machine.service(), self.disk, self.address, self._judge)
         self.has_lost_votes = True
 
     def turn_traitor(self) -> None:

@@ -21,7 +21,7 @@ from quorate.messages.tree import Path
 from quorate.services.store import tree_of
 
 
-class Seen(NamedTuple):
+class PendingExecution(NamedTuple):
     """An execution not yet reported to the judge."""
 
     place: int
@@ -33,7 +33,7 @@ class Seen(NamedTuple):
     headroom: int
 
 
-class Witness(ServiceWrapper):
+class ObservedService(ServiceWrapper):
     """Wraps a service to write its checkpoints to disk and report its executions to the judge.
 
     An execution is reported only when a message about it leaves the process, because until then a crash undoes it.
@@ -49,7 +49,7 @@ class Witness(ServiceWrapper):
         """The sequence number that was executed last, and the place of the operation in its batch."""
         self._changes: dict[tuple[bytes, bytes], int] = {}
         """Sequence number at which each at-most-once (client, operation) was executed."""
-        self._unseen: list[Seen] = []
+        self._unseen: list[PendingExecution] = []
         self._hashing: int | None = None
         """The checkpoint whose digest the service is still computing."""
         self._newest = 0
@@ -78,7 +78,7 @@ class Witness(ServiceWrapper):
         if self._unseen and self._unseen[0].context.sequence_number <= committed:
             self.tell(self._unseen[0].context.sequence_number)
 
-    def _tell(self, seen: Seen) -> None:
+    def _tell(self, seen: PendingExecution) -> None:
         operation, context = seen.operation, seen.context
         self._judge.see_execution(self._replica, seen.place, operation, context, seen.result, seen.headroom)
         if self._judge.is_said_once(context.client, operation):
@@ -149,7 +149,9 @@ class Witness(ServiceWrapper):
         self._position = (context.sequence_number, index)
         if not self._is_damaged:
             is_reported = headroom < NO_LIMIT // 2  # before that, the count is not replicated
-            self._unseen.append(Seen(index, operation, context, result, headroom if is_reported else NO_LIMIT))
+            self._unseen.append(
+                PendingExecution(index, operation, context, result, headroom if is_reported else NO_LIMIT)
+            )
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Take a checkpoint, and stage it for the disk."""

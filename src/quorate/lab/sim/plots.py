@@ -34,7 +34,7 @@ MILLISECOND: Final = 1_000
 SECOND: Final = 1_000_000
 
 
-class Cast(NamedTuple):
+class PlotParameters(NamedTuple):
     """The parameters from which a scripted scenario generates its plan."""
 
     seed: int
@@ -54,10 +54,10 @@ class Cast(NamedTuple):
         )
 
 
-Draw = Callable[[Cast], Plan]
+Draw = Callable[[PlotParameters], Plan]
 
 
-def draw_exile(cast: Cast) -> Plan:
+def draw_exile(cast: PlotParameters) -> Plan:
     """Plan a run in which requests prepare at only one replica, which is then isolated.
 
     Successive views begin without it and execute nothing, as PREPAREs are lost. It may return for a view, and others
@@ -98,7 +98,7 @@ def draw_exile(cast: Cast) -> Plan:
     )
 
 
-def draw_missed_views(cast: Cast) -> Plan:
+def draw_missed_views(cast: PlotParameters) -> Plan:
     """Plan a run like `draw_exile` in which the isolated replica returns, but misses the start of each view.
 
     It joins view changes, but gets no NEW-VIEW from a correct replica, and the traitors' VIEW-CHANGEs are lost. So the
@@ -136,7 +136,7 @@ def draw_missed_views(cast: Cast) -> Plan:
     )
 
 
-def draw_slow_clients(cast: Cast) -> Plan:
+def draw_slow_clients(cast: PlotParameters) -> Plan:
     """Plan a run in which only the first f primaries are faulty. It spans many timeouts, to expose gradual harm."""
     random = cast.random
     timeout = random.choice((100, 200))
@@ -154,7 +154,7 @@ def draw_slow_clients(cast: Cast) -> Plan:
     )
 
 
-def draw_shared_key(cast: Cast) -> Plan:
+def draw_shared_key(cast: PlotParameters) -> Plan:
     """Plan a run in which short-lived processes evict the sessions of others with the same key. Those idle, or miss
     their replies, until their sessions have closed (SESS-3)."""
     random, safety = cast.random, 8 * SECOND
@@ -186,7 +186,7 @@ def draw_shared_key(cast: Cast) -> Plan:
     )
 
 
-def draw_busy_backups(cast: Cast) -> Plan:
+def draw_busy_backups(cast: PlotParameters) -> Plan:
     """Plan a run with CPU-starved backups. The primary is prompt, so there should be no view change."""
     random, safety = cast.random, 6 * SECOND
     settings = Settings(request_authentication="mac", read_only_path=False, tentative_execution=random.random() < 0.5)
@@ -204,7 +204,7 @@ def draw_busy_backups(cast: Cast) -> Plan:
     )
 
 
-def draw_last_words(cast: Cast) -> Plan:
+def draw_last_words(cast: PlotParameters) -> Plan:
     """Plan a run in which only f + 1 replicas learn that a checkpoint's batch was decided. One of them leads the next
     view. Its NEW-VIEW, based on that checkpoint, reaches only one peer. Then f of the f + 1 die."""
     random, replicas = cast.random, cast.replicas
@@ -237,7 +237,7 @@ def draw_last_words(cast: Cast) -> Plan:
     )
 
 
-def draw_questions(cast: Cast) -> Plan:
+def draw_questions(cast: PlotParameters) -> Plan:
     """Plan a run whose only fault is a client that floods READs (RO-8). Correct clients must still be served."""
     random = cast.random
     timeout = random.choice((100, 200))
@@ -257,7 +257,7 @@ def draw_questions(cast: Cast) -> Plan:
     )
 
 
-def draw_crowd(cast: Cast) -> Plan:
+def draw_crowd(cast: PlotParameters) -> Plan:
     """Plan a run in which a client fills the request queues, so that backups wait on a correct primary. Then f replicas
     die, including the first primary, and a correct client must be served promptly."""
     random, replicas = cast.random, cast.replicas

@@ -45,8 +45,8 @@ from quorate.lab.sim.plan import (
     time_to_heal,
 )
 from quorate.lab.sim.plots import (
-    Cast,
     Draw,
+    PlotParameters,
     draw_busy_backups,
     draw_crowd,
     draw_exile,
@@ -268,7 +268,7 @@ def draw_plan(
     known = PROFILES[chosen]
     strategies = strategies or known.strategies
     if known.plot is not None:
-        plan = replace(known.plot(Cast(seed, chosen, replicas, random)), service=service)
+        plan = replace(known.plot(PlotParameters(seed, chosen, replicas, random)), service=service)
         if strategies:
             plan = replace(plan, traitors=tuple(replace(one, strategies=strategies) for one in plan.traitors))
     else:

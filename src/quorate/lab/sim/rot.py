@@ -46,7 +46,7 @@ def _damage_digest(table: Table[Any], place: float) -> bool:
     return any(table.damage_digest(SHAPE.path_of(leaf % SHAPE.leaves)) for leaf in range(first, first + SHAPE.leaves))
 
 
-class Rotten:
+class CorruptReplicas:
     """The replicas whose memory is damaged."""
 
     def __init__(self) -> None:

@@ -19,7 +19,7 @@ from quorate.core.ports import Entropy, Service
 from quorate.core.replica import Replica
 from quorate.errors import ConfigurationError, InvariantViolation
 from quorate.lab.sim.frozen_state import state_of
-from quorate.lab.sim.signature_cache import Remembering
+from quorate.lab.sim.signature_cache import CachingAuthenticator
 from quorate.messages.records import Record
 
 RulesName = Literal["python", "compiled", "mixed", "compared"]
@@ -46,7 +46,7 @@ class Rules:
         self,
         configuration: ClusterConfiguration,
         service: Service,
-        authenticator: Remembering,
+        authenticator: CachingAuthenticator,
         records: Iterable[Record] = (),
         lost_votes: bool = False,
         entropy: Entropy | None = None,

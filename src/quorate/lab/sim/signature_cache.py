@@ -12,7 +12,7 @@ SIGNED_MAX: Final = 4096
 """Maximum number of cached frames. A full cache is cleared."""
 
 
-class Remembering:
+class CachingAuthenticator:
     """A replica's authenticator that checks each signature once for the whole group. Frames that differ in any byte,
     and all MACs, are checked by each receiver."""
 

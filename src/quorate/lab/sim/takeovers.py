@@ -8,7 +8,7 @@ from typing import Final
 
 from quorate.lab.adversary.traitor import Conspiracy
 from quorate.lab.sim.checkers import Judge
-from quorate.lab.sim.nodes import ReplicaNode, Surroundings
+from quorate.lab.sim.nodes import Environment, ReplicaNode
 from quorate.lab.sim.plan import Takeover
 
 LOOK_EVERY: Final = 10_000
@@ -21,7 +21,7 @@ class MovingAdversary:
 
     def __init__(
         self,
-        world: Surroundings,
+        world: Environment,
         takeovers: Sequence[Takeover],
         replicas: Sequence[ReplicaNode],
         judge: Judge,

@@ -17,7 +17,7 @@ SEGMENT_BYTES: Final = 4 * SECTOR
 _PENDING_MAX: Final = 1024
 
 
-class Platter:
+class MemoryMedium:
     """An in-memory `storage.segments.Medium`. A power failure keeps an arbitrary subset of its unsynced sectors."""
 
     number = 1
@@ -68,7 +68,7 @@ class VoteFile:
         return self._kept.records()
 
     def _begin(self, kept: PlacedRecords) -> None:
-        self._kept, self._platter = kept, Platter()
+        self._kept, self._platter = kept, MemoryMedium()
         self._segments = kept.begin_file(self._platter, SEGMENT_BYTES)
 
     def _catch_up(self) -> None:

@@ -14,7 +14,7 @@ from quorate.config import ClusterConfiguration
 from quorate.errors import AuthenticationFailed, MalformedMessage
 from quorate.lab.adversary.liar import Liar
 from quorate.lab.sim.checkers import Attempt, Judge
-from quorate.lab.sim.nodes import Surroundings
+from quorate.lab.sim.nodes import Environment
 from quorate.lab.sim.plan import ClientPlan
 from quorate.lab.sim.register import ABSENT
 from quorate.lab.sim.trace import NoteKind
@@ -94,7 +94,7 @@ class Operations:
         return f"{verb} {key} {token}"
 
 
-class Known(NamedTuple):
+class PartialResults(NamedTuple):
     """The partial results of a client's current request."""
 
     results: dict[int, bytes | None]
@@ -111,7 +111,7 @@ class ClientNode:
 
     def __init__(
         self,
-        world: Surroundings,
+        world: Environment,
         judge: Judge,
         address: int,
         authenticator: ClientAuthenticator,
@@ -147,7 +147,7 @@ class ClientNode:
         """The session and timestamp of the last reply."""
         self._session: Session | None = None
         self._reads: Reads | None = None
-        self._known = Known({}, ())
+        self._known = PartialResults({}, ())
         self._alarm: int | None = None
 
     def start(self) -> None:
@@ -255,11 +255,11 @@ class ClientNode:
         verb = "asks without order for " if is_query else "asks "
         self._world.tell(self.address, verb + "; ".join(map(_readable, operations)), NoteKind.REQUEST)
         if is_query and self._reads is not None:
-            self._known = Known({}, ())
+            self._known = PartialResults({}, ())
             self._reads.begin(operations, self._world.now)
             self._world.count("read")
         else:
-            self._known = Known({}, tuple(range(len(operations))))
+            self._known = PartialResults({}, tuple(range(len(operations))))
             session.begin(operations, self._world.now)
         self._settle()
 
@@ -320,7 +320,7 @@ class ClientNode:
             if len(places) < len(self.attempt.operations):
                 self._world.count("request cut")
             self.attempt = self.attempt._replace(operations=tuple(self.attempt.operations[place] for place in places))
-            self._known = Known(
+            self._known = PartialResults(
                 {new: results[place] for new, place in enumerate(places)},
                 tuple(new for new, place in enumerate(places) if place in ordered),
             )

@@ -61,7 +61,7 @@ from quorate.lab.sim.register import RegisterService
 from quorate.lab.sim.rules import Rules, rules_named
 from quorate.lab.sim.sample_operations import Samples, sampler_of
 from quorate.lab.sim.service_judge import ServiceJudge
-from quorate.lab.sim.signature_cache import Remembering
+from quorate.lab.sim.signature_cache import CachingAuthenticator
 from quorate.lab.sim.stored import open_on
 from quorate.lab.sim.takeovers import MovingAdversary
 from quorate.lab.sim.timeliness import Timeliness
@@ -387,7 +387,7 @@ class World:
             plan.turns[replica] if replica < len(plan.turns) else 0,
             Disk(Random(f"{plan.seed} disk {replica}"), self._longest_sync(replica)),
         )
-        known = Remembering(self._cluster.authenticator(replica), self._known_frames)
+        known = CachingAuthenticator(self._cluster.authenticator(replica), self._known_frames)
         return ReplicaNode(self, self.judge, known, self._behave, machine, replica not in self._liars)
 
     def _longest_sync(self, replica: int) -> int:
@@ -399,7 +399,7 @@ class World:
         strategies = self._liars.get(node.address) or self._adversary.strategies.get(node.address)
         entropy = Random(f"{self.plan.seed} entropy {node.address} {node.incarnation}").randbytes
         # The session keys of an earlier process ended with that.
-        authenticator = Remembering(self._cluster.authenticator(node.address), self._known_frames)
+        authenticator = CachingAuthenticator(self._cluster.authenticator(node.address), self._known_frames)
         node.authenticator = authenticator
         if strategies is None:
             replica = self.rules.start(configuration, node.service, authenticator, records, lost_votes, entropy)

@@ -26,7 +26,7 @@ from quorate.lab.small_worlds.cluster import (
 )
 from quorate.lab.small_worlds.forgetting import let_time_pass, stop_clock
 from quorate.lab.small_worlds.properties import Verdict, conflict, deadlock, describe
-from quorate.lab.small_worlds.search import Limits, Place, Step, World, search
+from quorate.lab.small_worlds.search import GlobalState, Limits, Step, World, search
 from quorate.lab.small_worlds.traitor import new_views_of
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import (
@@ -44,7 +44,7 @@ from quorate.messages.protocol import (
 )
 
 
-class Story(NamedTuple):
+class Counterexample(NamedTuple):
     """A counterexample. `is_real` says whether it was reproduced on fresh replicas."""
 
     verdict: Verdict
@@ -52,10 +52,10 @@ class Story(NamedTuple):
     is_real: bool
 
 
-def tell(bounds: Bounds, limits: Limits) -> Story | None:
+def tell(bounds: Bounds, limits: Limits) -> Counterexample | None:
     """Return the shortest counterexample within the limits, if any. Symmetry reduction is off, so ids are real."""
     world = World(bounds, use_symmetry=False)
-    came_from: dict[Place, tuple[Place, Step]] = {}
+    came_from: dict[GlobalState, tuple[GlobalState, Step]] = {}
     report = search(world, limits, came_from=came_from)
     if report.verdict is None or report.place is None:
         return None
@@ -81,7 +81,7 @@ class Rerun:
         self._lines: list[str] = []
         self._is_real = True
 
-    def tell(self, steps: list[Step]) -> Story:
+    def tell(self, steps: list[Step]) -> Counterexample:
         """Run the steps again, and say what happens."""
         for step in steps:
             *first, last = step.transition.bundle
@@ -100,7 +100,7 @@ class Rerun:
         self._is_real = self._is_real and verdict is not None
         text = Verdict("none on fresh replicas", self._list(wanted))
         named = verdict or text
-        return Story(Verdict(named.rule, self._readable(named.text)), tuple(self._lines), self._is_real)
+        return Counterexample(Verdict(named.rule, self._readable(named.text)), tuple(self._lines), self._is_real)
 
     def _deliver(self, replica: int, at: int, cut: int | None = None) -> None:
         letter = self._world.alphabet.letters[at]

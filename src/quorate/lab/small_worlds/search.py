@@ -19,7 +19,7 @@ from quorate.lab.small_worlds.bounds import Bounds
 from quorate.lab.small_worlds.properties import Verdict, conflict, deadlock
 from quorate.lab.small_worlds.traitor import Repertoire
 
-Place = tuple[int, ...]
+GlobalState = tuple[int, ...]
 """A global state: the state number of each correct replica."""
 
 
@@ -70,7 +70,7 @@ class Report(NamedTuple):
     """Number of turns run on the real core."""
     seconds: float
     verdict: Verdict | None
-    place: Place | None
+    place: GlobalState | None
     """The state in which a rule is broken."""
 
 
@@ -86,7 +86,7 @@ class World:
         self.twins: Final = bounds.twins if use_symmetry else None
         self._verdicts: dict[tuple[int, int], Verdict | None] = {}
         self.behaviours: Final = self._behaviours()
-        self.initial: Final[Place] = tuple(behaviour.initial.number for behaviour in self.behaviours)
+        self.initial: Final[GlobalState] = tuple(behaviour.initial.number for behaviour in self.behaviours)
 
     def _behaviours(self) -> list[Behaviour]:
         """Create each correct replica's state graph. Two symmetric replicas share one, with their ids swapped."""
@@ -99,7 +99,7 @@ class World:
                 behaviours.append(own)
         return behaviours
 
-    def steps(self, place: Place) -> Iterator[tuple[int, Transition]]:
+    def steps(self, place: GlobalState) -> Iterator[tuple[int, Transition]]:
         """Yield the enabled transitions of a global state, each with its replica's position."""
         states = [self.states[number] for number in place]
         sent = 0
@@ -118,14 +118,14 @@ class World:
                 if transition.needs & there == transition.needs:
                     yield position, transition
 
-    def after(self, place: Place, position: int, target: int) -> Place:
+    def after(self, place: GlobalState, position: int, target: int) -> GlobalState:
         """Return the global state after a transition, with symmetric replicas in canonical order."""
         changed = (*place[:position], target, *place[position + 1 :])
         if self.twins is not None and changed[-2] > changed[-1]:
             changed = (*changed[:-2], changed[-1], changed[-2])
         return changed
 
-    def verdict(self, place: Place) -> Verdict | None:
+    def verdict(self, place: GlobalState) -> Verdict | None:
         """The rule that is broken in a state of the world, if any."""
         for at, one in enumerate(place):
             for other in place[at:]:
@@ -141,7 +141,7 @@ class World:
 class Search:
     """One exploration of a world, breadth first, layer by layer."""
 
-    def __init__(self, world: World, came_from: dict[Place, tuple[Place, Step]] | None = None) -> None:
+    def __init__(self, world: World, came_from: dict[GlobalState, tuple[GlobalState, Step]] | None = None) -> None:
         self._world = world
         self._came_from = came_from
         self._began = monotonic()
@@ -150,12 +150,12 @@ class Search:
         self._layers = [1]
         self._transitions = 0
         self._verdict = world.verdict(world.initial)
-        self._place: Place | None = None
+        self._place: GlobalState | None = None
 
     def run(self, limits: Limits, on_progress: Callable[[Progress], None]) -> Report:
         """Run until no state is left, a rule is broken, or a limit is reached."""
         while self._frontier and self._verdict is None and len(self._layers) - 1 < limits.depth:
-            following: list[Place] = []
+            following: list[GlobalState] = []
             for place in self._frontier:
                 self._expand(place, following)
                 if self._verdict is not None or len(self._seen) > limits.states:
@@ -166,7 +166,7 @@ class Search:
                 on_progress(Progress(len(self._layers) - 1, len(self._seen), len(following)))
         return self._report(is_complete=not self._frontier and self._verdict is None)
 
-    def _expand(self, place: Place, following: list[Place]) -> None:
+    def _expand(self, place: GlobalState, following: list[GlobalState]) -> None:
         world, seen = self._world, self._seen
         for position, transition in world.steps(place):
             self._transitions += 1
@@ -204,7 +204,7 @@ def search(
     world: World,
     limits: Limits = NO_LIMITS,
     on_progress: Callable[[Progress], None] = lambda progress: None,
-    came_from: dict[Place, tuple[Place, Step]] | None = None,
+    came_from: dict[GlobalState, tuple[GlobalState, Step]] | None = None,
 ) -> Report:
     """Explore a world. With *came_from*, note there how each state was reached first. That is the shortest way."""
     return Search(world, came_from).run(limits, on_progress)

@@ -14,7 +14,7 @@ from quorate.lab.sim.clock import WALL_START
 from quorate.lab.sim.cluster import key_pair
 from quorate.lab.sim.register import RegisterService
 from quorate.lab.sim.rules import Rules
-from quorate.lab.sim.signature_cache import Remembering
+from quorate.lab.sim.signature_cache import CachingAuthenticator
 from quorate.lab.twins.judge import Content
 from quorate.lab.twins.scenario import Authentication
 from quorate.messages.protocol import Request
@@ -29,7 +29,7 @@ class Members(NamedTuple):
     """The keys and the configuration of a group. They hold no state, so all runs use the same ones."""
 
     configuration: ClusterConfiguration
-    replicas: tuple[Remembering, ...]
+    replicas: tuple[CachingAuthenticator, ...]
     clients: tuple[ClientAuthenticator, ...]
 
 
@@ -59,7 +59,8 @@ def members_of(replicas: int, authentication: Authentication) -> Members:
     return Members(
         configuration,
         tuple(
-            Remembering(ReplicaAuthenticator(at, pair, configuration), known) for at, pair in enumerate(replica_keys)
+            CachingAuthenticator(ReplicaAuthenticator(at, pair, configuration), known)
+            for at, pair in enumerate(replica_keys)
         ),
         tuple(ClientAuthenticator(pair, configuration) for pair in client_keys),
     )

@@ -20,7 +20,7 @@ TRIES: Final = 100
 """Maximum number of mutations tried when searching for valid variants of a message."""
 
 
-class Habit(NamedTuple):
+class MutationPolicy(NamedTuple):
     """The mutation policy for one message type."""
 
     share: float
@@ -47,7 +47,7 @@ class Improvise(Strategy):
         ]
         self._changes = () if self._random.random() < 1 / 3 else self._random.choice(ways)
         """The mutations to apply, in order. If empty, each peer gets a different valid variant instead."""
-        self._habits: dict[type, Habit] = {}
+        self._habits: dict[type, MutationPolicy] = {}
         self._passes_on = self._random.random() < 0.25
         """Whether it passes on the messages of other replicas. These often repair what its lies did."""
 
@@ -75,13 +75,13 @@ class Improvise(Strategy):
         told = zip(self._random.sample(peers, len(peers)), versions * len(peers), strict=False)
         return [self.tools.send(peer, one.message, one.attachments) for peer, one in told]
 
-    def _habit_for(self, kind: type) -> Habit:
+    def _habit_for(self, kind: type) -> MutationPolicy:
         if kind not in self._habits:
             seed = self._random.getrandbits(32) if self._random.random() < 0.75 else None
-            self._habits[kind] = Habit(self._random.choice((0.0, 0.2, 1.0, 1.0)), seed)
+            self._habits[kind] = MutationPolicy(self._random.choice((0.0, 0.2, 1.0, 1.0)), seed)
         return self._habits[kind]
 
-    def _changed(self, said: Said, habit: Habit) -> Said:
+    def _changed(self, said: Said, habit: MutationPolicy) -> Said:
         random = self._random if habit.seed is None else Random(habit.seed)
         for change in self._changes:
             said = self._once(said, change, random)
