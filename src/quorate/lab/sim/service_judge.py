@@ -11,8 +11,6 @@ from collections import Counter
 from collections.abc import Callable
 from typing import NamedTuple
 
-from quorate.contract.headroom import new_headroom
-from quorate.contract.hooks import hooks_of
 from quorate.core.ports import Context, Service
 from quorate.lab.sim.checkers import Attempt, Details, Execution, Judge
 
@@ -117,12 +115,10 @@ class ServiceJudge(Judge):
     def _check_alone(self) -> None:
         """Check that a fresh instance gives the same answers when it runs the agreed order by itself."""
         service = self._make()
-        headroom = hooks_of(service).disk_headroom or new_headroom()
         for number, executions in sorted(self._executions.items()):
             for index, execution in enumerate(executions):
                 context = Context(execution.client, execution.time, execution.seed, number)
-                headroom[0] = execution.headroom
-                result = _run(service, execution, context._replace(is_disk_full=execution.is_disk_full))
+                result = _run(service, execution, context)
                 if result != execution.result:
                     self.accuse(
                         "determinism",
