@@ -19,7 +19,7 @@ from quorate.objects.served import Served
 _ENOSPC: Final = 28
 _NO_SPACE: Final = "the replicas' disks lack room: write less, delete data, or enlarge the disks"
 _ALWAYS_ALLOWED: Final = frozenset({"renew", "release", "resign", "take", "done"})
-"""Methods of the built-in classes with which holders finish their work, and queues drain."""
+"""Built-in methods allowed even on a full disk, so that lease holders can finish and queues can drain."""
 _ALLOWED_DURING_ALARM: Final = frozenset({"acquire", "stand", WAIT.name})
 """Methods allowed during a disk alarm, as a cleanup may need a lock. Leases are unbounded in number, so the headroom
 still applies."""

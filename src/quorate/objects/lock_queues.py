@@ -26,14 +26,14 @@ _decode: Final = msgspec.msgpack.Decoder(tuple[list[waiters.Waiter[int]], int]).
 
 
 class Queued:
-    """The base of the classes whose objects have a queue."""
+    """Base of the classes that have a wait queue: `Lock` and `Semaphore`."""
 
     def _expire_waiters(self) -> None:
         _update(self, is_waiting=False)
 
 
 class QueueRow(NamedTuple):
-    """Where an object's queue is stored, and the ticket that the current call has for it."""
+    """A handle to a lock's stored wait queue, with the caller's waiter id (`ticket`)."""
 
     rows: Rows
     key: bytes

@@ -40,7 +40,7 @@ def classes_kept(models: list[type], scope: Scope) -> Iterator[None]:
 
 
 class _LostClass(TypeError):
-    """A value of `old` fits no class of this version."""
+    """A stored value that a migration passes to pydantic matches no class of the current version."""
 
     __module__ = "quorate.objects.model_input"  # replies contain it, so it must not follow the file
 

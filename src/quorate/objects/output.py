@@ -30,7 +30,7 @@ class Line(NamedTuple):
 
 
 class MethodOutput:
-    """The output of the methods that run in this process."""
+    """Collects what replicated methods print or log, and labels each line with its call."""
 
     def __init__(self) -> None:
         self.emit: Callable[[Line], None] = lambda _: None

@@ -31,8 +31,7 @@ class Served:
         """The version whose modules are currently loaded."""
         self._earlier: Final[dict[tuple[str, str, int, int], StoredClass]] = {}
         self.trouble: NotReady | None = None
-        """Set if this replica lacks a version needed for a migration. It is kept here so that a method cannot swallow
-        the error."""
+        """Set if this replica lacks a migration's version, so that a method cannot swallow the error."""
         self.scope: Final = self._scope_of(kinds)
         self._marking: Final = MarkingScope(homes=catalogue.homes, renamed=catalogue.renamed)
         exact = self._scope_of(kinds, is_exact=True)
@@ -51,14 +50,12 @@ class Served:
         self._by_class: Final = {
             one.kind.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
         }
-        """The classes by Python type, for `open_object`. A method uses the values in a built-in class, so they must fit
-        their classes here."""
+        """The classes by type, for `open_object`. Methods use a built-in class's values, so those must fit here."""
         self._by_name: Final[dict[str, list[StoredClass]]] = {}
         for stored in self.classes.values():
             self._by_name.setdefault(stored.kind.name, []).append(stored)
         self._removed: Final[dict[str, set[str]]] = {}
-        """The modules of removed classes, by class name. "" stands for the class that was stored under the bare
-        name."""
+        """Modules of removed classes, by class name. "" stands for the one stored under the bare name."""
         for key, history in catalogue.classes.items():
             if key not in self.classes:
                 module, _, name = key.rpartition(":")

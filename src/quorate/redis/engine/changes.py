@@ -31,7 +31,7 @@ _decode: Final = msgspec.msgpack.Decoder(Change).decode
 
 
 class Changes:
-    """The newest changes, in a table of the checkpointed state."""
+    """The bounded log of changed keys for CLIENT TRACKING, in the checkpointed state."""
 
     __slots__ = ("_rows", "_table")
 

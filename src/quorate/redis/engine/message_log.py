@@ -61,7 +61,7 @@ def size_of(channel: bytes, text: bytes) -> int:
 
 
 class MessageLog:
-    """The messages, in a table of their own. Its values never change in place."""
+    """The bounded log of published messages. It has its own table, whose values never change in place."""
 
     __slots__ = ("_table",)
 

@@ -131,7 +131,7 @@ class Transfer(NamedTuple):
 
 
 class Pieces:
-    """The pieces of all clients, in a table of the checkpointed state."""
+    """Stores the chunks of large operations and replies in the checkpointed state."""
 
     __slots__ = ("table",)
 

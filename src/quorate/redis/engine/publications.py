@@ -36,7 +36,8 @@ _decode: Final = msgspec.msgpack.Decoder(Message).decode
 
 
 class Publications:
-    """The newest messages, in the checkpointed state. PUBLISH changes both tables."""
+    """Recently published messages, kept in the checkpointed state for gateways to fetch. PUBLISH changes both
+    tables."""
 
     __slots__ = ("_clock", "_log", "_rows")
 

@@ -25,8 +25,8 @@ _names: Final = [number.to_bytes(2, "big") for number in range(GROUPS)]
 
 
 class Removals:
-    """Remembers for each group when a key was removed last. It is kept in a table of the checkpointed state, so that
-    all replicas decide alike. It takes 36 KiB at most."""
+    """The version of the last removal in each hash bucket of keys, for WATCH. It is kept in a table of the checkpointed
+    state, so that all replicas decide alike. It takes 36 KiB at most."""
 
     __slots__ = ("_table",)
 

@@ -119,7 +119,7 @@ def setting_failure(name: bytes, reason: str) -> CommandError:
 
 
 class SharedSettings:
-    """The present settings, in a table of the checkpointed state."""
+    """The CONFIG SET values that all replicas share, in the checkpointed state."""
 
     __slots__ = ("_table",)
 
