@@ -405,6 +405,7 @@ def _remote(stub: Stub) -> Callable[..., Any]:
         setattr(remote, IN_CLIENT, in_client)
     setattr(remote, _ASK_LATER, ask_later)
     remote.__name__, remote.__doc__ = method.name, method.function.__doc__
+    remote.__wrapped__ = method.function  # for `help()` and `inspect.signature`
     remote.__quorate_method__ = method
     return cast(Callable[..., Any], remote)
 

@@ -12,6 +12,10 @@ if TYPE_CHECKING or not native.is_used:
 else:
     from quorate_native import Table
 
+    from quorate.state.native_help import document
+
+    document(Table)
+
 HASHED_A_CALL: Final = 4000 if native.is_used else 1000
 """A service hashes so many keys with each call of `digest`. That takes less than a millisecond for most tables, so
 operations need not wait long."""
