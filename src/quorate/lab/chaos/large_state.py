@@ -14,6 +14,7 @@ from quorate.client.aio import AsyncClient
 from quorate.errors import QuorateError, RequestFailed
 from quorate.lab.attack.callers import now
 from quorate.lab.chaos.workload import Answer, Caller, CallersAtWork
+from quorate.objects.opened import aio
 
 ENTRY_BYTES: Final = 100
 ENTRY_BYTES_MAX: Final = 256 << 10
@@ -36,7 +37,7 @@ class DictCaller:
         """Execute `read KEY` or `write KEY VALUE`."""
         verb, *arguments = operation.split(" ")
         entries: Any = self._client.open(Dict, "entries", timeout=self._seconds)
-        return Answer(str(await (entries.get if verb == "read" else entries.set)(*arguments)))
+        return Answer(str(await aio(entries.get if verb == "read" else entries.set)(*arguments)))
 
     async def close(self) -> None:
         """Do nothing: the client belongs to its creator."""
