@@ -107,3 +107,22 @@ def test_callers_who_give_up_crowd_out_nobody(fake_cluster, run):
             assert len({message.nonce for message in cluster.replicas[0].awaits}) == 1
 
     run(scenario())
+
+
+def test_equal_watches_share_an_await_that_outlives_its_first_caller(fake_cluster, run):
+    async def scenario():
+        async with fake_cluster() as cluster, connect(cluster.path) as client:
+            first = await begin_to_wait(cluster, client)
+            others = asyncio.gather(*(client.until_changed(b"get", b"0") for _ in range(200)))
+            await asyncio.sleep(0)
+            first.cancel()
+            await asyncio.wait([first])
+            assert not others.done()
+            for replica in cluster.replicas[:2]:
+                tell(replica)
+            await others
+            later = await begin_to_wait(cluster, client)
+            assert len(cluster.replicas[0].awaits) == 2
+        await later
+
+    run(scenario())

@@ -22,15 +22,15 @@ def test_key_5_a_replica_names_another_half_at_each_start(start_cluster, monkeyp
     monkeypatch.setattr(awaits, "AWAIT_SECONDS", 3600)
     monkeypatch.setattr(awaits, "POLL_SECONDS", 3600)
     cluster = start_cluster(with_redis=False).wait_until_up()
-    question = redis_operation([b"GET", b"k"])
+    questions = [redis_operation([b"EXISTS", b"k", b"%d" % number]) for number in range(3000)]
 
     async def scenario():
         async with asyncio.timeout(120), connect(cluster.directory) as client:
             before = await halves(client)
-            known = await client.query(question)
-            waiting = [asyncio.ensure_future(client.until_changed(question, known)) for _ in range(3000)]
+            known = await client.query(questions[0])
+            waiting = [asyncio.ensure_future(client.until_changed(question, known)) for question in questions]
             while len(client._awaits._awaited) < len(waiting):  # until all AWAITs are sent
-                await client.query(question)
+                await client.query(questions[0])
             await asyncio.to_thread(cluster.end)
             await asyncio.to_thread(start_cluster(with_redis=False, directory=cluster.directory).wait_until_up)
             after = await halves(client)

@@ -33,8 +33,12 @@ _POLLS_PER_SECOND: Final = 5000
 class _Awaited:
     """A pending AWAIT and the replies to it."""
 
-    def __init__(self, frame: bytes) -> None:
+    def __init__(self, nonce: int, frame: bytes, expires: float) -> None:
+        self.nonce: Final = nonce
         self.frame: Final = frame
+        self.expires: Final = expires
+        """When its callers read again at the latest, on the event loop's clock."""
+        self.callers = 0
         self.answered: set[int] = set()
         self.changed: set[int] = set()
         """The replicas that reported a change. The others in `answered` cannot tell."""
@@ -102,6 +106,8 @@ class Awaits:
         self._send = send
         self._room = _Room(replica_count, inspect)
         self._awaited: dict[int, _Awaited] = {}
+        self._shared: dict[tuple[bytes, bytes], _Awaited] = {}
+        """The newest AWAIT for each operation and digest of its result. Equal watches share it."""
         self._abandoned: list[int] = []
         """Nonces of abandoned AWAITs that replicas may still hold. New AWAITs reuse them, so that abandoned ones cannot
         crowd out live ones.
@@ -151,17 +157,30 @@ class Awaits:
             return
         if len(self._awaited) >= OLDER_AWAITS_MAX and not await self._room.is_found():
             return
-        nonce = self._abandoned.pop() if self._abandoned else secrets.randbits(NONCE_BITS)
-        message = Await(self._authenticator.client_id, nonce, operation, answer_digest(known))
-        awaited = self._awaited[nonce] = _Awaited(self._authenticator.seal_read(message))
+        watch, now = (operation, answer_digest(known)), asyncio.get_running_loop().time()
+        awaited = self._shared.get(watch)
+        if awaited is None or awaited.is_over.is_set() or awaited.expires <= now:
+            awaited = self._shared[watch] = self._send_await(*watch, now)
+        awaited.callers += 1
         try:
-            sent = sum(self._send(replica, awaited.frame) for replica in range(self._quorums.replica_count))
-            if sent < self._quorums.quorum or await _is_set_within(awaited.is_over, AWAIT_SECONDS):
+            if await _is_set_within(awaited.is_over, awaited.expires - now) and not awaited.has_changed.is_set():
                 await _is_set_within(awaited.has_changed, POLL_SECONDS)
         finally:
-            del self._awaited[nonce]
-            if not awaited.is_over.is_set():
-                self._abandoned.append(nonce)
+            awaited.callers -= 1
+            if not awaited.callers:
+                del self._awaited[awaited.nonce]
+                if self._shared.get(watch) is awaited:
+                    del self._shared[watch]
+                if not awaited.is_over.is_set():
+                    self._abandoned.append(awaited.nonce)
+
+    def _send_await(self, operation: bytes, digest: bytes, now: float) -> _Awaited:
+        nonce = self._abandoned.pop() if self._abandoned else secrets.randbits(NONCE_BITS)
+        frame = self._authenticator.seal_read(Await(self._authenticator.client_id, nonce, operation, digest))
+        sent = sum(self._send(replica, frame) for replica in range(self._quorums.replica_count))
+        seconds = AWAIT_SECONDS if sent >= self._quorums.quorum else POLL_SECONDS
+        awaited = self._awaited[nonce] = _Awaited(nonce, frame, now + seconds)
+        return awaited
 
 
 async def _is_set_within(event: asyncio.Event, seconds: float) -> bool:
