@@ -16,6 +16,7 @@ from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, ClusterReplaced, PermissionDenied, RequestRefused
+from quorate.messages.protocol import Inspect
 from quorate.messages.reasons import CERTIFICATE_CODES, Code
 from quorate.net.handshake import FOLLOWS_CHANGES, NO_HALF
 from quorate.net.links import Dialer, Identity, Link, LinkHandler, LinkLimits
@@ -152,9 +153,14 @@ class Replicas:
                 credentials=credentials,
                 tell=partial(self._refused, replica_id),
                 switchboard=self.switchboard,
+                ping=partial(self._ping, replica_id),
             )
             for replica_id, member in enumerate(configuration.replicas)
         ]
+
+    def _ping(self, replica_id: int) -> bytes:
+        """A replica answers INSPECT even while it can order nothing."""
+        return self._authenticator.seal_question(Inspect(self._authenticator.client_id, 0), replica_id)
 
     def _hear_of(self, chain: tuple[bytes, ...]) -> None:
         asyncio.get_running_loop().call_soon(self._follow, chain)  # not inside the handshake, which a move closes

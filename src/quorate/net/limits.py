@@ -31,6 +31,8 @@ class LinkLimits(NamedTuple):
     """Total number of links at which clients are refused, to leave descriptors for storage and other replicas."""
     unsent_bytes_per_key_max: int = 2 << 30
     """Maximum of the send buffers of one key together. Beyond it the links with the largest ones are closed."""
+    silence_seconds: float = 20.0
+    """Time after which a dialer replaces a link that owes an answer (`net.watchdog`)."""
 
 
 class Meter:

@@ -33,8 +33,10 @@ from quorate.net.framing import client_frame_bytes_max_of, frame_bytes_max_of
 from quorate.net.greeting import HandshakeProtocol
 from quorate.net.handshake import Hello, Identity, Peer, Refusal, Role
 from quorate.net.limits import LinkLimits, Meter, Rate
+from quorate.net.probe import probe
 from quorate.net.switchboard import Switchboard, switchboard_if_compiled
 from quorate.net.tls import Credentials
+from quorate.net.watchdog import CHECKS, SILENT, Watchdog
 
 __all__ = [
     "CLOSED_HERE",
@@ -314,7 +316,8 @@ async def listen(
 class Dialer:
     """Keeps a link to one member open, reconnecting with exponential backoff.
 
-    Create it inside a running event loop. It starts connecting at once.
+    Create it inside a running event loop. It starts connecting at once. *ping* makes a frame that the peer always
+    answers, and is needed unless the peer sends regularly by itself.
     """
 
     def __init__(
@@ -330,6 +333,7 @@ class Dialer:
         credentials: Credentials | None = None,
         tell: Tell = _tell_nobody,
         switchboard: Switchboard | None = None,
+        ping: Callable[[], bytes] | None = None,
     ) -> None:
         self.address: Final = str(Address(host, port))
         self.counters: Final[dict[str, int]] = {} if counters is None else counters
@@ -349,6 +353,7 @@ class Dialer:
         self._over = asyncio.Event()
         """Set while there is neither a greeting nor a link."""
         self._over.set()
+        self._watchdog = Watchdog(lambda: ping and self.send(ping()), lambda: probe(identity, host, port, credentials))
         self._task = asyncio.get_running_loop().create_task(self._keep_connected(jitter))
 
     @property
@@ -405,8 +410,20 @@ class Dialer:
             code = Code.CONNECTION_REFUSED if isinstance(error, ConnectionRefusedError) else Code.OTHER
             self._fail(Reason(_why(error), code))
         connected = loop.time()
-        await self._over.wait()
+        if not self._over.is_set():
+            watching = loop.create_task(self._cut_if_stuck())
+            try:
+                await self._over.wait()
+            finally:
+                watching.cancel()
         return loop.time() - connected
+
+    async def _cut_if_stuck(self) -> None:
+        self._watchdog.reset()
+        while True:
+            await asyncio.sleep(self._opener.limits.silence_seconds / CHECKS)
+            if (link := self.link) is not None and not link.is_closing and await self._watchdog.is_stuck(link):
+                link.abort(SILENT)
 
     async def _reach(self, end: float) -> None:
         """Connect to one of the host's addresses until *end*, first to the one where the member was found last.

@@ -351,6 +351,7 @@ async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]
     )
     if not folder.is_member:
         listener.when_probed = assembly.reachability.on_probe
+    silence = max(limits.silence_seconds, _STATUS_INTERVALS * folder.configuration.settings.status_interval_ms / 1000)
     dialers = [
         Dialer(
             identity,
@@ -358,6 +359,7 @@ async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]
             member.port,
             bytes.fromhex(member.public_key),
             assembly.handler,
+            LinkLimits(silence_seconds=silence),
             counters=listener.counters,
             credentials=credentials,
             tell=partial(refused, f"dialer of {member.address}"),
