@@ -13,6 +13,7 @@ from quorate.core.quorum import quorums_of
 from quorate.gateways.traffic import Traffic
 from quorate.monitor.families import Families
 from quorate.monitor.pulse import Pulse
+from quorate.runtime.queued_output import dropped_lines
 
 _DIGITS: Final = range(4, 26)
 """The buckets of latency end at 2 to the power of these, in microseconds: from 16 microseconds to 34 seconds."""
@@ -70,6 +71,7 @@ class GatewayMetrics:
         """Return the metrics. If the event loop is unresponsive, omit those that need it."""
         facts = self.pulse.ask()
         families = Families(self._configuration, protocol=self._protocol)
+        families.counter("output_dropped_lines", "Lines of output dropped because nobody read them.", dropped_lines())
         families.gauge("gateway_build_info", "Its version of Quorate.", 1, version=quorate.__version__)
         families.gauge("gateway_ready", "1 if it hears a quorum that votes; as /readyz.", self._why_not(facts) is None)
         if facts is not None:

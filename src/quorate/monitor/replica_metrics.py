@@ -17,6 +17,7 @@ from quorate.monitor.pulse import Pulse
 from quorate.proofs import observations
 from quorate.runtime.health.hearing import is_silent
 from quorate.runtime.health.readiness import hangs
+from quorate.runtime.queued_output import dropped_lines
 
 _GAUGES: Final = {
     "view": ("view", "The view that it is in, or asks for."),
@@ -74,6 +75,7 @@ class ReplicaMetrics:
         if report is not None:  # a change of members may have given it others
             self._replica_id, self._replica_count = report.replica_id, report.replica_count
         families = Families(self._configuration, replica=str(self._replica_id))
+        families.counter("output_dropped_lines", "Lines of output dropped because nobody read them.", dropped_lines())
         quorums = quorums_of(self._replica_count)
         families.gauge("replicas", "How many replicas the cluster has.", quorums.replica_count)
         families.gauge("quorum", "How many replicas make a quorum.", quorums.quorum)

@@ -14,6 +14,7 @@ from typing import Final, NoReturn
 from quorate.errors import ConfigurationError
 from quorate.host.folder_sync import write_durably
 from quorate.host.own_command import own_command
+from quorate.runtime.queued_output import drain_output
 from quorate.services.registry import BUILT_IN
 
 LOCK_FILE: Final = "lock"
@@ -56,6 +57,7 @@ def hold_folder(folder: Path) -> Iterator[None]:
 def begin_anew() -> NoReturn:
     """Replace this process by a new one with the same arguments. The program is read from disk again, and nothing
     that ran before is left in memory."""
+    drain_output()
     os.execve(sys.executable, [*own_command(), *sys.argv[1:]], os.environ)  # with the machine's own time zone
 
 

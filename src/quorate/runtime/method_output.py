@@ -108,7 +108,7 @@ class _MethodHandler(logging.Handler):
 
 def _relay(stream: TextIO, line: Line) -> None:
     with suppress(OSError):
-        print(f"\n{json.dumps(line)}", file=stream, flush=True)  # an import may have left a line unfinished
+        print(f"\n{json.dumps(line)}\n", end="", file=stream, flush=True)  # an import may have left a line unfinished
 
 
 def _log(replica_id: int, line: Line) -> None:

@@ -12,6 +12,7 @@ from typing import Final, Literal
 
 from quorate.core.effects import Trace
 from quorate.runtime.ports import Peer
+from quorate.runtime.queued_output import queue_standard_streams
 
 LogFormat = Literal["text", "json"]
 Fields = Mapping[str, object]
@@ -63,7 +64,8 @@ def _text(value: object) -> str:
 
 
 def configure_logging(log_format: LogFormat, level: str) -> None:
-    """Send all logs of this process to standard error."""
+    """Send all logs of this process to standard error, and keep its output from blocking it."""
+    queue_standard_streams()
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(JsonFormatter() if log_format == "json" else TextFormatter())
     logging.basicConfig(handlers=[handler], level=level.upper(), force=True)

@@ -14,9 +14,15 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from quorate.errors import ConfigurationError, QuorateError
+from quorate.runtime.queued_output import drain_output, enqueue
 from quorate.runtime.telemetry import TextFormatter
 
 _SYSLOG: Final = "/dev/log"
+
+
+class _QueuedSyslog(SysLogHandler):
+    def emit(self, record: logging.LogRecord) -> None:
+        enqueue(_SYSLOG, partial(super().emit, record), len(self.format(record)))
 
 
 @contextmanager
@@ -55,12 +61,13 @@ def _exit_when_ready(child: int, pipe: int) -> NoReturn:
 
 
 def _detach(pipe: int, null: int, log: int | None) -> None:
+    drain_output()
     os.setsid()
     os.chdir("/")
     for stream, target in enumerate((null, null, log or null)):
         os.dup2(target, stream)
     if log is None:
-        handler = SysLogHandler(_SYSLOG, SysLogHandler.LOG_DAEMON)
+        handler = _QueuedSyslog(_SYSLOG, SysLogHandler.LOG_DAEMON)
         handler.ident = f"quorate[{os.getpid()}]: "
         handler.setFormatter(TextFormatter())
         logging.getLogger().addHandler(handler)
