@@ -9,7 +9,7 @@ renews a lease, runs in the client: see `quorate.blocking`.
 
 Leases and visibility timeouts expire by the agreed time of the replicas. The clocks of the clients do not matter. A
 timer ends each of them, so that watches hear of it. A timer may run late, so methods that grant or confirm something
-look at the time themselves.
+look at the time themselves. After an outage, they get a grace period (`objects.leases`).
 
 While a cluster has state format 1 or 2, `objects.format_2.batteries` runs in place of the classes with timers. So what
 it has stored has no timer, and gets one with the first call that may change it. `Dict`, `Set` and `Counter` run in all
@@ -19,20 +19,20 @@ formats: a new field or public method in them would be answered differently by o
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Final, Generic, TypeVar
+from typing import Generic, TypeVar
 
 import quorate
 from quorate.blocking import Leased, in_steps, of_client, or_else, sent_as, span_of, waits, without_last_parameter
 from quorate.client.steps import Steps
 from quorate.objects.calls import stands_for
 from quorate.objects.classes import Token
+from quorate.objects.deliveries import has_expired, refuse_undeliverable
+from quorate.objects.leases import call_at_expiry, has_grace, move_permit_timer, permit_timer
 from quorate.objects.lock_queues import leave_queue, waiters_ahead
 from quorate.objects.opened import AsStored, method_of, watched_as, without_types
-from quorate.objects.surroundings import reply_bytes_max, time_offset
-from quorate.objects.values import codec
+from quorate.objects.surroundings import time_offset
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -242,11 +242,13 @@ def _is_from_before_a_restore(token: int) -> bool:
     return token < quorate.next_token(0)
 
 
-def _moved(timer: int, when: datetime | None, method: Callable[[], None]) -> int:
+def _moved(
+    timer: int, when: datetime | None, method: Callable[[], None], set_timer: Callable[..., int] = call_at_expiry
+) -> int:
     """The timer that replaces *timer*; 0: none."""
     if timer:
         quorate.cancel_call(timer)
-    return 0 if when is None else quorate.call_at(when, method)
+    return 0 if when is None else set_timer(when, method)
 
 
 @quorate.replicated
@@ -308,7 +310,7 @@ class Lock(Leased):
         return 0 if self.timer or self._is_held() or waiters_ahead(self) else 1
 
     def _is_held(self) -> bool:
-        return self.until is not None and quorate.now() < self.until
+        return self.until is not None and (quorate.now() < self.until or has_grace(self.timer))
 
     def _end_at(self, until: datetime | None) -> None:
         self.until, self.timer = until, _moved(self.timer, until, self._expire)
@@ -349,6 +351,7 @@ class Semaphore(Leased):
         leave_queue(self)
         self.token = quorate.next_token(self.token)
         self.taken[self.token] = until + time_offset()
+        move_permit_timer(self, self.token, until, self._expire)
         self._expire()
         return Grant(self.token, until)
 
@@ -358,15 +361,19 @@ class Semaphore(Leased):
         if token not in self._held() or _is_from_before_a_restore(token):
             return None
         self.taken[token] = until + time_offset()
+        move_permit_timer(self, token, until, self._expire)
         self._expire()
         return Grant(token, until)
 
     def release(self, token: int) -> bool:
         """Release a permit. Returns whether it was still held with this token."""
-        until = self.taken.pop(token, None)
-        if until is not None:
-            self._expire()
-        return until is not None and quorate.now() + time_offset() < until and not _is_from_before_a_restore(token)
+        if token not in self.taken:
+            return False
+        was_held = token in self._held()
+        del self.taken[token]
+        move_permit_timer(self, token, None, self._expire)
+        self._expire()
+        return was_held and not _is_from_before_a_restore(token)
 
     @quorate.reads
     def available(self) -> int:
@@ -375,14 +382,17 @@ class Semaphore(Leased):
         return max(0, self.places - len(held) - waiters_ahead(self))
 
     def _held(self) -> dict[int, datetime]:
-        now = quorate.now() + time_offset()  # monotonic, because the permits have no timers of their own
-        return {token: until for token, until in self.taken.items() if now < until}
+        now = quorate.now() + time_offset()  # monotonic, because before format 5 permits have no timers
+        return {
+            token: until for token, until in self.taken.items() if now < until or has_grace(permit_timer(self, token))
+        }
 
     def _expire(self) -> None:
         """Drop the permits whose time is up, and set the timer for the next one."""
         self.taken = self._held()
-        first = min(self.taken.values()) - time_offset() if self.taken else None
-        self.timer = _moved(self.timer, first, self._expire)
+        now, offset = quorate.now(), time_offset()
+        first = min((until - offset for until in self.taken.values() if now + offset < until), default=None)
+        self.timer = _moved(self.timer, first, self._expire, quorate.call_at)
 
 
 @dataclass(frozen=True)
@@ -430,7 +440,8 @@ class Election:
         return not _is_from_before_a_restore(self.terms)
 
     def _present(self) -> Leader | None:
-        return self.leader if self.leader is not None and quorate.now() < self.leader.until else None
+        is_led = self.leader is not None and (quorate.now() < self.leader.until or has_grace(self.timer))
+        return self.leader if is_led else None
 
     def _expire(self) -> None:
         self.leader, self.timer = None, _moved(self.timer, None, self._expire)
@@ -453,21 +464,6 @@ class Taken(Generic[T]):
 
     def __post_init__(self) -> None:
         self.id = self.id or self.number  # formats 1 and 2 have one number for both
-
-
-_DELIVERY_BYTES: Final = 256
-"""What a reply needs around the item of a `Taken`."""
-
-
-def _refuse_undeliverable(item: object) -> None:
-    """A `take` whose result is too large changes nothing, so such an item would block all behind it."""
-    most = reply_bytes_max()
-    with suppress(TypeError):  # storing it says better why it cannot travel
-        if most is not None and (size := len(codec.write(item))) > most - _DELIVERY_BYTES:
-            raise ValueError(
-                f"an item of {size:,} bytes could never be taken, as `reply_bytes_max` is {most:,}: store it in parts "
-                "elsewhere, and put its key into the queue"
-            )
 
 
 @quorate.replicated
@@ -493,7 +489,7 @@ class Queue(Generic[T]):
 
     def put(self, item: T) -> int:
         """Add an item at the end. Returns its id, which no other item had, not even before a restore or a `delete`."""
-        _refuse_undeliverable(item)
+        refuse_undeliverable(item)
         number = self._next_number()
         self.waiting[number] = (item, 0)
         return number
@@ -512,14 +508,14 @@ class Queue(Generic[T]):
         is_restored = item_id < quorate.next_token(0)  # then the lost history may have delivered it
         number = self._next_number() if self.retried.pop(item_id, False) or tries or is_restored else item_id
         taken = self.hidden[number] = Taken(number, item, tries + 1, until, item_id)
-        self.timers[number] = quorate.call_at(until, self._bring_back, number)
+        self.timers[number] = call_at_expiry(until, self._bring_back, number)
         return taken
 
     def done(self, number: int) -> bool:
         """Acknowledge a delivery, which removes its item. Returns False if its visibility timeout has expired, or it
         was acknowledged before. A later delivery of the same item has another number, and is not affected."""
         self._catch_up()
-        if number not in self.hidden or self.hidden[number].until <= quorate.now():
+        if number not in self.hidden or has_expired(self, self.hidden[number]):
             return False
         self._end_delivery(number)
         return True
@@ -589,5 +585,5 @@ class Queue(Generic[T]):
                 self._bring_back(taken.number)
             self.returns = None
         oldest = next(iter(self.hidden.values()), None)
-        if oldest is not None and oldest.until <= quorate.now():
+        if oldest is not None and has_expired(self, oldest):
             self._bring_back(oldest.number)

@@ -80,3 +80,4 @@ READS_NEVER_WRITE: Final = 5  # an entry of a Map or Log that a method only read
 DATED_RESTORES: Final = 5  # the audit entry of a joint restore has its time, and the end of the restored history
 IDLE_SESSIONS_CLOSE: Final = 5  # and a checkpoint limits a client's results by their encoded size
 TIMERS_BY_OBJECT: Final = 5  # deleting an object removes its timers
+LEASE_GRACE: Final = 5  # the leases of the ready-made classes outlast an outage

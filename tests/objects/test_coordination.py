@@ -171,7 +171,7 @@ def test_a_waiter_in_a_queue_sends_one_ordered_call_a_second(cluster):
     lock.acquire(60)
     before = cluster.clock.sequence_number
     assert lock.acquire(1, wait=None)
-    assert cluster.clock.sequence_number - before == 60 + 3, "besides two tries and the timer"
+    assert cluster.clock.sequence_number - before == 60 + 4, "besides two tries, and the two checks of the lease"
 
 
 def test_waiting_without_a_queue_sends_nothing_that_is_ordered(cluster):

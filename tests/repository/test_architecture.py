@@ -24,6 +24,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "messages": {"errors"},
     "config": {"errors", "messages"},
     "waiters": set(),
+    "lease_grace": set(),
     "core": {"config", "errors", "messages"},
     "wording": set(),
     "generals": {"wording"},
@@ -184,7 +185,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
-COMMON = {"address", "contract", "features", "host", "waiters"}
+COMMON = {"address", "contract", "features", "host", "lease_grace", "waiters"}
 """Every part may import these."""
 
 COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")

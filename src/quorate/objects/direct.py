@@ -98,7 +98,7 @@ class DirectHost:
         self.was_needed = True
         raise _NeedsPython
 
-    next_seed = open = name_of = set_timer = cancel_timer = queue_of = leave
+    next_seed = open = name_of = set_timer = cancel_timer = queue_of = timer_rows = leave
     hashes = reply_bytes_max = time_offset = property(leave)
 
 

@@ -386,6 +386,10 @@ class Execution:
                 return QueueRow(self._rows, key + QUEUE, self._tickets.get(key))
         return None
 
+    def timer_rows(self) -> Rows:
+        """The rows that hold the timers, for `objects.leases`."""
+        return self._rows
+
     @property
     def time_offset(self) -> int:
         """See `timers.time_offset`."""

@@ -57,7 +57,7 @@ def is_ticket(value: object) -> bool:
 
 def waiters_ahead(lock: Queued) -> int:
     """How many waiters are served before the caller. It does not read the time, so that it can be watched."""
-    row = _row_of(lock)
+    row = row_of(lock)
     return 0 if row is None else len(waiters.ahead_of(row.read()[0], row.ticket))
 
 
@@ -87,7 +87,7 @@ def is_disposable(lock: Loaded, rows: Rows) -> bool:
     return not any(name == kind.name and method in ("acquire", "resize") for name, method, *_ in timers.awaited(rows))
 
 
-def _row_of(lock: Queued) -> QueueRow | None:
+def row_of(lock: Queued) -> QueueRow | None:
     """Return the lock's queue row, or None outside a cluster, as in a unit test."""
     surroundings = current_surroundings()
     find = None if surroundings is None else getattr(surroundings.host, "queue_of", None)
@@ -95,7 +95,7 @@ def _row_of(lock: Queued) -> QueueRow | None:
 
 
 def _update(lock: Queued, *, is_waiting: bool) -> None:
-    surroundings, row = current_surroundings(), _row_of(lock)
+    surroundings, row = current_surroundings(), row_of(lock)
     if surroundings is None or row is None:
         return
     (queue, timer), host, offset = row.read(), surroundings.host, timers.time_offset(row.rows)

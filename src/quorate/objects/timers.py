@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import msgspec
 
+from quorate import lease_grace
 from quorate.objects.methods import Method
 from quorate.objects.rows import Rows, encode, next_number
 from quorate.objects.stored import StoredClass
@@ -42,6 +43,7 @@ lists."""
 _ORPHANED: Final = b"\0timers orphaned"
 """Key of the height of a stack of deleted objects that still have timers. With a position appended, that of one
 object's `LIFE`."""
+_LEASE: Final = b"\0timer lease\0"
 OFFSET: Final = b"\0time offset"
 LIFE: Final = b"\0\0life"
 """Key suffix of an object's generation number, by which timers refer to it."""
@@ -69,6 +71,17 @@ class Timer(msgspec.Struct, array_like=True):
     """The last retry delay, in microseconds."""
 
 
+class _Lease(msgspec.Struct, array_like=True):
+    """The lease that a timer ends. The timer's place in the heap is the lease's next check."""
+
+    ends: int
+    """In monotonic time."""
+    had_grace: bool
+    alias: bytes
+    """The key of a row that holds the timer's number, or empty."""
+
+
+_read_lease: Final = msgspec.msgpack.Decoder(_Lease).decode
 _read_timer: Final = msgspec.msgpack.Decoder(Timer).decode
 _read_suspended: Final = msgspec.msgpack.Decoder(list[tuple[str, str]]).decode
 _read_awaited: Final = msgspec.msgpack.Decoder(dict[tuple[str, ...], int]).decode
@@ -150,6 +163,10 @@ def remove(rows: Rows, number: int) -> Timer | None:
     timer = _read_timer(rows.get(_CALL + encode(number)))
     _count(rows, timer, -1)
     _unlink(rows, number)
+    if (lease := _lease_of(rows, number)) is not None:
+        rows.put(_LEASE + encode(number), None)
+        if lease.alias:
+            rows.put(lease.alias, None)
     count = rows.get(_HEAP) - 1
     last = rows.get(_HEAP + encode(count))
     for key in (_CALL + encode(number), _INDEX + encode(number), _HEAP + encode(count)):
@@ -158,6 +175,42 @@ def remove(rows: Rows, number: int) -> Timer | None:
     if index < count:
         _settle(rows, index, last, count)
     return timer
+
+
+def mark_lease(rows: Rows, number: int, ends: int, alias: bytes) -> None:
+    """Make a timer that of a lease, which *ends* at this agreed time."""
+    rows.put(_LEASE + encode(number), encode(_Lease(ends + time_offset(rows), False, alias)))
+    if alias:
+        rows.put(alias, number)
+
+
+def has_grace(rows: Rows, time: int, number: int) -> bool:
+    """Whether a timer's lease is in a grace period, even if its check still waits behind other timers."""
+    lease = _running_lease(rows, number, time + time_offset(rows))
+    return lease is not None and lease.had_grace
+
+
+def postpone_lease(rows: Rows, time: int) -> bool:
+    """If the first timer is due and its lease goes on, move it to the lease's end. Returns whether it did."""
+    first, now = rows.get(_FIRST), time + time_offset(rows)
+    if first is None or first[0] > now or (lease := _running_lease(rows, first[1], now)) is None:
+        return False
+    rows.put(_LEASE + encode(first[1]), encode(lease))
+    _settle(rows, 0, (lease.ends, first[1]), rows.get(_HEAP))
+    return True
+
+
+def _lease_of(rows: Rows, number: int) -> _Lease | None:
+    row = rows.get(_LEASE + encode(number))
+    return None if row is None else _read_lease(row)
+
+
+def _running_lease(rows: Rows, number: int, now: int) -> _Lease | None:
+    if (lease := _lease_of(rows, number)) is None:
+        return None
+    due, _ = rows.get(_HEAP + encode(rows.get(_INDEX + encode(number))))
+    lease.ends, lease.had_grace = lease_grace.after_check(lease.ends, lease.had_grace, due, now)
+    return lease if now < lease.ends else None
 
 
 def take_due(rows: Rows, time: int) -> tuple[int, Timer] | None:
@@ -207,10 +260,11 @@ def of_object(rows: Rows, key: bytes, most: int) -> tuple[list[tuple[int, int, T
         return [], True
     own = (rows.get(_INDEX + encode(number)) for number in _numbers_of(rows, life))
     indexes = list(islice(own if rows.get(_UNLINKED) == 0 else range(rows.get(_HEAP) or 0), most + 1))
-    for due, number in sorted(rows.get(_HEAP + encode(index)) for index in indexes[:most]):
+    for due, number in (rows.get(_HEAP + encode(index)) for index in indexes[:most]):
         if (timer := _read_timer(rows.get(_CALL + encode(number)))).life == life:
-            found.append((due - time_offset(rows), number, timer))
-    return found, len(indexes) <= most
+            lease = _lease_of(rows, number)
+            found.append(((lease.ends if lease else due) - time_offset(rows), number, timer))
+    return sorted(found), len(indexes) <= most
 
 
 def has_its_object(rows: Rows, timer: Timer) -> bool:

@@ -263,6 +263,9 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _take_due(self, context: Context) -> Iterator[tuple[int, timers.Timer]]:
         for _ in range(_TIMERS_A_TICK):
             rows = ChangedRows(self.table)
+            if timers.postpone_lease(rows, context.time):
+                self._write(rows)
+                continue
             due = timers.take_due(rows, context.time)
             self._write(rows)
             if due is None:

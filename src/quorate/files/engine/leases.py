@@ -10,6 +10,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from quorate import lease_grace
 from quorate.files.engine import inodes, schedule
 from quorate.files.engine.execution import Execution
 from quorate.files.engine.inodes import CLAIMS, INODES, Claims
@@ -19,14 +20,6 @@ from quorate.files.protocol.errors import Errno, need
 from quorate.files.protocol.results import Attributes, Done, Lease
 
 _SECOND: Final = 1_000_000
-_OUTAGE: Final = 5 * _SECOND
-"""A tick this late indicates a cluster outage, during which no lease could be renewed."""
-_WATCH: Final = 10 * _SECOND
-"""Maximum time without a tick or a renewal while leases exist.
-
-This detects an outage even if it ends just before a lease expires, too late for a renewal.
-"""
-_GRACE: Final = 30 * _SECOND
 _FILES_A_SLICE: Final = 64
 
 
@@ -122,8 +115,8 @@ def set_claims(tx: Transaction, lease: int, number: int, claims: Claims) -> None
 
 def expire(tx: Transaction, time: int) -> None:
     """End the expired leases, and remove a batch of the claims of one ended lease."""
-    was_outage = time - schedule.deadlines(tx)[schedule.Chore.LEASES] >= _OUTAGE
-    terms = {lease: _aged(term, time, was_outage) for lease, term in _TERMS.get(tx).items()}
+    due = schedule.deadlines(tx)[schedule.Chore.LEASES]
+    terms = {lease: _aged(term, due, time) for lease, term in _TERMS.get(tx).items()}
     ended = next((lease for lease, term in terms.items() if term.ends is None), None)
     if ended is not None:
         for number in list(_CLAIMED.get(tx, ended))[:_FILES_A_SLICE]:
@@ -141,12 +134,11 @@ def time_set_back(tx: Transaction, microseconds: int) -> None:
     _TERMS.put(tx, {lease: replace(term, ends=term.ends and term.ends - microseconds) for lease, term in terms})
 
 
-def _aged(term: _Term, time: int, was_outage: bool) -> _Term:
+def _aged(term: _Term, due: int, time: int) -> _Term:
     if term.ends is None:
         return term
-    if was_outage and not term.had_grace:
-        return _Term(term.client, max(term.ends, time + _GRACE), had_grace=True)
-    return term if term.ends > time else _Term(term.client, None)
+    ends, had_grace = lease_grace.after_check(term.ends, term.had_grace, due, time)
+    return _Term(term.client, ends, had_grace) if ends > time else _Term(term.client, None)
 
 
 def _grant(run: Execution, lease: int, seconds: int) -> Lease:
@@ -157,5 +149,7 @@ def _grant(run: Execution, lease: int, seconds: int) -> Lease:
 
 def _store(tx: Transaction, terms: dict[int, _Term], next_slice: int) -> None:
     _TERMS.put(tx, terms)
-    due = [next_slice if term.ends is None else min(term.ends, next_slice + _WATCH) for term in terms.values()]
+    due = [
+        next_slice if term.ends is None else min(term.ends, next_slice + lease_grace.WATCH) for term in terms.values()
+    ]
     schedule.plan(tx, schedule.Chore.LEASES, min(due, default=None))

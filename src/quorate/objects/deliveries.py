@@ -1,0 +1,29 @@
+"""Rules for the deliveries of a `Queue`."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any, Final
+
+from quorate.objects.leases import has_grace
+from quorate.objects.surroundings import now, reply_bytes_max
+from quorate.objects.values import codec
+
+_DELIVERY_BYTES: Final = 256
+"""What a reply needs around the item of a `Taken`."""
+
+
+def has_expired(queue: Any, taken: Any) -> bool:
+    """Whether the visibility timeout of a delivery is over, and any grace period too."""
+    return taken.until <= now() and not has_grace(queue.timers[taken.number])
+
+
+def refuse_undeliverable(item: object) -> None:
+    """A `take` whose result is too large changes nothing, so such an item would block all behind it."""
+    most = reply_bytes_max()
+    with suppress(TypeError):  # storing it says better why it cannot travel
+        if most is not None and (size := len(codec.write(item))) > most - _DELIVERY_BYTES:
+            raise ValueError(
+                f"an item of {size:,} bytes could never be taken, as `reply_bytes_max` is {most:,}: store it in parts "
+                "elsewhere, and put its key into the queue"
+            )

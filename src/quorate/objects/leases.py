@@ -1,0 +1,55 @@
+"""The timers that end the leases of the ready-made classes. From state format 5 on they follow `lease_grace`.
+
+State format 3 has frozen the fields of these classes, so a grace period is stored with the timer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import datetime, timedelta
+from typing import Any
+
+from quorate import features, lease_grace
+from quorate.objects import timers
+from quorate.objects.lock_queues import Queued, row_of
+from quorate.objects.rows import Rows, encode
+from quorate.objects.surroundings import call_at, cancel_call, current_surroundings, now
+
+
+def call_at_expiry(until: datetime, method: Callable[..., None], *arguments: Any, alias: bytes = b"") -> int:
+    """Like `call_at`, but an outage postpones the call."""
+    if (stored := _rows_and_time()) is None or until <= now():
+        return call_at(until, method, *arguments)
+    (rows, time), check = stored, until - timedelta(microseconds=lease_grace.WATCH)
+    number = call_at(check if check > now() else until, method, *arguments)
+    timers.mark_lease(rows, number, time + (until - now()) // timedelta(microseconds=1), alias)
+    return number
+
+
+def has_grace(timer: int) -> bool:
+    """Whether the lease of this timer is in a grace period."""
+    stored = _rows_and_time()
+    return stored is not None and timers.has_grace(*stored, timer)
+
+
+def permit_timer(semaphore: Queued, token: int) -> int:
+    """Return the timer of a permit, or 0."""
+    row = row_of(semaphore) if _rows_and_time() else None
+    return 0 if row is None else row.rows.get(row.key + encode(int(token))) or 0
+
+
+def move_permit_timer(semaphore: Queued, token: int, until: datetime | None, method: Callable[[], None]) -> None:
+    """Replace the timer of a permit, or only cancel it if *until* is None."""
+    if _rows_and_time() and (row := row_of(semaphore)):
+        cancel_call(permit_timer(semaphore, token))
+        if until is not None:
+            call_at_expiry(until, method, alias=row.key + encode(int(token)))
+
+
+def _rows_and_time() -> tuple[Rows, int] | None:
+    """Return None in an older format, and outside of a cluster."""
+    surroundings = current_surroundings()
+    if surroundings is None or surroundings.context.state_format < features.LEASE_GRACE:
+        return None
+    find = getattr(surroundings.host, "timer_rows", None)
+    return None if find is None else (find(), surroundings.context.time)
