@@ -28,7 +28,7 @@ from quorate.blocking import Leased, in_steps, of_client, or_else, sent_as, span
 from quorate.client.steps import Steps
 from quorate.objects.calls import stands_for
 from quorate.objects.classes import Token
-from quorate.objects.deliveries import has_expired, refuse_undeliverable
+from quorate.objects.deliveries import Delivering, has_expired, refuse_undeliverable
 from quorate.objects.leases import call_at_expiry, has_grace, move_permit_timer, permit_timer
 from quorate.objects.lock_queues import leave_queue, waiters_ahead
 from quorate.objects.opened import AsStored, method_of, watched_as, without_types
@@ -467,7 +467,7 @@ class Taken(Generic[T]):
 
 
 @quorate.replicated
-class Queue(Generic[T]):
+class Queue(Delivering, Generic[T]):
     """A work queue with at-least-once delivery. Open it with its type: `quorate.Queue[str]`.
 
     An item that is taken is hidden for a visibility timeout. Unless `done` acknowledges it in that time, it goes back

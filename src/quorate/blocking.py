@@ -35,11 +35,14 @@ from quorate.objects.opened import (
     WithTicket,
     call,
     cluster_of,
+    give_back_call,
     wait_call,
 )
 from quorate.waiters import LEAVE_SECONDS, RENEWAL_SECONDS
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
+_Undo = Callable[[Any, Any], Steps[None]]
+"""Gets the opened object, and the result of a call whose task was cancelled."""
 
 SECONDS_MAX: Final = 10**10
 """The longest lease or visibility timeout: about 300 years."""
@@ -64,11 +67,11 @@ def span_of(seconds: float) -> timedelta:
 # Steps
 
 
-def in_steps(steps: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function]:
+def in_steps(steps: Callable[..., Steps[Any]], undo: _Undo | None = None) -> Callable[[_Function], _Function]:
     """Decorate a method so that clients run *steps* instead of sending the call."""
 
     async def later(*arguments: Any, **named: Any) -> Any:
-        return await run_steps_later(steps(*arguments, **named))
+        return await run_steps_later(steps(*arguments, **named), partial(undo, arguments[0]) if undo else None)
 
     def mark(function: _Function) -> _Function:
         setattr(function, IN_CLIENT, InClient(lambda *arguments, **named: run_steps(steps(*arguments, **named)), later))
@@ -77,12 +80,14 @@ def in_steps(steps: Callable[..., Steps[Any]]) -> Callable[[_Function], _Functio
     return mark
 
 
-def without_last_parameter(steps: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function]:
+def without_last_parameter(
+    steps: Callable[..., Steps[Any]], undo: _Undo | None = None
+) -> Callable[[_Function], _Function]:
     """Like `in_steps`, for a method whose last parameter only the client handles. Replicas do not accept it."""
 
     def mark(function: _Function) -> _Function:
         setattr(function, CLIENT_PARAMETER, list(inspect.signature(function).parameters)[-1])
-        return in_steps(steps)(function)
+        return in_steps(steps, undo)(function)
 
     return mark
 
@@ -138,9 +143,19 @@ def waits(otherwise: str | None = None) -> Callable[[_Function], _Function]:
                 raise TypeError("only a client can wait: leave out `wait`, and try again from a timer")
             return function(self, seconds)
 
-        return cast(_Function, without_last_parameter(steps)(at_once))
+        return cast(_Function, without_last_parameter(steps, _give_back)(at_once))
 
     return mark
+
+
+def _give_back(opened: Any, result: Any) -> Steps[None]:
+    """Release a grant, or return a delivery. A bool comes from renewing a place among the waiters."""
+    if result is not None and not isinstance(result, bool):
+        yield (
+            call(opened.release, result.token)
+            if issubclass(type(opened), Leased)
+            else give_back_call(opened, result.number)
+        )
 
 
 def _tries(
@@ -263,7 +278,7 @@ class Held:
         return self
 
     async def __aenter__(self) -> Held:
-        await run_steps_later(self._acquire(), self._give_back)
+        await run_steps_later(self._acquire(), partial(_give_back, self._opened))
         if self._renews and not self._renew_by_clock():
             self._stop = asyncio.create_task(self._keep_later(), context=Context()).cancel
         return self
@@ -288,12 +303,8 @@ class Held:
             if monotonic(self._cluster) < sent + self._seconds:
                 self.token, self.until, self._sure_until = grant.token, grant.until, sent + self._seconds
                 return
-            yield from self._give_back(grant)  # somebody else may be inside by now
+            yield from _give_back(self._opened, grant)  # somebody else may be inside by now
         raise LeaseLost(f"each lease on {self._opened!r} had ended when its answer came: hold it for longer")
-
-    def _give_back(self, grant: Any) -> Steps[None]:
-        if grant is not None:
-            yield call(self._opened.release, grant.token)
 
     def _renew_by_clock(self) -> bool:
         clock = clock_of(self._cluster)

@@ -81,3 +81,4 @@ DATED_RESTORES: Final = 5  # the audit entry of a joint restore has its time, an
 IDLE_SESSIONS_CLOSE: Final = 5  # and a checkpoint limits a client's results by their encoded size
 TIMERS_BY_OBJECT: Final = 5  # deleting an object removes its timers
 LEASE_GRACE: Final = 5  # the leases of the ready-made classes outlast an outage
+RETURNED_DELIVERIES: Final = 5  # a cancelled `take` gives its item back

@@ -387,3 +387,26 @@ def test_a_client_side_parameter_is_in_the_signature_but_unknown_to_replicas(cls
     assert parameter not in kind_of(cls).methods[name].types
     with pytest.raises(TypeError, match="length"):
         Format2Method(cls, name, getattr(cls, name)).read_arguments(msgspec.msgpack.encode([5, 1]))
+
+
+@pytest.mark.parametrize("cls", [*LEASED, quorate.Queue[str]])
+def test_a_cancelled_call_gives_back_what_it_got(cluster, monkeypatch, cls):
+    it = cluster.open(cls, "x")
+    method = it.acquire if cls in LEASED else it.put("job") and it.take
+
+    async def main():
+        async def ask_later(operation, only_reads, timeout=None):
+            answer = cluster.ask(operation, only_reads)
+            task.cancel()
+            await asyncio.sleep(0)
+            return answer
+
+        monkeypatch.setattr(cluster, "ask_later", ask_later)
+        task = asyncio.create_task(quorate.aio(method)(300))
+        while others := asyncio.all_tasks() - {asyncio.current_task()}:
+            await asyncio.wait(others)
+        assert task.cancelled()
+
+    asyncio.run(main())
+    assert it.available() == 1
+    assert cls in LEASED or it.take(1).tries == 1

@@ -6,11 +6,29 @@ from contextlib import suppress
 from typing import Any, Final
 
 from quorate.objects.leases import has_grace
+from quorate.objects.methods import Method
 from quorate.objects.surroundings import now, reply_bytes_max
 from quorate.objects.values import codec
 
 _DELIVERY_BYTES: Final = 256
 """What a reply needs around the item of a `Taken`."""
+
+
+class Delivering:
+    """The base class of `Queue`. State format 3 has frozen its public methods, so `GIVE_BACK` is a special call."""
+
+
+def _give_back(queue: Any, number: int) -> None:
+    """Put the item of a delivery that nobody has seen at the end of the queue. That does not count as a try."""
+    queue._catch_up()
+    if number in queue.hidden:
+        taken = queue._end_delivery(number)
+        queue.waiting[taken.id] = (taken.item, taken.tries - 1)
+        queue.retried[taken.id] = True
+        queue.returned += 1
+
+
+GIVE_BACK: Final = Method(Delivering, "*give back", _give_back)
 
 
 def has_expired(queue: Any, taken: Any) -> bool:

@@ -20,6 +20,7 @@ from quorate.objects import calls, timers
 from quorate.objects.arguments import read_arguments
 from quorate.objects.calls import Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
+from quorate.objects.deliveries import GIVE_BACK, Delivering
 from quorate.objects.descriptors import unreadable
 from quorate.objects.evolution.migrations import ONLY_IN_METHODS, write_catalogue
 from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outdated
@@ -92,6 +93,9 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
     if method is None:
         if call.method == SHOW.name and state_format >= features.OBJECT_INSPECTION:
             return stored, SHOW
+        can_give_back = state_format >= features.RETURNED_DELIVERIES and issubclass(stored.kind.cls, Delivering)
+        if call.method == GIVE_BACK.name and can_give_back:
+            return stored, GIVE_BACK
         name = stored.kind.name
         raise LookupError(f"{name} has no method {call.method} at the replicas: is their file an older one?")
     return stored, method

@@ -31,6 +31,7 @@ from quorate.objects.calls import (
     encode_plain,
 )
 from quorate.objects.classes import DELETE, EVERY, FIELDS, OF_SERVICE, Kind, kind_of, with_their_fields
+from quorate.objects.deliveries import GIVE_BACK
 from quorate.objects.exceptions import read_exception
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.lock_queues import TICKET, WAIT
@@ -168,6 +169,11 @@ class WithTicket(Pending[Any]):
 def wait_call(opened: object, ticket: int, *, is_waiting: bool) -> Pending[bool]:
     """The call that takes or renews a place in the queue of a lock, or gives it up."""
     return WithTicket(vars(opened)[_OPENED].call(WAIT, (is_waiting,), {}), ticket)
+
+
+def give_back_call(opened: object, number: int) -> Pending[None]:
+    """The call that returns a delivery to its queue."""
+    return vars(opened)[_OPENED].call(GIVE_BACK, (number,), {})  # type: ignore[no-any-return]
 
 
 def watched_as(name: str) -> Callable[[_Function], _Function]:
