@@ -170,3 +170,13 @@ def test_reconnecting_leaves_the_programs_random_sequence_alone(cluster_folder):
     with pytest.raises(ClusterUnreachable):
         connect_sync(cluster_folder.path, wait_seconds=0.5)
     assert random.getstate() == state
+
+
+def test_a_dropped_client_closes_with_a_warning(running_cluster: Any) -> None:
+    client = connect_sync(running_cluster.path)
+    assert client.invoke(b"a") == b"done a"
+    thread = client._thread
+    with pytest.warns(ResourceWarning, match="unclosed quorate.Client"):
+        del client
+    thread.ended.wait(60)
+    assert thread.ended.is_done

@@ -10,6 +10,7 @@ from __future__ import annotations
 import atexit
 import os
 import sys
+import warnings
 from collections.abc import Callable, Sequence
 from functools import partial
 from types import TracebackType
@@ -31,6 +32,7 @@ from quorate.service_import import connecting
 _Class = TypeVar("_Class")
 _Result = TypeVar("_Result")
 _SESSIONS: Final = ClientLimits().sessions
+_STOP_SECONDS: Final = 5.0
 _IN_OWN_THREAD: Final = (
     "the garbage collector has run a finalizer in the client's own thread, which cannot wait for itself, so nothing "
     "was sent: make this call before the object is dropped"
@@ -44,7 +46,7 @@ class Client:
         self, path: str | os.PathLike[str], sessions: int, wait_seconds: float, passphrase: str | None = None
     ) -> None:
         self._lock = real_reentrant_lock()
-        self._is_closed = False
+        self._is_closed = True  # until it has connected
         self._is_forked = False
         """Whether this process was forked, and the client's thread is in the parent process only."""
         self._thread = ClientThread(connect(path, sessions=sessions, wait_seconds=wait_seconds, passphrase=passphrase))
@@ -53,6 +55,7 @@ class Client:
         except BaseException:
             self._thread.stop()  # after Ctrl-C it is still connecting
             raise
+        self._is_closed = False
         _clients.add(self)
 
     def invoke(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
@@ -182,6 +185,14 @@ class Client:
         if not self._thread.is_current():
             self._thread.ended.wait()
 
+    def __del__(self) -> None:
+        """Close a dropped client without waiting, as the garbage collector may run in any thread."""
+        if not (getattr(self, "_is_closed", True) or self._is_forked or sys.is_finalizing()):
+            self._is_closed = True
+            _stopping.add(self._thread)
+            self._thread.stop()
+            warnings.warn("unclosed quorate.Client: use `with`, or call close()", ResourceWarning, 2, source=self)
+
     def __enter__(self) -> Self:
         return self
 
@@ -232,9 +243,12 @@ def _result_of(job: Job[_Result]) -> _Result:
 
 
 _clients: Final[WeakSet[Client]] = WeakSet()
+_stopping: Final[WeakSet[ClientThread]] = WeakSet()
+"""The threads of dropped clients."""
 
 
 def _note_fork() -> None:
+    _stopping.clear()
     for client in list(_clients):
         client._note_fork()
 
@@ -249,6 +263,8 @@ class _Exit:
     def __del__(self) -> None:
         for client in list(_clients):
             client._thread.pause()
+        for thread in list(_stopping):
+            thread.ended.wait(_STOP_SECONDS, is_cooperative=False)
 
 
 os.register_at_fork(after_in_child=_note_fork)
