@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from collections.abc import Iterable
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import lru_cache
+from ipaddress import ip_address
 from threading import Thread
 from time import monotonic
 from typing import Final
@@ -15,6 +17,7 @@ Addresses = list[tuple[str, int]]
 
 KNOWN_SECONDS: Final = 0.5
 """Lookup timeout for a name that was resolved before. After it, the cached addresses are used."""
+_LOOKUP_SECONDS: Final = 5.0
 _NAMES_MAX: Final = 1024
 
 
@@ -87,6 +90,25 @@ def host_name(host: str) -> HostName:
 async def addresses_of(host: str, port: int) -> Addresses:
     """Resolve *host* to (address, port) pairs, best first. For example, `localhost` gives `::1` and `127.0.0.1`."""
     return [(address, port) for address in await host_name(host).addresses()]
+
+
+async def host_to_bind(own: str, members: Iterable[str]) -> str:
+    """Return the host *own*, or "" for all interfaces if other machines could not reach it there.
+
+    Debian maps a machine's own name to 127.0.1.1. A cluster whose members are all on loopback stays there."""
+    with suppress(OSError, UnicodeError):
+        _resolve(own, socket.AI_NUMERICHOST)
+        return own
+    if own == "localhost" or not await _is_loopback(own):
+        return own
+    return own if all(await asyncio.gather(*map(_is_loopback, set(members)))) else ""
+
+
+async def _is_loopback(host: str) -> bool:
+    with suppress(OSError, UnicodeError):  # a name that waits for a name server is another machine's
+        async with asyncio.timeout(_LOOKUP_SECONDS):
+            return all(ip_address(address).is_loopback for address in await host_name(host).addresses())
+    return False
 
 
 def _resolve(host: str, flags: int = 0) -> list[str]:

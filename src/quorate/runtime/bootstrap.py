@@ -34,6 +34,7 @@ from quorate.runtime.health.disk_probe import HANGS_SECONDS
 from quorate.runtime.health.first_start import warn_if_late
 from quorate.runtime.leaving import leave
 from quorate.runtime.lifetime import has_started, hold_folder, mark_started
+from quorate.runtime.listening import address_to_bind
 from quorate.runtime.logged_service import SlowCalls
 from quorate.runtime.memory import drop_state, settle_memory
 from quorate.runtime.moving import keep_trying, keeps_service, probe_unconnected, tell_settings
@@ -341,7 +342,7 @@ async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]
     credentials = assembly.credentials
     refused = assembly.telemetry.handshake_refused
     listener = await listen(
-        *folder.listens_at,
+        *await address_to_bind(folder),
         identity,
         assembly.handler,
         limits,

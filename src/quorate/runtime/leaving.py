@@ -24,6 +24,7 @@ from quorate.net.handshake import Identity
 from quorate.net.links import Dialer, Link, listen
 from quorate.net.tls import Credentials
 from quorate.runtime.disk.durability import owner_of, storage_of
+from quorate.runtime.listening import address_to_bind
 from quorate.storage.votes import FileJournal
 
 POLL_SECONDS: Final = 0.1
@@ -55,10 +56,10 @@ async def leave(folder: ReplicaFolder, credentials: Credentials | None) -> None:
     departure = Departure(configuration, _state_format(folder))
     names = {folder.key_pair.public_key: "former"}
     identity = Identity(folder.key_pair, configuration, names.get, on_chain=departure.on_chain)
-    proofs = _Proofs(departure)
+    proofs, address = _Proofs(departure), await address_to_bind(folder)
     with ExitStack() as stack:
         try:
-            stack.enter_context(closing(await listen(*folder.listens_at, identity, proofs, credentials=credentials)))
+            stack.enter_context(closing(await listen(*address, identity, proofs, credentials=credentials)))
         except ConfigurationError as error:  # its successor may have its address
             log.info("not-listening", extra={"fields": {"why": str(error)}})
         dial = partial(Dialer, identity, handler=proofs, credentials=credentials)
