@@ -20,6 +20,7 @@ from quorate.auth.keys import KeyPair
 from quorate.backup.certificate import fingerprint
 from quorate.backup.verification import configuration_at, open_backup
 from quorate.cli.client import KEY_DIGITS
+from quorate.cli.common.directory import FolderCommand
 from quorate.cli.common.options import json_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
@@ -209,7 +210,7 @@ def writing(path: Path) -> Iterator[None]:
         raise ConfigurationError(f"{path} cannot be written: {error.strerror or error}") from error
 
 
-@click.command()
+@click.command(cls=FolderCommand)
 @click.argument("folder", type=_path)
 @click.argument("file", type=_path)
 @click.option("--fingerprint", "wanted", metavar="HEX", help="Refuse the file unless it has this fingerprint.")
@@ -322,7 +323,7 @@ async def _as_its_replicas_say(folder: Path, key_pair: KeyPair, old: ClusterConf
     return max(known, key=lambda one: one.number)
 
 
-@click.command()
+@click.command(cls=FolderCommand)
 @click.argument("folder", type=_path)
 @click.argument("file", type=_path)
 @click.option("--backup", required=True, type=_path, help="Your own backup of the old cluster.")

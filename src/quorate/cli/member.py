@@ -19,6 +19,7 @@ from quorate.cli.client import KEY_DIGITS
 from quorate.cli.common.changes import change_options, run_change
 from quorate.cli.common.directory import (
     ClusterCommand,
+    FolderCommand,
     directory_argument,
 )
 from quorate.cli.common.options import json_option, timeout_option
@@ -206,7 +207,7 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
         say("no change is under way" if number is None else f"the change is cancelled at sequence number {number:,}")
 
 
-@member.command()
+@member.command(cls=FolderCommand)
 @click.argument("folder", type=click.Path(path_type=Path))
 @click.option("--address", required=True, metavar="HOST:PORT", help="The new replica's address.")
 @click.option("--name", help="Its name in the cluster.  [default: the name of FOLDER]")

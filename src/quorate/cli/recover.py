@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from quorate.cli.common.directory import FolderCommand
 from quorate.cli.common.output import say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.folders.folder import load_replica
@@ -14,7 +15,7 @@ from quorate.runtime.disk.durability import let_recover
 from quorate.runtime.lifetime import hold_folder
 
 
-@click.command()
+@click.command(cls=FolderCommand)
 @click.argument("folder", type=click.Path(path_type=Path))
 @click.option("--clean", is_flag=True, help="Discard the replica's state, and fetch all of it from the others.")
 @passphrase_option

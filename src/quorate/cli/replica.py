@@ -14,6 +14,7 @@ import uvloop
 
 from quorate import native
 from quorate.address import Address
+from quorate.cli.common.directory import FolderCommand
 from quorate.cli.common.metrics import idle_metrics, metrics_option, replica_metrics
 from quorate.cli.common.native_notice import log_if_native_is_missing
 from quorate.cli.common.options import log_level_option
@@ -45,7 +46,7 @@ from quorate.wording import printable
 DEFECT = 3
 
 
-@click.command()
+@click.command(cls=FolderCommand)
 @click.argument("folder", type=click.Path(path_type=Path))
 @click.option(
     "--log-format",

@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from quorate.admin.versions import path_of
+from quorate.cli.common.directory import FolderCommand
 from quorate.cli.common.output import print_json, say
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import REPLICA_FILE
@@ -15,7 +16,7 @@ from quorate.objects.code.sources import path_below_root
 from quorate.services.loading import try_version
 
 
-@click.command()
+@click.command(cls=FolderCommand)
 @click.argument("module")
 @click.option(
     "--replica",

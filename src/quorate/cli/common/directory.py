@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from contextlib import ExitStack
 from glob import glob
 from pathlib import Path
 from typing import Any, Final
@@ -11,6 +12,7 @@ from typing import Any, Final
 import click
 
 from quorate.folders.folder import CLUSTER_FILE
+from quorate.folders.ownership import keeping_owner
 from quorate.wording import printable
 
 VARIABLE: Final = "QUORATE_DIR"
@@ -45,11 +47,27 @@ def holds_cluster(word: str) -> bool:
     return bool(word) and any(glob(pattern, root_dir=word) for pattern in (CLUSTER_FILE, f"*/{CLUSTER_FILE}"))
 
 
-class ClusterCommand(click.Command):
+class FolderCommand(click.Command):
+    """A command that may write to a member's folder. If root runs it, its files go to that folder's owner."""
+
+    folder_parameters = ("folder", "replica")
+
+    def invoke(self, ctx: click.Context) -> Any:
+        """Run the command."""
+        with ExitStack() as stack:
+            for value in filter(None, map(ctx.params.get, self.folder_parameters)):
+                for folder in value if isinstance(value, tuple) else [value]:
+                    stack.enter_context(keeping_owner(folder))
+            return super().invoke(ctx)
+
+
+class ClusterCommand(FolderCommand):
     """A command with a `directory_argument`, which may be left out even if other arguments follow it.
 
     DIRECTORY counts as given if there are more words than the other arguments require, so a mistyped folder is an
     error. It also does if the first word is a cluster's folder, so a forgotten argument never shifts the others."""
+
+    folder_parameters = ("directory", "directories")
 
     def __init__(self, *arguments: Any, **attributes: Any) -> None:
         super().__init__(*arguments, **attributes)
