@@ -11,9 +11,11 @@ from click.testing import CliRunner, Result
 
 from quorate.admin import added_clients
 from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, open_authority, write_certificate
-from quorate.auth.keyfile import PASSPHRASE_FILE_VARIABLE, PASSPHRASE_VARIABLE, read_seed
+from quorate.auth.keyfile import PASSPHRASE_FILE_VARIABLE, PASSPHRASE_VARIABLE, read_passphrase, read_seed
+from quorate.cli.gateway import password_path, read_password
 from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
+from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder, create_client, create_cluster, load_client
 from quorate.net.tls import credentials_of
 from support.needs import need_root
@@ -126,3 +128,14 @@ def test_renewal_makes_nothing_that_a_member_would_not_believe(secured: ClusterF
     assert result.exit_code == 2
     assert f"{secured.client() / AUTHORITY_FILE} does not hold the certificate of the authority" in result.stderr
     assert member_files(secured, CERTIFICATE_FILE) == certificates
+
+
+def test_only_root_may_share_a_secret_with_a_group(secured: ClusterFolder) -> None:
+    need_root()
+    (path := password_path(secured.path)).write_text("secret")
+    path.chmod(0o440)
+    assert (read_passphrase(path), read_password(secured.path)) == ("secret", b"secret")
+
+    os.chown(path, 65534, 65534)
+    with pytest.raises(ConfigurationError, match="chmod 600"):
+        read_password(secured.path)

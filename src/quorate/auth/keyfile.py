@@ -101,12 +101,15 @@ def is_encrypted(path: Path) -> bool:
 
 
 def refuse_open_file(path: Path) -> None:
-    """Raise ConfigurationError if a secret file is accessible to its group or to others."""
+    """Raise ConfigurationError if a secret file is accessible to its group or to others.
+
+    Root may share a read-only file with a group, as systemd does for credentials and Kubernetes for Secrets."""
     try:
-        mode = path.stat().st_mode
+        status = path.stat()
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror}; restore its copy") from error
-    if stat.S_ISREG(mode) and mode & 0o077:
+    is_credential = status.st_uid == 0 and stat.S_IMODE(status.st_mode) == 0o440
+    if stat.S_ISREG(status.st_mode) and status.st_mode & 0o077 and not is_credential:
         raise ConfigurationError(f"{path} is accessible to other users; run: chmod 600 {path}")
 
 

@@ -17,6 +17,7 @@ import quorate
 from quorate import features
 from quorate.address import Address
 from quorate.admin.monitors import load_requester
+from quorate.auth.keyfile import refuse_open_file
 from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
@@ -224,8 +225,7 @@ def read_password(folder: Path) -> bytes | None:
         return None
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror}") from error
-    if path.stat().st_mode & 0o077:
-        raise ConfigurationError(f"{path} is accessible to other users; run: chmod 600 {path}")
+    refuse_open_file(path)
     password = content.partition(b"\n")[0].rstrip(b"\r")
     if not password:
         raise ConfigurationError(f"{path} has an empty first line: write the password there, or remove the file")
