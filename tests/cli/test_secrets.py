@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import errno
 import os
+import re
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -139,3 +141,24 @@ def test_only_root_may_share_a_secret_with_a_group(secured: ClusterFolder) -> No
     os.chown(path, 65534, 65534)
     with pytest.raises(ConfigurationError, match="chmod 600"):
         read_password(secured.path)
+
+
+def test_tls_is_turned_on_as_the_manual_says(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    page = (Path(__file__).parents[2] / "docs/operations/security.md").read_text()
+    edit, renewal = re.findall(r"^\$ (.*)", page.partition("### Turning TLS on later")[2], re.MULTILINE)[:2]
+    monkeypatch.chdir(tmp_path)
+    quorate("init", "shop")
+    subprocess.run(edit, shell=True, check=True)
+
+    result = quorate(*renewal.split()[1:])
+
+    assert result.exit_code == 0, result.stderr
+    assert len(list(tmp_path.glob(f"shop/*/{CERTIFICATE_FILE}"))) == 6
+    assert credentials_of(Path("shop/application"), *load_client("shop/application")) is not None
+
+
+def test_an_authority_that_is_kept_offline_is_not_replaced(secured: ClusterFolder, tmp_path: Path) -> None:
+    secured.authority().rename(tmp_path / "offline")
+
+    assert quorate("init", str(secured.path), "--renew-certificates").exit_code == 2
+    assert not secured.authority().exists()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
@@ -12,8 +13,9 @@ from quorate.admin.founding import certify_self
 from quorate.admin.newcomers import retiring_former
 from quorate.admin.ui import UI
 from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, open_authority, renew_certificate
-from quorate.auth.files import replace_file
-from quorate.auth.keyfile import read_seed
+from quorate.auth.files import new_folder, replace_file, write_new
+from quorate.auth.keyfile import is_encrypted, new_salt, read_seed, render_key
+from quorate.auth.keys import SEED_BYTES
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import (
@@ -22,6 +24,7 @@ from quorate.folders.folder import (
     KEY_FILE,
     ClusterFolder,
     identify,
+    load_client,
     load_cluster,
     load_configuration,
     load_key,
@@ -94,8 +97,10 @@ def renew_certificates(directory: Path, clients: Sequence[Path], ui: UI) -> None
     cluster = load_cluster(directory, ui.passphrase, needs_all=False)
     if cluster.configuration.settings.transport != "tls":
         raise ConfigurationError(f"{directory} holds a cluster without TLS, which needs no certificates")
+    _create_first_authority(cluster, ui)
     authority = open_authority(cluster.authority(), read_seed(cluster.authority() / KEY_FILE, ui.passphrase))
     here = [member for member in cluster.members() if identify(member[0]).is_present]
+    _install_authority(authority, cluster, [folder for folder, _, _ in here], clients, ui)
     for folder, _, _ in here:
         authority.refuse_unless_believed(folder / AUTHORITY_FILE)
     named = [added_clients.open_client(folder, authority, ui.passphrase) for folder in clients]
@@ -119,6 +124,28 @@ def renew_certificates(directory: Path, clients: Sequence[Path], ui: UI) -> None
     ui.tell(f"If `quorate member list {directory}` shows other replicas, give this command again after it.")
     ui.tell("If `quorate client list` shows other clients, give their folders with --client.")
     ui.tell("Running members use it for new connections, without a restart.")
+
+
+def _create_first_authority(cluster: ClusterFolder, ui: UI) -> None:
+    """Create the authority of a cluster that is turning TLS on. If a member trusts one, it is only kept elsewhere."""
+    if cluster.authority().exists() or any(cluster.path.glob(f"*/{AUTHORITY_FILE}")):
+        return
+    seed, client_key = secrets.token_bytes(SEED_BYTES), cluster.client() / KEY_FILE
+    passphrase = ui.passphrase(client_key) if is_encrypted(client_key) else None
+    with new_folder(cluster.authority(), KEY_FILE) as folder:
+        write_new(folder / AUTHORITY_FILE, Authority(seed).pem, 0o644)
+        write_new(folder / KEY_FILE, render_key(seed, passphrase, new_salt()), 0o600)
+    ui.tell(f"{cluster.authority()} is a new certificate authority: copy its {AUTHORITY_FILE} to every member too")
+
+
+def _install_authority(
+    authority: Authority, cluster: ClusterFolder, members: list[Path], clients: Sequence[Path], ui: UI
+) -> None:
+    """Make those members and clients of this cluster trust *authority* that trust none yet."""
+    own = [one for one in clients if load_client(one, ui.passphrase)[1].cluster_id == cluster.configuration.cluster_id]
+    for folder in (*members, *own):
+        if not (folder / AUTHORITY_FILE).exists():
+            replace_file(folder / AUTHORITY_FILE, authority.pem, 0o644)
 
 
 def _issue_for_replicas_elsewhere(cluster: ClusterFolder, authority: Authority) -> list[tuple[Path, str]]:
