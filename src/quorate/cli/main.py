@@ -17,6 +17,7 @@ import quorate
 from quorate.cli.common.options import WANTS_JSON
 from quorate.cli.common.output import print_json
 from quorate.errors import AwaitsApproval, ConfigurationError, QuorateError
+from quorate.host import system
 from quorate.local.parent import end_with_parent
 from quorate.wording import printable
 
@@ -197,6 +198,8 @@ def cli() -> None:
 
 def main() -> None:
     """The entry point of the command `quorate`."""
+    if not system.IS_UNIX and set(sys.argv[1:2]) & (COMMANDS.keys() - {"receipt"}):
+        sys.exit("Error: only `quorate receipt` runs on Windows; use WSL for the other commands")
     end_with_parent()
     if sys.argv[1:2] in (["restore"], ["found"], ["endorse"]):  # replay must reproduce the replicas' results
         from quorate.runtime.lifetime import use_common_hash_seed

@@ -8,7 +8,6 @@ FOLDER/left          it is no member any more; the file has its last address
 
 from __future__ import annotations
 
-import fcntl
 import os
 import secrets
 from collections.abc import Callable, Iterator
@@ -104,7 +103,7 @@ def save_configuration(folder: Path, configuration: ClusterConfiguration) -> Non
     from rolling it back. Raises OSError and ConfigurationError."""
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        system.lock_file(descriptor)
         present = load_configuration(folder)
         if is_behind(present, configuration):
             text = render_configuration(msgspec.structs.replace(configuration, clients=present.clients))

@@ -6,14 +6,11 @@ Apart from the FUSE mount and the native extension, which need Linux anyway, no 
 from __future__ import annotations
 
 import errno
-import fcntl
 import os
 import re
-import resource
 import signal
 import socket
 import tempfile
-import termios
 import threading
 import time
 from collections.abc import Iterator
@@ -21,7 +18,14 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-IS_LINUX: Final = os.uname().sysname == "Linux"
+IS_UNIX: Final = hasattr(os, "uname")
+"""False on Windows, where only receipts can be verified. That imports this module, and calls none of it."""
+if IS_UNIX:
+    import fcntl
+    import resource
+    import termios
+
+IS_LINUX: Final = IS_UNIX and os.uname().sysname == "Linux"
 _PR_SET_PDEATHSIG: Final = 1
 _M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
@@ -40,6 +44,11 @@ def sync_file(descriptor: int) -> None:
             if error.errno not in (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL):  # some file systems lack it
                 raise
     os.fsync(descriptor)
+
+
+def lock_file(descriptor: int) -> None:
+    """Wait for an exclusive lock, which lasts until the file is closed."""
+    fcntl.flock(descriptor, fcntl.LOCK_EX)
 
 
 def sync_data(descriptor: int) -> None:
