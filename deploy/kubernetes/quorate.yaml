@@ -29,7 +29,8 @@ spec:
   serviceName: quorate
   replicas: 4
   podManagementPolicy: Parallel # in order, the first would wait for a quorum for ever
-  minReadySeconds: 10
+  # With Parallel, a rolling update stops a pod even while another is down. Restart with `quorate rolling`.
+  updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: quorate}
   template:

@@ -5,6 +5,7 @@ from click.testing import CliRunner
 
 from quorate.cli.mount import mount
 from quorate.cli.mount_helper import main, translate
+from quorate.files.mount_points import need_empty
 
 
 def parsed(options):
@@ -29,3 +30,9 @@ def test_an_option_that_would_have_no_effect_is_refused(option):
 
 def test_the_flags_of_mount_are_understood():
     assert CliRunner().invoke(main, ["client", "folder", "-sfnv", "-o", "unknown"]).exit_code == 0
+
+
+def test_files_that_were_written_during_a_restart_only_cause_a_warning(tmp_path, caplog):
+    (tmp_path / "stray").touch()
+    need_empty(tmp_path, only_warns=parsed("defaults")["nonempty"])
+    assert caplog.messages == ["mount-hides-files"]

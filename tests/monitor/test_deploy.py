@@ -102,3 +102,8 @@ def test_compose_gives_each_member_its_own_folder_once(tmp_path: Path) -> None:
     tool(*init["entrypoint"], script)
     assert not (tmp_path / "members/replica-1/private.key").exists()
     assert read_password(gateway) == password
+
+
+def test_both_units_of_a_replica_differ_only_in_folder_and_port() -> None:
+    plain, template = ((DEPLOY / f"systemd/quorate-replica{at}.service").read_text() for at in ("", "@"))
+    assert plain.splitlines()[1:] == re.sub("[- ]%i", "", template).replace("%i", "0").splitlines()[1:]

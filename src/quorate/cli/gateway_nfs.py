@@ -106,6 +106,7 @@ class _Listener(NamedTuple):
     is_flag=True,
     help="Admit clients that are not root. Then only the export's name and the file handles keep other users out.",
 )
+@click.option("--nonempty", is_flag=True, help="Mount even if the folder has files, which hides them.")
 @wait_option
 @click.option(
     "--json", "as_json", is_flag=True, help="Print the mount instructions as JSON: one document for each name."
@@ -122,6 +123,7 @@ def nfs(
     folder: Path | None,
     subdir: str,
     read_only: bool,
+    nonempty: bool,
     any_port: bool,
     patience: float,
     as_json: bool,
@@ -151,9 +153,9 @@ def nfs(
     host, port = Address.parse(listen, "--listen")
     key_pair, configuration = load_requester(directory, ask_passphrase)
     _check_cluster(directory, configuration)
-    mount = None if folder is None else LocalMount(folder, port, subdir, is_read_only=read_only)
-    listener = _Listener(host, port, ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics, mount)
     configure_logging("text", log_level)
+    mount = None if folder is None else LocalMount(folder, port, subdir, is_read_only=read_only, nonempty=nonempty)
+    listener = _Listener(host, port, ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics, mount)
     log_if_native_is_missing()
     # The domain is new after a restore, when inode numbers may come to stand for other files.
     handles = Handles(key_pair.derive(b"nfs handles" + configuration.domain() + os.fsencode(volume)))

@@ -63,6 +63,7 @@ _SAME_SIGNAL_SECONDS: Final = 1
     type=click.IntRange(1, LEASE_SECONDS_MAX),
     help="Seconds after which a mount that is dead or cut off loses its locks.",
 )
+@click.option("--nonempty", is_flag=True, help="Mount even if the folder has files, which hides them.")
 @wait_option
 @click.option("--background", is_flag=True, help="Return once the folder is mounted, and log to syslog from then on.")
 @click.option("--log-file", type=click.Path(path_type=Path), help="With --background: append the log to this file.")
@@ -78,6 +79,7 @@ def mount(
     volume: str,
     subdir: str,
     read_only: bool,
+    nonempty: bool,
     noexec: bool,
     source: str | None,
     allow_other: bool,
@@ -112,7 +114,7 @@ def mount(
     need_service(directory, configuration.service, FILES, "a mount")
     source = source or f"quorate:{volume}/{subdir.strip('/')}".rstrip("/")
     options = device.Options(source, allow_other, read_only, noexec)
-    wanted = Wanted(device.prepare(folder), volume, options, lease, subdir)
+    wanted = Wanted(device.prepare(folder, nonempty=nonempty), volume, options, lease, subdir)
     with daemon(log_file) if background else nullcontext() as detach:
 
         def on_mounted(actual: device.Options) -> None:

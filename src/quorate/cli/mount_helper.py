@@ -23,7 +23,7 @@ _MOUNT_FAILURE: Final = 32
 
 def translate(options: str, *, is_sloppy: bool = False) -> list[str]:
     """The arguments of `quorate mount` for the options of an fstab line. A later option overrides an earlier one."""
-    words = {"wait": f"--wait={_WAIT_SECONDS}"}
+    words = {"wait": f"--wait={_WAIT_SECONDS}", "nonempty": "--nonempty"}
     for option in options.split(","):
         name, _, value = option.partition("=")
         if option in _FLAGS:

@@ -25,7 +25,7 @@ from quorate.folders.folder import LEFT, HasLeft, ReplicaFolder, load_replica
 from quorate.messages.records import RecoveryRecord
 from quorate.messages.report import Disk, Report
 from quorate.monitor.pulse import Pulse
-from quorate.monitor.service_manager import keep_informed, notify
+from quorate.monitor.service_manager import keep_informed, notify, notify_left
 from quorate.runtime.assembly import Assembly, Fittings
 from quorate.runtime.bootstrap import run_replica
 from quorate.runtime.crashes import (
@@ -60,7 +60,7 @@ DEFECT = 3
 @click.option(
     "--idle-after-leaving",
     is_flag=True,
-    help="Once removed or replaced, stay live and ready until stopped. For containers that restart after any exit.",
+    help="Once removed or replaced, stay live and ready until stopped. For service managers and containers.",
 )
 @click.option("--relay-output", is_flag=True, hidden=True, help="Pass the output of methods to `quorate up`.")
 @passphrase_option
@@ -101,6 +101,7 @@ async def _idle(metrics: Address | None) -> None:
     startup = Startup()
     if await startup.wait_for_addresses(metrics):
         with idle_metrics(metrics):
+            notify_left()
             await startup.stopped.wait()
 
 

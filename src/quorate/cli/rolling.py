@@ -78,7 +78,7 @@ def rolling(
     finds the cluster healthy.
 
     \b
-    Example:  quorate rolling shop -- ssh {host} sudo systemctl restart quorate-replica@{n}
+    Example:  quorate rolling shop -- ssh {host} sudo systemctl restart quorate-replica
 
     Exit codes: 0 all have restarted; 1 it stopped, and says why and how to continue; 2 an option or DIRECTORY is wrong,
     or the cluster is too small to do without a replica.

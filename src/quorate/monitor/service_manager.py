@@ -7,12 +7,13 @@ import socket
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from threading import Thread
+from threading import Event, Thread
 from typing import Any, Final
 
 from quorate.monitor.pulse import Pulse
 
 _STATUS_SECONDS: Final = 5.0
+_has_left: Final = Event()
 
 
 def notify(message: str) -> None:
@@ -22,6 +23,12 @@ def notify(message: str) -> None:
         with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as end:
             end.setblocking(False)
             end.sendto(message.encode(), "\0" + path[1:] if path.startswith("@") else path)
+
+
+def notify_left() -> None:
+    """Report that a former replica only idles. Its heartbeat has ended, so turn the watchdog off."""
+    _has_left.set()
+    notify("READY=1\nWATCHDOG_USEC=0\nSTATUS=has left the cluster")
 
 
 def keep_informed(pulse: Pulse[Any], describe: Callable[[Any], str]) -> None:
@@ -35,8 +42,8 @@ def keep_informed(pulse: Pulse[Any], describe: Callable[[Any], str]) -> None:
     seconds = min(_STATUS_SECONDS, int(watchdog) / 4e6) if watchdog.isdecimal() and int(watchdog) else _STATUS_SECONDS
 
     def run() -> None:
-        while True:
-            notify(standing(pulse, describe, seconds))
+        while (message := standing(pulse, describe, seconds)) and not _has_left.is_set():
+            notify(message)
             time.sleep(seconds)
 
     Thread(target=run, name="service-manager", daemon=True).start()

@@ -43,7 +43,7 @@ class Options(NamedTuple):
         return ["default_permissions", f"max_read={TRANSFER_BYTES}", *(["allow_other"] * self.is_for_all_users)]
 
 
-def prepare(folder: Path) -> Path:
+def prepare(folder: Path, *, nonempty: bool = False) -> Path:
     """Return the resolved path of an empty mount point, creating it or removing a dead mount if needed.
 
     Raises ConfigurationError.
@@ -58,7 +58,7 @@ def prepare(folder: Path) -> Path:
     unmount_if_dead(folder)
     if is_mounted(folder):
         raise ConfigurationError(f"{folder} is mounted already")
-    need_empty(folder)
+    need_empty(folder, only_warns=nonempty)
     return folder
 
 

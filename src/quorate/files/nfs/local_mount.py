@@ -27,7 +27,7 @@ _SYMLINKS_MAX: Final = 40
 class LocalMount:
     """A mount of the directory *subdir* from the gateway at *port*. Raises ConfigurationError for a wrong folder."""
 
-    def __init__(self, folder: Path, port: int, subdir: str, *, is_read_only: bool) -> None:
+    def __init__(self, folder: Path, port: int, subdir: str, *, is_read_only: bool, nonempty: bool = False) -> None:
         if not system.IS_LINUX or os.geteuid() != 0:
             raise ConfigurationError("--mount needs root on Linux; without it, the gateway prints a mount command")
         self.folder: Final = _resolve(folder)
@@ -35,7 +35,7 @@ class LocalMount:
         self._subdir = os.path.normpath(f"/{subdir}").strip("/")
         self._is_read_only = is_read_only
         if system.mount_at(self.folder) is None:
-            need_empty(self.folder)
+            need_empty(self.folder, only_warns=nonempty)
         elif not self._is_mounted():
             raise ConfigurationError(f"{self.folder} has a different mount: unmount it, or name another folder")
 
