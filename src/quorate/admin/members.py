@@ -25,6 +25,7 @@ from quorate.client.changes import DesiredChange, check_size, exchange, has_left
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import APPLICATION_FOLDER, AUTHORITY_FOLDER, CLIENT_FOLDER
+from quorate.host.manual import MANUAL
 from quorate.host.own_command import own_name
 from quorate.messages.access import NAME_RULE
 from quorate.messages.members import MEMBER_NAME
@@ -98,7 +99,9 @@ async def change_settings(options: Options, settings: Mapping[str, bool | int | 
     """Give settings new values at all members."""
     wanted = {name: checked_setting(name, value) for name, value in settings.items()}
     for name in wanted.keys() & NEVER_LIVE:
-        raise ConfigurationError(f"{name} does not change while the cluster runs: docs/reference/settings.md says how")
+        raise ConfigurationError(
+            f"{name} does not change while the cluster runs: {MANUAL}/reference/settings.md says how"
+        )
     return await Change(options, ["settings"]).run(partial(wish_for, wanted))
 
 

@@ -30,10 +30,11 @@ from quorate.folders.folder import (
     load_key,
     renew_incarnation,
 )
+from quorate.host.manual import MANUAL
 from quorate.runtime.disk.durability import forget_storage
 from quorate.runtime.lifetime import forget_start, hold_folder
 
-_FOUND_ANEW: Final = "found a new cluster with new keys (docs/operations/founding.md)"
+_FOUND_ANEW: Final = f"found a new cluster with new keys ({MANUAL}/operations/founding.md)"
 
 
 def remedy_for(configuration: ClusterConfiguration) -> str:
@@ -41,14 +42,14 @@ def remedy_for(configuration: ClusterConfiguration) -> str:
     if configuration.has_dealer:
         restore = (
             "copy the folders that they ran from into `rescued`, and run `quorate backup rescued/replica-* FILE` and "
-            "`quorate restore FILE DIR --replace` (docs/operations/trouble.md)"
+            f"`quorate restore FILE DIR --replace` ({MANUAL}/operations/trouble.md)"
         )
         anew = (
             "start it anew, empty: run `quorate init DIR --renew` and copy the files as it says (for such a cluster "
             "`quorate up` does that)"
         )
     else:
-        restore, anew = "and follow disaster recovery (docs/operations/founding.md)", _FOUND_ANEW
+        restore, anew = f"and follow disaster recovery ({MANUAL}/operations/founding.md)", _FOUND_ANEW
     return (
         f"keep every replica's folder as it is: the others may hold all data. Stop all replicas, {restore}. "
         f'Only if no folder holds anything, as with durability = "memory", {anew}'

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
+from quorate.host.manual import MANUAL
 
 
 class Obstacle(NamedTuple):
@@ -17,7 +18,7 @@ class Obstacle(NamedTuple):
     remedy: str
 
 
-LOST: Final = Obstacle("its folder is missing", "put the folder back, or see docs/operations/trouble.md")
+LOST: Final = Obstacle("its folder is missing", f"put the folder back, or see {MANUAL}/operations/trouble.md")
 EXITED: Final = Obstacle("it has exited", "see its log")
 LocalReplicas = Mapping[str, Obstacle | None]
 """The replicas whose folders are on this machine, by public key. None: it can run."""

@@ -29,6 +29,7 @@ from quorate.config import Member
 from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
 from quorate.folders.folder import LEFT, MEMBER_FILE, ClusterFolder, identify
+from quorate.host.manual import MANUAL
 from quorate.host.own_command import own_name
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
@@ -277,7 +278,7 @@ class Supervisor:
             waiting, now = {replica_id for replica_id, name in names.items() if name not in up}, time.monotonic()
             if not waiting and not self._end.done():
                 if not standing.has_quorum:
-                    remedy = "start the other replicas; if they are lost, see docs/operations/trouble.md"
+                    remedy = f"start the other replicas; if they are lost, see {MANUAL}/operations/trouble.md"
                     self._emit("no-quorum", f"too few replicas answer for a quorum, so clients wait: {remedy}")
                 return
             if standing.report.faults_left >= 0:

@@ -25,6 +25,7 @@ from quorate.client.aio import connect
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import client_folder_of, load_client, load_cluster
+from quorate.host.manual import MANUAL
 from quorate.host.own_command import own_name
 from quorate.monitor.answers import Answer
 from quorate.monitor.divergence import Divergence, compare_answers, differing_batches, distinct, name_call, name_calls
@@ -35,7 +36,7 @@ DIVERGED: Final = 1
 _STOP: Final = "stop the cluster (Ctrl-C or SIGTERM, so that each replica saves its state)"
 _JOINT: Final = (
     "Members who keep their own keys stop their replicas, exchange copies of the folders, and run `quorate backup`, "
-    "`found --backup --adopt`, `endorse` and `restore --cluster` (docs/reference/divergence.md)"
+    f"`found --backup --adopt`, `endorse` and `restore --cluster` ({MANUAL}/reference/divergence.md)"
 )
 
 

@@ -16,6 +16,7 @@ from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, ClusterReplaced, PermissionDenied, RequestRefused
+from quorate.host.manual import MANUAL
 from quorate.messages.protocol import Inspect
 from quorate.messages.reasons import CERTIFICATE_CODES, Code
 from quorate.net.handshake import FOLLOWS_CHANGES, NO_HALF
@@ -49,7 +50,8 @@ _REMEDIES: Final = {
         "that does not needs `quorate join` with a member's cluster.toml"
     ),
     **dict.fromkeys(
-        CERTIFICATE_CODES, "`quorate init DIR --renew-certificates` makes new ones; see docs/operations/security.md"
+        CERTIFICATE_CODES,
+        f"`quorate init DIR --renew-certificates` makes new ones; see {MANUAL}/operations/security.md",
     ),
 }
 """What to do about refusals that do not end by themselves."""

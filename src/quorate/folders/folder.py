@@ -40,6 +40,7 @@ from quorate.config import (
 from quorate.errors import ConfigurationError
 from quorate.folders.cluster_file import render_configuration as render_configuration
 from quorate.folders.hosts import is_host
+from quorate.host.manual import MANUAL
 from quorate.messages.access import CLIENT_NAME, NAME_RULE
 from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX, ReplicaId
@@ -437,8 +438,8 @@ def load_cluster(
         if replica_id not in here:
             raise ConfigurationError(
                 f"{folder.name} is not in {directory}, and this needs the folders of all replicas: copy its folder "
-                f"to {folder}; or restore into a new folder (docs/operations/backup.md); or see disaster recovery in "
-                "docs/operations/founding.md"
+                f"to {folder}; or restore into a new folder ({MANUAL}/operations/backup.md); or see disaster "
+                f"recovery in {MANUAL}/operations/founding.md"
             )
         try:
             replica = load_replica(folder, passphrase_of)

@@ -10,6 +10,7 @@ from typing import Final, Literal, NamedTuple
 from quorate import features
 from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
+from quorate.host.manual import MANUAL
 from quorate.messages.reasons import Code
 from quorate.messages.report import CHANGING_VIEW, JOINING, NORMAL
 from quorate.monitor import diagnosis, disks, suspects
@@ -141,7 +142,7 @@ def _why_out(replica: Replica, report: Health) -> str | None:
     if replica.status == JOINING and not replica.votes_lost:
         return "fetches the state with which its configuration began: if that lasts, check its links"
     if replica.status != NORMAL and report.has_lost_its_votes:
-        return "has lost its votes, like too many others: delete nothing, and see docs/operations/trouble.md"
+        return f"has lost its votes, like too many others: delete nothing, and see {MANUAL}/operations/trouble.md"
     if replica.status != NORMAL:
         return f"has lost its votes ({replica.votes_lost}): wait until it has recovered, and look at its disk"
     if may_vote(replica) and replica.id not in report.voting:

@@ -15,6 +15,7 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder, load_replica
 from quorate.host import system
+from quorate.host.manual import MANUAL
 from quorate.monitor.disks import is_nearly_full
 from quorate.monitor.doctor import Finding, HangingDisk
 from quorate.monitor.processes import why_stuck
@@ -97,7 +98,7 @@ def _holder(path: Path) -> int | None:
 
 def _next_start(folder: ReplicaFolder) -> str:
     start = f"`quorate replica {folder.path}`"
-    recovers = f"{start} lets it recover, if a quorum of others has its votes (docs/operations/trouble.md)"
+    recovers = f"{start} lets it recover, if a quorum of others has its votes ({MANUAL}/operations/trouble.md)"
     if folder.configuration.settings.durability == "memory":
         return f"its votes were in memory: {recovers}"
     try:

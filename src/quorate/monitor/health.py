@@ -9,6 +9,7 @@ from msgspec.structs import asdict, replace
 
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
+from quorate.host.manual import MANUAL
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import (
     CHANGING_VIEW,
@@ -214,7 +215,7 @@ def suggest_disaster_recovery(report: Health) -> Iterator[str]:
     if not report.is_refused and report.n - missing < quorums_of(report.n).quorum:
         yield (
             "if the unreachable replicas are permanently lost, keep all remaining folders and follow "
-            "disaster recovery in docs/operations/trouble.md"
+            f"disaster recovery in {MANUAL}/operations/trouble.md"
         )
 
 

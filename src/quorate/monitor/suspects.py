@@ -15,6 +15,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import InvalidProof, RequestFailed
 from quorate.folders.folder import replica_folders
+from quorate.host.manual import MANUAL
 from quorate.messages.proofs import PIECE_BYTES, FetchEvidence
 from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.proofs import observations
@@ -108,7 +109,7 @@ def refused(replicas: Sequence[Replica]) -> Iterator[Observation]:
         accusers = [one.id for one in replicas if observations.refuses(one, accused, keys_change)]
         text = f"many messages of replica {accused} were refused by {name_replicas(accusers or [0])}"
         if len(accusers) >= weak:
-            yield Observation(accused, True, f"{text}: it is faulty or compromised; see docs/operations/trouble.md")
+            yield Observation(accused, True, f"{text}: it is faulty or compromised; see {MANUAL}/operations/trouble.md")
         elif accusers:
             yield Observation(accused, False, f"{text}: either side may be at fault")
 
@@ -122,7 +123,7 @@ def outvoted(replicas: Sequence[Replica], own_key: str) -> Iterator[Observation]
         keys = sorted(key for key, count in heard.items() if count >= weak)
         text = f"the answers of replica {accused} were outvoted"
         if own_key in keys:
-            remedy = "it is faulty or compromised, or its state has diverged; see docs/operations/trouble.md"
+            remedy = f"it is faulty or compromised, or its state has diverged; see {MANUAL}/operations/trouble.md"
             yield Observation(accused, True, f"{text} by clients or gateways with this key: {remedy}")
         elif keys:
             named = ", ".join(key[:16] for key in keys[:_KEYS_NAMED])

@@ -25,6 +25,7 @@ from quorate.auth.keyfile import refuse_open_file
 from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
+from quorate.host.manual import MANUAL
 from quorate.messages.reasons import Code, Reason
 from quorate.net.handshake import MAGIC, TLS_HANDSHAKE, HandshakeRefused, Refusal, Role, refusal_bytes
 
@@ -40,7 +41,9 @@ _RECORDS_MAX: Final = 1 << 24
 """Maximum number of records per connection, in both directions together. RFC 8446 (5.5) allows AES-GCM 2^24.5 in each
 direction under one key. Python cannot ask OpenSSL for a key update, so the dialer reconnects instead."""
 _USED_UP: Final = "its TLS keys are used up; the next connection has new ones"
-_RENEW: Final = "`quorate init DIR --renew-certificates` makes new ones; for your own, see docs/operations/security.md"
+_RENEW: Final = (
+    f"`quorate init DIR --renew-certificates` makes new ones; for your own, see {MANUAL}/operations/security.md"
+)
 _COPY: Final = "copy it from another member: all have the same"
 _Look = tuple[int, int, int]
 

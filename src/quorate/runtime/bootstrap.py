@@ -20,6 +20,7 @@ from quorate.errors import ConfigurationError, QuorateError
 from quorate.folders.folder import HasLeft, ReplicaFolder
 from quorate.folders.member_folders import enter, forget_left
 from quorate.host import system
+from quorate.host.manual import MANUAL
 from quorate.net.addresses import host_name
 from quorate.net.framing import results_max
 from quorate.net.links import Dialer, Identity, LinkLimits, Listener, Rate, listen
@@ -48,7 +49,7 @@ LOST_VOTES: Final = "lost-votes"
 """The mode of a replica that lost its votes and cannot take part again."""
 _RECOVERS: Final = "it takes part again once the others have executed its request, and a window of others after that"
 _STAYS_SILENT: Final = (
-    "it stays silent. What other replicas or a backup hold can be restored (docs/operations/trouble.md); "
+    f"it stays silent. What other replicas or a backup hold can be restored ({MANUAL}/operations/trouble.md); "
     "if nothing is left, start the cluster anew, empty: `quorate init --renew` "
     "with the folder of the whole cluster, or `quorate up`"
 )

@@ -14,6 +14,7 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from quorate.errors import ConfigurationError, QuorateError
+from quorate.host.manual import MANUAL
 from quorate.lab.attack.paths import Path
 
 _BRIDGE: Final = "quorate"
@@ -86,7 +87,7 @@ def set_up(replica_count: int) -> None:
     for command in commands:
         done = _run(command)
         if done.returncode != 0:
-            raise ConfigurationError(f"`{command}` failed ({done.stderr.strip()}): see docs/internals/testing.md")
+            raise ConfigurationError(f"`{command}` failed ({done.stderr.strip()}): see {MANUAL}/internals/testing.md")
 
 
 class NamespaceCutter:
