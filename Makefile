@@ -95,8 +95,8 @@ site: $(VENV)/.installed-for-development  ## Build the manual as a searchable si
 	$(BIN)/python tools/build_site.py
 
 lock: $(VENV)/.installed  ## Renew requirements.lock, the versions that tests run with; ARGS="--upgrade-package redis" renews one.
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check uv
-	$(BIN)/uv pip compile --quiet --native-tls --universal --python-version 3.11 --no-annotate --custom-compile-command 'make lock' \
+	@$(BIN)/python -m pip install --quiet --disable-pip-version-check "uv>=0.14,<0.15"
+	$(BIN)/uv pip compile --quiet --system-certs --universal --python-version 3.11 --no-annotate --custom-compile-command 'make lock' \
 	  --extra test --extra bench --group build $(or $(ARGS),--upgrade) --output-file requirements.lock pyproject.toml
 
 bench: $(VENV)/.installed-for-development native packages-for-bench  ## Quorate beside its peers, in twenty minutes; ARGS="--full --output benchmarks/results" takes hours and writes the page there.
