@@ -21,6 +21,7 @@ from quorate.core.ports import Context
 from quorate.objects.arguments import read_arguments
 from quorate.objects.calls import Call
 from quorate.objects.checks.class_values import Baseline
+from quorate.objects.containers.base import Container
 from quorate.objects.evolution.outdated import as_one_call
 from quorate.objects.execution import BYTE_WORK, ROW_WORK
 from quorate.objects.format_2.classes import OF_SERVICE
@@ -75,8 +76,9 @@ class Entries:
     def __init__(self, stored: StoredClass, state_format: int, table: Rows, key: bytes, fields: dict[str, Any]) -> None:
         self._state_format: Final = state_format
         self.rows: Final = ChangedRows(table)
-        self.containers: Final = {name: stored.container(self.rows, key, name) for name in stored.kind.containers}
-        fields.update(self.containers)
+        self.containers: Final[dict[str, Container]] = {}
+        for name in stored.kind.containers:
+            fields[name] = self.containers[name] = stored.container(self.rows, key, name)
 
     def __len__(self) -> int:
         return self.rows.charged(self._state_format)
@@ -167,9 +169,9 @@ def _plan(served: Served, stored: StoredClass, method: Method, state_format: int
         simple_parameters=parameters,
         read_arguments=partial(_read_arguments, stored, method, arguments, state_format),
         function=partial(as_one_call, function) if kind.containers else function,  # an entry may be outdated
-        write_result=partial(
-            method.write_result, write=served.write_for_any_client if stored.is_neutral else result.write_any
-        ),
+        write_result=partial(method.write_result, write=served.write_for_any_client)
+        if stored.is_neutral
+        else partial(_write_result, method, result),
         only_reads=method.only_reads,
         row_work=0 if is_free else ROW_WORK,
         rewrite_work=0 if is_free or method.only_reads or state_format >= features.NET_CHANGES else ROW_WORK,
@@ -192,6 +194,10 @@ def _read_arguments(stored: StoredClass, method: Method, typed: TypedCodec, stat
     return None if stored.is_lenient else read_arguments(stored, method, Raw(written), state_format)[0]
 
 
+def _write_result(method: Method, typed: TypedCodec, result: Any) -> bytes:
+    return typed.write(result) or method.write_result(result, typed.write_any)
+
+
 def _read_fields(stored: StoredClass, only_reads: bool, written: bytes) -> Any:
     if (values := stored.typed_fields.read(written)) is not UNHANDLED:
         return values
@@ -209,9 +215,12 @@ def _write_fields(
 ) -> bytes | None:
     owners = Owners()
     if entries is not None:
-        if any(fields[name] is not container for name, container in entries.containers.items()):
-            return None
-        owners.claim(entries.containers.values(), stored.title_of_fields)
+        by_id = {}
+        for name, container in entries.containers.items():
+            if fields[name] is not container:
+                return None
+            by_id[id(container)] = container
+        owners.try_claim(by_id, stored.title_of_fields)
         for container in entries.containers.values():
             container.flush(None if only_reads else owners, only_changes=only_reads)
         if only_reads and entries.rows.changes:

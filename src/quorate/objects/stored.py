@@ -261,9 +261,9 @@ class StoredClass:
         self, rows: Rows, key: bytes, name: str, contents: Contents | None = None
     ) -> Map[Any, Any] | Log[Any]:
         """A container of an object. The class may have lost the field."""
-        container: Map[Any, Any] | Log[Any] = Map() if self.history.containers[name][0] else Log()
-        container.attach(rows, _prefix_of(key, name), contents or self._contents.get(name) or self._contents_of(name))
-        return container
+        cls = Map if self.history.containers[name][0] else Log
+        contents = contents or self._contents.get(name) or self._contents_of(name)
+        return cls._attached(rows, _prefix_of(key, name), contents)
 
     def load(self, rows: Rows, key: bytes, row: bytes | None) -> Loaded:
         """The object of a row that is migrated; None: a new one. Raises TypeError if a field is of another type."""

@@ -188,13 +188,14 @@ def test_a_typed_codec_agrees_with_the_general_one(seed):
                 writes += 1
                 assert written == expected
                 assert all(map(declared.fits, values.values()))
-            assert list(owners) == [one for one in expected_owners if written and one != id(values)]
+            assert set(owners) == {one for one in expected_owners if written and one != id(values)}
             damaged = bytearray(expected)
             damaged[random.randrange(1, len(damaged))] = random.randrange(256)
             for data in (expected, bytes(damaged)):
                 for compiled, read in ((fields, codec.read_and_judge), (arguments, codec.read_arguments)):
                     if (found := compiled.read(data)) is not typed.UNHANDLED:
                         reads += 1
+                        assert data is not expected or codec.write(found) == expected
                         general, problem = read(data, SCOPE)
                         assert (codec.write(found), "") == (codec.write(general), problem)
                         assert repr(found) == repr(general) or "nan" in repr(found).lower()  # hashed by its address

@@ -165,7 +165,14 @@ class Watch:
     it fails."""
 
     def __init__(self, snapshots: Iterable[Snapshot]) -> None:
-        self.views: Final = [view for one in snapshots for view in (*one.views(), (_END,))]
+        self.views: Final[list[Iterable[Any]]] = []
+        empty = []  # they can only grow, so one end marker serves them all
+        for one in snapshots:
+            if type(one.value) in (dict, list, set) and not one.value:
+                empty.append(one.value)
+            else:
+                self.views.extend((*one.views(), (_END,)))
+        self.views.extend((*empty, (_END,)) if empty else ())
         self.seen: Final = list(chain.from_iterable(self.views))
 
     def is_untouched(self) -> bool:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property
+from operator import is_
 from typing import Any, Final, Self
 
 import msgspec
@@ -60,6 +61,7 @@ class Contents:
     convert: Callable[[bytes, int], tuple[Any, str]] | None = None
     """`codec.read_and_judge` for a value that has another stamp. Raises Misfit."""
     typed: TypedCodec = NO_CODEC
+    """Containers try this codec first. `read` and `write` use the general one, which can run user code."""
 
     @cached_property
     def stamp(self) -> tuple[int, int]:
@@ -84,8 +86,6 @@ class Contents:
                 entry = migrated[stored] = new
         if self.is_plain:
             return self.read_plain(entry)
-        if entry.stamp == self.stamp and (value := self.typed.read(entry.value)) is not UNHANDLED:
-            return value
         try:
             value, problem = self._read_with_classes(entry)
             self.value.check(value)
@@ -121,8 +121,6 @@ class Contents:
 
     def write(self, value: Any, owners: codec.Owners | None = None) -> bytes:
         """The bytes of a value. Raises TypeError if it cannot be stored, or is not what the class declares."""
-        if written := self.typed.write(value, owners, self.title):
-            return written
         try:
             if self.converts or self.is_migrating:
                 value = codec.read(codec.write(value, self.scope), self.scope)
@@ -153,13 +151,32 @@ class Container:
 
     They are compared with their rows at the end of the call. So a change in place is kept, as with a `dict`."""
 
-    def __init__(self) -> None:
-        self._rows: Rows = MemoryRows()
-        self._head_key = b""
-        self._contents = _ANYTHING
+    _may_cache = False
+    """Whether decoded rows may be kept, because only this container changes them and it lives for one call."""
+    _cached_head: Any = None
+
+    def __init__(self, rows: Rows | None = None, head_key: bytes = b"", contents: Contents = _ANYTHING) -> None:
+        self._rows: Rows = MemoryRows() if rows is None else rows
+        self._head_key = head_key
+        self._contents = contents
         self._live: dict[Any, Any] = {}
-        self._assigned: set[Any] = set()
+        """The values that this call has assigned or read, by place."""
+        self._entries: dict[Any, Entry] = {}
+        """The decoded rows of live values, so that `flush` need not read them again."""
+        self._keys: dict[Any, Any] = {}
+        """The keys that this call has added to a mapping, by place."""
+        self._current: dict[Any, tuple[Any, ...] | None] = {}
+        """The places of the live values that were assigned, or read from this version's encoding. Each has the
+        `_snapshot` of a frozen record, an empty one for an immutable value, or None if it has to be encoded."""
         self._migrated: Migrated = {}
+
+    @classmethod
+    def _attached(cls, rows: Rows, head_key: bytes, contents: Contents) -> Self:
+        """Create a container on existing rows. Every call does this for each container field."""
+        made = object.__new__(cls)
+        Container.__init__(made, rows, head_key, contents)
+        made._may_cache = not contents.is_plain  # one in `old` outlives its migration, which changes the rows beneath
+        return made
 
     def attach(self, rows: Rows, prefix: bytes, types: tuple[Any, ...] | Contents) -> None:
         """Use these rows, of which *prefix* is the key of the head. Quorate calls it for each field."""
@@ -167,6 +184,7 @@ class Container:
             key, value = (ANY, ANY, *map(type_of, types))[-2:]
             types = Contents("a container", key, value, OpenScope(classes_of((key, value))))
         self._rows, self._head_key, self._contents = rows, prefix, types
+        self._may_cache, self._cached_head, self._entries = False, None, {}
 
     @property
     def is_attached(self) -> bool:
@@ -176,30 +194,37 @@ class Container:
     def flush(self, owners: codec.Owners | None = None, *, only_changes: bool = False) -> None:
         """Write the values that were assigned or changed in place. One that was only read stays as it is, even if an
         older version wrote it. With *only_changes*, so does one that was assigned an equal value."""
-        if self._live:
-            self._flush(owners, only_changes)
-
-    @with_equal_nesting
-    def _flush(self, owners: codec.Owners | None, only_changes: bool) -> None:
-        contents, stamp = self._contents, self._contents.stamp
+        if not self._live:
+            return
+        contents, current = self._contents, self._current
+        stamp = contents.stamp
         for place, value in self._live.items():
-            entry, written = self._known(place), contents.write(value, owners)
-            if entry.stamp == stamp and bytes(entry.value) == written:
+            snapshot = current.get(place)
+            if snapshot is not None and (not snapshot or _matches(value, contents.typed.frozen_fields, snapshot)):
                 continue
-            is_forced = not only_changes and (place in self._assigned or not has_feature(features.READS_NEVER_WRITE))
+            entry = self._entries.get(place) or self._known(place)
+            written = contents.typed.write(value, owners, contents.title) or self._write(value, owners)
+            if entry.value == (raw := msgspec.Raw(written)) and entry.stamp == stamp:
+                continue
+            is_forced = not only_changes and (place in current or not has_feature(features.READS_NEVER_WRITE))
             if is_forced or entry.stamp == NEW or not self._means_the_same(entry, written):
-                entry.value, entry.stamp = msgspec.Raw(written), stamp
+                entry.value, entry.stamp = raw, stamp
                 self._put(place, entry)
 
+    @with_equal_nesting
+    def _write(self, value: Any, owners: codec.Owners | None) -> bytes:
+        return self._contents.write(value, owners)
+
+    @with_equal_nesting
     def _means_the_same(self, entry: Entry, written: bytes) -> bool:
         """Whether this version would write an entry of an earlier one like this."""
-        return written == self._contents.write(self._contents.read(entry, self._migrated))
+        value = self._contents.read(entry, self._migrated)
+        return written == (self._contents.typed.write(value) or self._contents.write(value))
 
     def _successor(self) -> Self:
         """An empty container in this one's place. This one keeps its entries for the rest of the call: the method may
         have put it elsewhere, as in `self.last, self.counts = self.counts, {}`."""
-        successor: Any = type(self)()
-        successor.attach(self._rows, self._head_key, self._contents)
+        successor: Any = self._attached(self._rows, self._head_key, self._contents)
         self._rows = ChangedRows(self._rows)
         self._rows.put(self._head_key, self._rows.get(self._head_key))
         successor.clear()
@@ -211,25 +236,54 @@ class Container:
     def _put(self, place: Any, entry: Entry) -> None:
         raise NotImplementedError
 
+    def _forget(self, place: Any) -> None:
+        """Drop what this call knows of a removed entry."""
+        for known in (self._live, self._entries, self._keys, self._current):
+            known.pop(place, None)
+
     def _assign(self, place: Any, value: Any) -> None:
-        self._live[place] = value
-        self._assigned.add(place)
+        self._live[place], self._current[place] = value, None
 
     def _value(self, place: Any, entry: Entry | None = None) -> Any:
         if place in self._live:
             return self._live[place]
         contents, entry = self._contents, entry or self._known(place)
-        value = contents.read(entry, self._migrated)
+        typed = contents.typed
+        value = typed.read(entry.value) if entry.stamp == contents.stamp and not contents.is_plain else UNHANDLED
+        if not (is_current := value is not UNHANDLED):
+            value = contents.read(entry, self._migrated)
         is_migrated = contents.migrate is not None and (entry.stamp is None or entry.stamp[0] < contents.migrations)
-        is_found_by_identity = type(value) not in codec.ATOMS or value != value  # `in` finds a NaN only so
-        if is_found_by_identity or is_migrated:
-            self._live[place] = value
+        if type(value) in codec.ATOMS and value == value and not is_migrated:  # `in` finds a NaN only by identity
+            return value
+        self._live[place] = value
+        snapshot = None
+        if is_current:
+            if typed.is_immutable:
+                snapshot = ()
+            elif typed.frozen_fields:
+                snapshot = _snapshot(value, typed.frozen_fields)
+            self._current[place] = snapshot
+        if snapshot is None and self._may_cache:
+            self._entries[place] = entry
         return value
 
     def _discard(self, prefix: bytes, first: bytes | int, end: int = 0) -> None:
-        self._live.clear()
+        for known in (self._live, self._entries, self._keys, self._current):
+            known.clear()
         if not self.is_attached:
             self._rows = MemoryRows()
             return
         self._rows.put(self._head_key, None)
+        self._cached_head = None
         discard(self._rows, prefix, first, end)
+
+
+def _snapshot(record: Any, fields: tuple[str, ...]) -> tuple[Any, ...]:
+    """Return the class, field values and attribute names of a record."""
+    return type(record), *[getattr(record, name, ...) for name in fields], *getattr(record, "__dict__", ())
+
+
+def _matches(record: Any, fields: tuple[str, ...], snapshot: tuple[Any, ...]) -> bool:
+    """Compare by identity, because equal values such as 1 and True are stored differently."""
+    present = _snapshot(record, fields) if type(record) is snapshot[0] else ()
+    return len(present) == len(snapshot) and all(map(is_, present, snapshot))

@@ -217,7 +217,7 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
             return
         ends = self._ends()
         for place in (*range(ends.first, places.start), *range(places.stop, ends.end)):
-            self._live.pop(place, None)
+            self._forget(place)
             self._rows.put(self._prefix(ends) + encode(place), None)
         self._rows.put(self._head_key, encode(_Ends(places.start, places.stop, ends.prefix)))
 

@@ -24,6 +24,7 @@ from types import MappingProxyType
 from typing import Any, Final, Generic, Self, TypeVar, cast
 
 import msgspec
+from msgspec.structs import replace
 
 from quorate.objects import calls
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
@@ -60,8 +61,6 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
 
     def __init__(self, values: Mapping[_Key, _Value] | Iterable[tuple[_Key, _Value]] = (), **named: _Value) -> None:
         super().__init__()
-        self._keys: dict[bytes, Any] = {}
-        """Those that were stored during this call."""
         if values or named:
             self.update(values, **named)
 
@@ -79,7 +78,9 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
     def __setitem__(self, key: _Key, value: _Value) -> None:
         place, entry = self._find(key, is_to_be_set=True)
         if entry is None:
-            self._add(place, key)
+            entry = self._add(place, key)
+        if self._may_cache:
+            self._entries[place] = entry
         self._assign(place, value)
 
     def __delitem__(self, key: _Key) -> None:
@@ -136,7 +137,6 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         """Remove all entries. It is quick however many there are."""
         head = self._head()
         if head.first is not None:
-            self._keys.clear()
             self._discard(self._prefix(head), head.first)
 
     def copy(self) -> dict[_Key, _Value]:
@@ -246,8 +246,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
             return contents.key.read_format_2(place)
         return contents.read_key(entry.key or place)
 
-    def _add(self, place: bytes, key: Any) -> None:
-        contents, head = self._contents, self._head()
+    def _add(self, place: bytes, key: Any) -> Entry:
+        contents, head = self._contents, replace(self._head())
         try:
             contents.key.check(key)
         except Misfit as misfit:
@@ -267,28 +267,29 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
             self._rows.put(self._prefix(head) + entry.alias, place)
         head.count, head.last = head.count + 1, place
         if written and len(head.classes) < _CLASSES_MAX:
-            head.classes |= sorted(mark[1:] for mark in marks_of(key))[:_CLASSES_MAX]
-        self._rows.put(self._head_key, encode(head))
+            head.classes = head.classes | dict(sorted(mark[1:] for mark in marks_of(key))[:_CLASSES_MAX])
+        self._put_head(head)
         self._keys[place] = key
+        return entry
 
     def _remove(self, place: bytes, entry: Entry) -> None:
-        head = self._head()
+        head = replace(self._head())
         self._link(head, entry.before, after=entry.after)
         self._link(head, entry.after, before=entry.before)
         self._rows.put(self._prefix(head) + place, None)
         if entry.alias is not None:
             self._rows.put(self._prefix(head) + entry.alias, None)
-        self._live.pop(place, None)
-        self._keys.pop(place, None)
+        self._forget(place)
         head.count -= 1
         head.first = entry.after if head.first == place else head.first
         head.last = entry.before if head.last == place else head.last
-        self._rows.put(self._head_key, encode(head) if head.count else None)
+        self._put_head(head)
 
     def _link(self, head: _Head, place: bytes | None, **neighbour: bytes | None) -> None:
         if place is not None:
             key = self._prefix(head) + place
-            self._rows.put(key, encode(msgspec.structs.replace(read_entry(self._rows.get(key)), **neighbour)))
+            self._rows.put(key, encode(replace(read_entry(self._rows.get(key)), **neighbour)))
+            self._entries.pop(place, None)
 
     def _walk(self, *, is_backwards: bool = False) -> Iterator[tuple[bytes, Entry]]:
         head = self._head()
@@ -306,18 +307,30 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
             if entry is None or (is_strict and number == count):
                 raise RuntimeError("dictionary keys changed during iteration")
             yield place, entry
-            entry = self._entry(self._head(), place) or entry
+            if self._cached_head is not head:  # the links may have changed
+                entry = self._entry(self._head(), place) or entry
             place = entry.before if is_backwards else entry.after
 
     def _head(self) -> _Head:
-        row = self._rows.get(self._head_key)
-        return _Head() if row is None else _read_head(row)
+        """Return the head, which is read once per call. To change it, pass a copy to `_put_head`."""
+        head: _Head | None = self._cached_head
+        if head is None:
+            row = self._rows.get(self._head_key)
+            head = _Head() if row is None else _read_head(row)
+            if self._may_cache:
+                self._cached_head = head
+        return head
+
+    def _put_head(self, head: _Head) -> None:
+        self._rows.put(self._head_key, encode(head) if head.count else None)
+        if self._may_cache:
+            self._cached_head = head if head.count else None
 
     def _prefix(self, head: _Head) -> bytes:
         return head.prefix or self._head_key
 
     def _entry(self, head: _Head, place: bytes) -> Entry | None:
-        row = self._rows.get(self._prefix(head) + place) if head.count else None
+        row = self._rows.get((head.prefix or self._head_key) + place) if head.count else None
         return None if row is None else read_entry(row)
 
     def _known(self, place: bytes) -> Entry:
@@ -326,7 +339,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return entry
 
     def _put(self, place: bytes, entry: Entry) -> None:
-        self._rows.put(self._prefix(self._head()) + place, encode(entry))
+        self._rows.put((self._head().prefix or self._head_key) + place, encode(entry))
 
 
 def _as_dict(other: Any) -> dict[Any, Any]:

@@ -63,7 +63,7 @@ def write(value: Any, scope: Scope | None = None, owners: Owners | None = None, 
         return encode(value)
     written, writer = _write(value, scope, DEPTH_MAX)
     if owners is not None and writer.mutables:
-        owners.claim_with_attributes(writer.mutables, title)
+        owners.claim([*_attributes_of(writer.mutables), *writer.mutables], title)
     if owners is not None and (writer.in_sets or writer.with_caches):  # rare, and sorting nothing takes time too
         for mutable in sorted(writer.in_sets, key=lambda one: type(one).__name__):  # each element is written by itself
             owners.claim([mutable], f"a set in {title}")
@@ -182,27 +182,35 @@ class Owners:
     """Says in which row each mutable value is stored. One that is in two rows would be two values when they are read,
     and a change of one would not reach the other."""
 
+    __slots__ = ("_claims", "_ids")
+
     def __init__(self) -> None:
-        self._owners: dict[int, tuple[Any, str]] = {}
+        self._ids: set[int] = set()
+        self._claims: list[tuple[dict[int, Any], str]] = []
+        """Each row's values by id, and its title. Holding the values keeps their ids unique."""
 
     def __iter__(self) -> Iterator[int]:
         """The ids of the values."""
-        return iter(self._owners)
+        return (key for mutables, _ in self._claims for key in mutables)
 
     def claim(self, mutables: Iterable[Any], title: str) -> None:
         """Raise TypeError if another row has one of these values."""
-        mine = {id(value): (value, title) for value in mutables}
-        if not self._owners.keys().isdisjoint(mine):
-            value, other = next(self._owners[key] for key in reversed(mine) if key in self._owners)
+        mine = {id(value): value for value in mutables}
+        if not self.try_claim(mine, title):
+            key = next(key for key in reversed(mine) if key in self._ids)
+            other = next(other for theirs, other in self._claims if key in theirs)
             raise TypeError(
-                f"one {type(value).__name__} is stored both in {other} and in {title}, where it would become two: "
+                f"one {type(mine[key]).__name__} is stored both in {other} and in {title}, where it would become two: "
                 "store a copy (`copy.deepcopy`), or its key"
             )
-        self._owners |= mine
 
-    def claim_with_attributes(self, mutables: list[Any], title: str) -> None:
-        """The same for these values and the `__dict__` of each."""
-        self.claim([*_attributes_of(mutables), *mutables], title)
+    def try_claim(self, mutables: dict[int, Any], title: str) -> bool:
+        """Claim values, given by id, for the row *title*. Return False and claim none if another row has one."""
+        if not self._ids.isdisjoint(mutables):
+            return False
+        self._ids.update(mutables)
+        self._claims.append((mutables, title))
+        return True
 
 
 class _Writer:

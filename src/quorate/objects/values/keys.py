@@ -42,7 +42,12 @@ _COMPARED_BY: Final[dict[type, Callable[[Any], tuple[Any, ...]]]] = {
 def place_of(key: Any) -> bytes:
     """The place of a key. Keys of different types may have the same one, as an enum and its value do. Raises TypeError
     for a key whose equality cannot be told from its parts."""
-    return write(key) if type(key) in OWN_PLACE else encode(_normal(key, DEPTH_MAX // 2))
+    if type(key) not in OWN_PLACE:
+        return encode(_normal(key, DEPTH_MAX // 2))
+    try:
+        return encode(key)
+    except (OverflowError, UnicodeEncodeError):
+        return write(key)
 
 
 class Mark(NamedTuple):

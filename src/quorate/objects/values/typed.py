@@ -2,7 +2,8 @@
 
 They handle only values of exactly the declared types, for which they give the same bytes and values as
 `objects.values.codec`. The caller falls back to that for everything else, so it alone words the errors.
-They run no user code, which `objects.direct` relies on.
+They run no user code, which `objects.direct` relies on. A stored value that they can read encodes to the same bytes
+again, so containers detect a change by comparing bytes.
 """
 
 from __future__ import annotations
@@ -44,13 +45,13 @@ UNHANDLED: Final[Any] = object()
 """The result of `TypedCodec.read` for bytes that need the general codec."""
 _DEPTH_MAX: Final = 12
 """Maximum nesting of an annotation, and of the values under `Any`. It is far below the general codec's limit."""
-_FLAT_FORMS: Final = (Decimal, UUID, date, time, datetime, timedelta)
+_FLAT_FORMS: Final = (UUID, date, time, datetime, timedelta)
 _FAILURES: Final = (msgspec.DecodeError, ValueError, TypeError, LookupError, ArithmeticError, RecursionError)
 
 _decode: Final = msgspec.msgpack.Decoder().decode
 
 _Mutables = dict[int, Any]
-"""The mutable parts of a value by their ids, in the order in which the general codec finds them."""
+"""The mutable parts of a value by their ids, including the `__dict__` of each."""
 
 
 def have_types_in_python(values: Iterable[Any], types: frozenset[type]) -> bool:
@@ -80,6 +81,10 @@ class _Converter(msgspec.Struct, frozen=True):
     lift: Callable[[Any], Any] = _unsupported
     schema: Any = Any
     """Unless it is `Any`, msgspec checks and decodes the value by itself with this type."""
+    is_immutable: bool = False
+    """Whether no value that it lifts can change in place."""
+    frozen_fields: tuple[str, ...] = ()
+    """The fields of a frozen record, if all are immutable. `object.__setattr__` can still replace them."""
 
     def lower_all(self, values: list[Any], mutables: _Mutables) -> list[Any]:
         if have_types(values, atoms := self.atoms):
@@ -102,6 +107,8 @@ class TypedCodec:
     def __init__(self, converter: _Converter = _NOTHING, decode: Callable[[Any], Any] = _decode) -> None:
         self._converter: Final = converter
         self._decode: Final = decode
+        self.is_immutable: Final = converter.is_immutable
+        self.frozen_fields: Final = converter.frozen_fields
 
     def read(self, written: bytes | msgspec.Raw) -> Any:
         """The value, which fits the annotation, or UNHANDLED."""
@@ -120,11 +127,10 @@ class TypedCodec:
         mutables: _Mutables = {}
         try:
             written = encode(value if type(value) in converter.atoms else converter.lower(value, mutables))
-            if NEGATIVE_NAN in written:
-                return None
-            if mutables and owners is not None:
-                owners.claim_with_attributes(list(mutables.values()), title)
         except _FAILURES:
+            return None
+        # `in` first tries its operand as an integer, which costs an exception.
+        if written.find(NEGATIVE_NAN) >= 0 or (mutables and owners and not owners.try_claim(mutables, title)):
             return None
         return written
 
@@ -159,7 +165,7 @@ class Compiler:
         parameters, required = self._arguments.of_all(types), types.keys() - defaults.keys()
 
         def lift(node: Any) -> Any:
-            if type(node) is not dict or not node.keys() >= required:
+            if type(node) is not dict or (len(node) != len(parameters) and not node.keys() >= required):
                 raise _Unsupported
             for name, part in node.items():
                 if type(part) not in parameters[name].atoms:
@@ -218,14 +224,19 @@ class _Converters:
         if layout.base is tuple:
             names = _fields({ITEMS: _literal([" ".join(fields)])})
             return _instance(layout, names, _form(tuple, list(fields.values())))
-        attributes = _fields(fields | _OF_PYDANTIC if is_model(cls) else fields)
-        return _plain_record(layout, attributes) if layout.is_plain_record else _instance(layout, attributes)
+        if is_model(cls):
+            return _instance(layout, _fields(fields | _OF_PYDANTIC))
+        made = _plain_record(layout, fields) if layout.is_plain_record else _instance(layout, _fields(fields))
+        is_frozen = not layout.is_mutable and _are_immutable(fields.values())
+        return msgspec.structs.replace(made, frozen_fields=tuple(fields)) if is_frozen else made
 
     def _scalar(self, cls: type, atoms: frozenset[type]) -> _Converter:
         if cls in ATOMS:  # msgspec would convert an int where a float is declared
-            return _Converter(atoms, schema=cls if cls in (int, str, bool, NoneType) else Any)
-        if cls in _FLAT_FORMS:  # the general codec warns of a float for a Decimal
-            return _flat_form(cls, atoms - {float})
+            return _Converter(atoms, schema=cls if cls in (int, str, bool, NoneType) else Any, is_immutable=True)
+        if cls is Decimal:  # the general codec warns of a float
+            return _decimal(atoms - {float})
+        if cls in _FLAT_FORMS:
+            return _flat_form(cls, atoms)
         layout = self._layout(cls) if issubclass(cls, Enum) and not issubclass(cls, Flag) else None
         return _NOTHING if layout is None else _enum(layout)
 
@@ -241,6 +252,12 @@ def _note_mutable(value: Any, mutables: _Mutables) -> None:
     if id(value) in mutables:  # the general codec writes a reference
         raise _Unsupported
     mutables[id(value)] = value
+
+
+def _note_instance(value: Any, mutables: _Mutables) -> None:
+    _note_mutable(value, mutables)
+    if hasattr(value, "__dict__"):
+        _note_mutable(value.__dict__, mutables)
 
 
 def _has_own_hash(cls: Any) -> bool:
@@ -268,30 +285,53 @@ def _flat_form(cls: type, atoms: frozenset[type]) -> _Converter:
         except AssertionError:  # how `UUID` refuses text
             raise _Unsupported from None
 
-    return _Converter(atoms, lower, lift)
+    return _Converter(atoms, lower, lift, is_immutable=True)
+
+
+def _decimal(atoms: frozenset[type]) -> _Converter:
+    tag = TAGS[FORMS[Decimal].tag]
+
+    def lower(value: Any, _: _Mutables) -> Any:
+        if type(value) is not Decimal:
+            raise _Unsupported
+        return [tag, str(value).upper()]
+
+    def lift(node: Any) -> Any:
+        if type(node) is not list or len(node) != 2 or node[0] != tag or type(node[1]) is not str:
+            raise _Unsupported
+        return Decimal(node[1])
+
+    return _Converter(atoms, lower, lift, is_immutable=True)
 
 
 def _enum(layout: Layout) -> _Converter:
-    members, nodes = dict(layout.cls.__members__), {}
-    for member in members.values():
+    by_name, nodes = {}, {}
+    for member in layout.cls.__members__.values():
         parts = layout.take_apart(member)
         if type(member) is not layout.cls or type(parts.base[0]) not in ATOMS:
             return _NOTHING
-        nodes[id(member)] = [TAGS[INSTANCE], parts.name, parts.module, False, parts.attributes, *parts.base]
+        with suppress(OverflowError, UnicodeEncodeError):  # such a member needs the general codec
+            written = encode([TAGS[INSTANCE], parts.name, parts.module, False, parts.attributes, *parts.base])
+            by_name[member._name_], nodes[id(member)] = (member, written), msgspec.Raw(written)
 
     def lift(node: Any) -> Any:
-        member = members[node[4][MEMBER]]
-        if node != nodes[id(member)]:
+        member, written = by_name[node[4][MEMBER]]
+        if encode(node) != written:  # comparing nodes would miss that the value 1 has become 1.0
             raise _Unsupported
         return member
 
-    return _Converter(lower=lambda value, _: nodes[id(value)], lift=lift)
+    return _Converter(lower=lambda value, _: nodes[id(value)], lift=lift, is_immutable=True)
+
+
+def _are_immutable(parts: Iterable[_Converter]) -> bool:
+    return all(one.is_immutable for one in parts)
 
 
 def _union(parts: list[_Converter]) -> _Converter:
     atoms = frozenset[type]().union(*(one.atoms for one in parts))
     compound = [one for one in parts if one.lower is not _unsupported] or [_NOTHING]
-    return _Converter(atoms, _first_of([one.lower for one in compound]), _first_of([one.lift for one in compound]))
+    lower, lift = _first_of([one.lower for one in compound]), _first_of([one.lift for one in compound])
+    return _Converter(atoms, lower, lift, is_immutable=_are_immutable(parts))
 
 
 def _first_of(functions: list[Callable[..., Any]]) -> Callable[..., Any]:
@@ -316,7 +356,7 @@ def _literal(values: Iterable[Any]) -> _Converter:
             raise _Unsupported
         return value
 
-    return _Converter(lower=check, lift=check)
+    return _Converter(lower=check, lift=check, is_immutable=True)
 
 
 def _list(item: _Converter) -> _Converter:
@@ -352,7 +392,7 @@ def _form(cls: type, leading: list[_Converter], *repeated: _Converter) -> _Conve
         if form.keys == EACH:  # a set
             parts.sort(key=encode)
         if form.is_mutable:
-            _note_mutable(value, mutables)
+            _note_instance(value, mutables)
         return [tag, *parts]
 
     def lift(node: Any) -> Any:
@@ -365,7 +405,8 @@ def _form(cls: type, leading: list[_Converter], *repeated: _Converter) -> _Conve
             raise _Unsupported
         return value
 
-    return _Converter(lower=lower, lift=lift)
+    is_immutable = not form.is_mutable and _are_immutable([*leading, *repeated])
+    return _Converter(lower=lower, lift=lift, is_immutable=is_immutable)
 
 
 def _set(cls: type, element: _Converter) -> _Converter:
@@ -444,7 +485,7 @@ def _instance(layout: Layout, attributes: _Converter, *base: _Converter) -> _Con
         node = [*head, attributes.lower(parts.attributes, mutables)]
         node += [one.lower(part, mutables) for one, part in zip(base, parts.base, strict=True)]
         if layout.is_mutable:
-            _note_mutable(value, mutables)
+            _note_instance(value, mutables)
         return node
 
     def lift(node: Any) -> Any:
@@ -454,27 +495,38 @@ def _instance(layout: Layout, attributes: _Converter, *base: _Converter) -> _Con
         made = layout.try_to_put_together(Parts(layout.name, layout.module, attributes.lift(node[4]), items))
         return _unsupported() if made is None else made
 
-    return _Converter(lower=lower, lift=lift)
+    is_immutable = layout.base is tuple and not layout.cls.__dictoffset__ and _are_immutable(base)
+    return _Converter(lower=lower, lift=lift, is_immutable=is_immutable)
 
 
-def _plain_record(layout: Layout, attributes: _Converter) -> _Converter:
-    """A faster `_instance` for a record that keeps its fields in its `__dict__`."""
-    cls = layout.cls
-    head = [TAGS[INSTANCE], layout.name, layout.module, layout.is_mutable]
+def _plain_record(layout: Layout, fields: dict[str, _Converter]) -> _Converter:
+    """For a record that keeps its fields in its `__dict__`. This is the usual entry of a container, so each direction
+    is one flat function."""
+    cls, names, is_mutable = layout.cls, tuple(fields), layout.is_mutable
+    head = [TAGS[INSTANCE], layout.name, layout.module, is_mutable]
+    steps = [(name, one.atoms, one.lower, one.lift) for name, one in fields.items()]
 
     def lower(value: Any, mutables: _Mutables) -> Any:
-        if type(value) is not cls:
+        if type(value) is not cls or tuple(own := value.__dict__) != names:
             raise _Unsupported
-        node = [*head, attributes.lower(vars(value), mutables)]
-        if layout.is_mutable:
-            _note_mutable(value, mutables)
-        return node
+        node = {}
+        for name, atoms, convert, _ in steps:
+            part = own[name]
+            node[name] = part if type(part) in atoms else convert(part, mutables)
+        if is_mutable:
+            if (key := id(own)) in mutables:
+                raise _Unsupported
+            mutables[key], mutables[id(value)] = own, value
+        return [*head, node]
 
     def lift(node: Any) -> Any:
-        if type(node) is not list or node[:-1] != head:
+        if type(node) is not list or node[:-1] != head or type(parts := node[4]) is not dict or tuple(parts) != names:
             raise _Unsupported
-        values, made = attributes.lift(node[-1]), object.__new__(cls)
-        vars(made).update(values)
+        for name, atoms, _, convert in steps:
+            if type(part := parts[name]) not in atoms:
+                parts[name] = convert(part)
+        made = object.__new__(cls)
+        made.__dict__.update(parts)
         return made
 
     return _Converter(lower=lower, lift=lift)
