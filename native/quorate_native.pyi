@@ -12,7 +12,7 @@ from quorate.errors import RequestFailed
 from quorate.messages.protocol import Reply
 from quorate.messages.reads import ReadReply
 from quorate.net.tls import Records
-from quorate.objects.direct import Entries, Plan, Request
+from quorate.objects.direct import Plan, Request
 from quorate.state.table import Table as Table
 
 INTERFACE: int
@@ -417,7 +417,6 @@ class DirectCalls:
         begin: Callable[[Context], Request | None],
         go_on: Callable[[bytes, Context], bytes],
         raised: Callable[[Exception, Context], bytes | None],
-        commit: Callable[[Entries, int], bool],
     ) -> None: ...
     def execute(self, operation: bytes, context: Context) -> bytes:
         """`ObjectsService.execute`. What is not one call of a known method, on an object that exists, is left to

@@ -16,7 +16,7 @@ import os
 import sys
 from typing import Final
 
-INTERFACE: Final = 64
+INTERFACE: Final = 66
 """Interface version that the extension must match."""
 
 

@@ -1,5 +1,6 @@
 //! `quorate.objects.execution`, for one call of an existing object (`quorate.objects.direct`).
 
+mod entries;
 mod guard;
 mod plan;
 
@@ -14,6 +15,7 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyFrozenSet, PyTuple};
 
+use self::entries::Changes;
 use self::guard::{Baseline, Guard};
 use self::plan::Plan;
 use crate::call_log::checksum_of;
@@ -45,6 +47,14 @@ pub fn have_types(values: Object<'_>, types: Bound<'_, PyFrozenSet>) -> PyResult
         }
     }
     Ok(true)
+}
+
+/// Returns a row if the table holds it as encoded bytes.
+fn bytes_at<'table>(table: &'table Table, address: Address, key: &[u8]) -> Option<&'table [u8]> {
+    match table.find_at(address, key)?.value() {
+        Value::Written(written) => Reader::new(written).bytes(),
+        Value::Object(_) => None,
+    }
 }
 
 /// `objects.direct.Request`.
@@ -86,7 +96,6 @@ pub struct DirectCalls {
     begin: Py<PyAny>,
     go_on: Py<PyAny>,
     raised: Py<PyAny>,
-    commit: Py<PyAny>,
     /// `object.__new__`, which makes an object without calling the methods of its class.
     new_object: Py<PyAny>,
     /// The names of the module `objects.surroundings`.
@@ -132,7 +141,6 @@ impl DirectCalls {
         begin: Py<PyAny>,
         go_on: Py<PyAny>,
         raised: Py<PyAny>,
-        commit: Py<PyAny>,
     ) -> PyResult<Self> {
         let py = budget.py();
         Ok(DirectCalls {
@@ -142,7 +150,6 @@ impl DirectCalls {
             begin,
             go_on,
             raised,
-            commit,
             new_object: py.import("builtins")?.getattr("object")?.getattr("__new__")?.unbind(),
             names: py.import("quorate.objects.surroundings")?.dict().unbind(),
             guard: Guard::new(py)?,
@@ -170,7 +177,6 @@ impl DirectCalls {
         }
         visit.call(&self.begin)?;
         visit.call(&self.raised)?;
-        visit.call(&self.commit)?;
         visit.call(&self.go_on)
     }
 }
@@ -188,8 +194,9 @@ impl DirectCalls {
         if !request.prefixes.is_empty() && !request.prefixes.iter().any(|prefix| key.starts_with(prefix)) {
             return Ok(None);
         }
-        let address = self.table.borrow(py).address_of(&key);
-        let Some(before) = self.row(py, address, &key) else { return Ok(None) };
+        let table = self.table.bind(py);
+        let address = table.borrow().address_of(&key);
+        let Some(before) = bytes_at(&table.borrow(), address, &key).map(<[u8]>::to_vec) else { return Ok(None) };
 
         let outer = self.surround(request.surroundings.bind(py))?;
         let prepared = self.prepare(py, plan, &key, &before, &call);
@@ -206,21 +213,23 @@ impl DirectCalls {
         let Some((prepared, outcome)) = prepared.zip(outcome) else { return Ok(None) };
 
         // The charges are those of `Execution.work`.
-        let changed_entries = prepared.entries.as_ref().map_or(Ok(0), |entries| entries.len())? as i64;
-        let work = plan.row_work * (1 + changed_entries) + plan.byte_work * before.len() as i64;
+        let changes = prepared.entries.as_ref().map(|entries| Changes::of(entries, table, plan.charges_net_changes));
+        let changes = changes.transpose()?.unwrap_or_default();
+        let work = plan.row_work * (1 + changes.charged as i64) + plan.byte_work * before.len() as i64;
         let outcome = outcome.inspect_err(|_| self.budget.subtract(py, work))?;
         let Some(outcome) = outcome.filter(|one| one.answer.len() <= request.reply_bytes_max) else { return Ok(None) };
         if let Some(row) = &outcome.row {
             let is_changed = *row != before;
-            if is_changed && (plan.only_reads || !self.table.borrow(py).has_headroom(py, row.len())) {
-                return Ok(None);
-            }
-            if changed_entries > 0 && !self.commit.call1(py, (&prepared.entries, row.len()))?.is_truthy(py)? {
-                return Ok(None);
-            }
-            if is_changed {
-                self.table.bind(py).borrow_mut().put_bytes(py, address, &key, row)?;
-                self.note_stored(py, &key, row)?;
+            if is_changed || changes.charged > 0 {
+                if plan.only_reads || !table.borrow().has_headroom(py, row.len() + changes.size) {
+                    return Ok(None);
+                }
+                let mut checksums = changes.commit(table)?;
+                if is_changed {
+                    table.borrow_mut().put_bytes(py, address, &key, row)?;
+                    checksums = checksums.wrapping_add(checksum_of(&key, row));
+                }
+                self.note_stored(py, checksums)?;
             }
         }
         let store_work = outcome.row.map_or(0, |row| if row == before { plan.rewrite_work } else { plan.row_work });
@@ -244,18 +253,10 @@ impl DirectCalls {
     }
 
     /// As in `ObjectsService._write`.
-    fn note_stored(&self, py: Python<'_>, key: &[u8], row: &[u8]) -> PyResult<()> {
+    fn note_stored(&self, py: Python<'_>, checksums: u32) -> PyResult<()> {
         let mut stored = [0];
         self.stored.copy_to_slice(py, &mut stored)?;
-        self.stored.copy_from_slice(py, &[stored[0].wrapping_add(checksum_of(key, row))])
-    }
-
-    /// The written fields of an object. None: there is no such object.
-    fn row(&self, py: Python<'_>, address: Address, key: &[u8]) -> Option<Vec<u8>> {
-        match self.table.bind(py).borrow().find_at(address, key)?.value() {
-            Value::Written(written) => Reader::new(written).bytes().map(<[u8]>::to_vec),
-            Value::Object(_) => None,
-        }
+        self.stored.copy_from_slice(py, &[stored[0].wrapping_add(checksums)])
     }
 
     /// `surroundings.surround`.

@@ -34,6 +34,7 @@ pub struct Plan {
     pub row_work: i64,
     pub rewrite_work: i64,
     pub byte_work: i64,
+    pub charges_net_changes: bool,
     pub repeats_failures: bool,
     #[pyo3(from_py_with = flag)]
     pub is_given_up: AtomicBool,

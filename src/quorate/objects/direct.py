@@ -62,6 +62,8 @@ class Plan(NamedTuple):
     rewrite_work: int
     """The charge for the object's row if the method leaves it unchanged."""
     byte_work: int
+    charges_net_changes: bool
+    """See `ChangedRows.charged`."""
     repeats_failures: bool
     """Whether `objects.execution` has to repeat a call that raises, to see if it has changed a module's value."""
     is_given_up: bool = False
@@ -69,19 +71,15 @@ class Plan(NamedTuple):
 
 
 class Entries:
-    """The containers of an object during a direct call. Its length is the number of rows that they have changed."""
+    """The containers of an object during a direct call, and their changes, which the extension commits."""
 
-    __slots__ = ("_state_format", "containers", "rows")
+    __slots__ = ("containers", "rows")
 
-    def __init__(self, stored: StoredClass, state_format: int, table: Rows, key: bytes, fields: dict[str, Any]) -> None:
-        self._state_format: Final = state_format
+    def __init__(self, stored: StoredClass, table: Rows, key: bytes, fields: dict[str, Any]) -> None:
         self.rows: Final = ChangedRows(table)
         self.containers: Final[dict[str, Container]] = {}
         for name in stored.kind.containers:
             fields[name] = self.containers[name] = stored.container(self.rows, key, name)
-
-    def __len__(self) -> int:
-        return self.rows.charged(self._state_format)
 
 
 class _NeedsPython(BaseException):
@@ -164,8 +162,8 @@ def _plan(served: Served, stored: StoredClass, method: Method, state_format: int
         header=stored.header,
         simple_fields=[(name, one.hint) for name, one in kind.types.items()] if kind.has_simple_fields else None,
         read_fields=partial(_read_fields, stored, method.only_reads),
-        write_fields=partial(_write_fields, stored, method.only_reads),
-        attach=partial(Entries, stored, state_format) if kind.containers else None,
+        write_fields=partial(_write_fields, served, stored, method.only_reads),
+        attach=partial(Entries, stored) if kind.containers else None,
         simple_parameters=parameters,
         read_arguments=partial(_read_arguments, stored, method, arguments, state_format),
         function=partial(as_one_call, function) if kind.containers else function,  # an entry may be outdated
@@ -176,6 +174,7 @@ def _plan(served: Served, stored: StoredClass, method: Method, state_format: int
         row_work=0 if is_free else ROW_WORK,
         rewrite_work=0 if is_free or method.only_reads or state_format >= features.NET_CHANGES else ROW_WORK,
         byte_work=0 if is_free else BYTE_WORK,
+        charges_net_changes=state_format >= features.NET_CHANGES,
         repeats_failures=not is_free and bool(kind.module_values),
     )
 
@@ -211,7 +210,7 @@ def _read_fields(stored: StoredClass, only_reads: bool, written: bytes) -> Any:
 
 
 def _write_fields(
-    stored: StoredClass, only_reads: bool, fields: dict[str, Any], entries: Entries | None
+    served: Served, stored: StoredClass, only_reads: bool, fields: dict[str, Any], entries: Entries | None
 ) -> bytes | None:
     owners = Owners()
     if entries is not None:
@@ -223,7 +222,7 @@ def _write_fields(
         owners.try_claim(by_id, stored.title_of_fields)
         for container in entries.containers.values():
             container.flush(None if only_reads else owners, only_changes=only_reads)
-        if only_reads and entries.rows.changes:
+        if (only_reads and entries.rows.changes) or served.trouble is not None:
             return None
         fields = fields | dict.fromkeys(entries.containers)
     written = stored.typed_fields.write(fields, owners)

@@ -42,7 +42,7 @@ from quorate.objects.checks.samples import sample_call
 from quorate.objects.classes import VERSION, Kind
 from quorate.objects.code.environment import set_portable
 from quorate.objects.code.versions import Versions
-from quorate.objects.direct import Entries, Request, begin_request, is_exempt, plans_of
+from quorate.objects.direct import Request, begin_request, is_exempt, plans_of
 from quorate.objects.evolution.losses import losses_of_upgrade
 from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
 from quorate.objects.evolution.outdated import is_outdated
@@ -103,7 +103,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if native.is_used:
             from quorate_native import DirectCalls
 
-            callbacks = self._begin_direct_calls, self.execute, self._raised_directly, self._commit_entries
+            callbacks = self._begin_direct_calls, self.execute, self._raised_directly
             self._native = DirectCalls(self.table, self.stored_checksums, self.request_budget, *callbacks)
             self.execute = self._native.execute  # type: ignore[method-assign]
 
@@ -195,14 +195,6 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if self._served is None or self._format_in_force != context.state_format or context.is_disk_full:
             return None
         return begin_request(self._served[1], context, self.token_floor, self.reply_bytes_max)
-
-    def _commit_entries(self, entries: Entries, row_bytes: int) -> bool:
-        """Write a direct call's container entries. If they may not fit on disk with the object's row, write nothing and
-        return False."""
-        if outgrows(self.table, entries.rows, self.disk_headroom[0] - row_bytes):
-            return False
-        self._write(entries.rows)
-        return True
 
     def _raised_directly(self, error: Exception, context: Context) -> bytes | None:
         """Encode a direct call's exception. Return None to fall back to `Execution`, if the method may have caught the
