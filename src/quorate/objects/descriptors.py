@@ -23,7 +23,7 @@ def _is_equal(one: Any, other: Any) -> bool:
 
 
 def _is_same(one: Any, other: Any) -> bool:
-    """Equal values may still differ: in their time zone, their digits, or the order of a dictionary."""
+    """Compare more strictly than `==`, which ignores time zones, trailing zeros and dictionary order."""
     if one is other or not _is_equal(one, other):
         return one is other
     if isinstance(one, Decimal | float | datetime | time):
@@ -47,8 +47,8 @@ def shows(instance: Any, name: str, value: Any, compare: Callable[[Any, Any], bo
 
 
 def restore(instance: Any, name: str, value: Any, fields: Collection[str]) -> bool:
-    """Let a field show its value without its setter. The instance has its other attributes already. Returns whether
-    that has worked."""
+    """Restore a field without calling its setter, and return whether that worked. The instance's other attributes must
+    be set already."""
     own = getattr(instance, "__dict__", {})
     own[name] = object()
     if not shows(instance, name, value):  # the descriptor may look under the field's own name
@@ -62,8 +62,8 @@ def restore(instance: Any, name: str, value: Any, fields: Collection[str]) -> bo
 
 
 def is_fixed_in(restored: Any, original: Any, name: str) -> bool:
-    """Whether `restore` has put a value under the field's name where the original has none, or another. Its getter
-    has fallen back to something else then, and would no longer follow that."""
+    """Whether `restore` has pinned a value that the original's `__dict__` does not hold. The original's getter uses a
+    fallback, which the restored instance would no longer follow."""
     own = getattr(restored, "__dict__", {})
     return name in own and not (name in vars(original) and _is_same(vars(original)[name], own[name]))
 

@@ -42,17 +42,17 @@ class Plan(NamedTuple):
 
     cls: type
     prefix: str
-    """What the keys of its objects begin with."""
+    """Key prefix of the class's objects."""
     header: bytes
-    """What their rows begin with."""
+    """Expected prefix of their rows (`StoredClass.header`)."""
     simple_fields: list[tuple[str, type]] | None
-    """The extension reads and writes these by itself. None: it calls `read_fields` and `write_fields`."""
+    """Fields that the extension encodes itself, or None to use `read_fields` and `write_fields`."""
     read_fields: Callable[[bytes], Any]
     write_fields: Callable[[dict[str, Any], Entries | None], bytes | None]
     attach: Callable[[Rows, bytes, dict[str, Any]], Entries] | None
     """Puts the containers among the fields. None: the class has none."""
     simple_parameters: list[tuple[str, type, Any]] | None
-    """With their defaults, where these are simple too. None: it calls `read_arguments`."""
+    """Parameters that the extension decodes itself, with their simple defaults, or None to use `read_arguments`."""
     read_arguments: Callable[[bytes], Any]
     function: Callable[..., Any]
     """Takes the object, and then the simple arguments or the result of `read_arguments`."""
@@ -67,7 +67,7 @@ class Plan(NamedTuple):
     repeats_failures: bool
     """Whether `objects.execution` has to repeat a call that raises, to see if it has changed a module's value."""
     is_given_up: bool = False
-    """Whether the method has needed what only Python has, so that it probably will again."""
+    """Whether the fast path is disabled, because an earlier call of the method needed the general path."""
 
 
 class Entries:
@@ -83,7 +83,7 @@ class Entries:
 
 
 class _NeedsPython(BaseException):
-    """It is no `Exception`, so that a method which catches those does not go on."""
+    """Aborts a direct call. It is a `BaseException`, so that a method's `except Exception` misses it."""
 
 
 class DirectHost:
@@ -103,7 +103,7 @@ class DirectHost:
 
 
 class Request(NamedTuple):
-    """What consecutive direct calls with one context share."""
+    """State shared by consecutive direct calls with the same context."""
 
     context: Context
     surroundings: Surroundings
@@ -115,7 +115,7 @@ class Request(NamedTuple):
 
 
 def begin_request(served: Served, context: Context, token_floor: Callable[[], int], reply_bytes_max: int) -> Request:
-    """Prepare for the first of these calls."""
+    """Create the shared state for the direct calls of one context."""
     host, guard = DirectHost(token_floor), served.class_values
     surroundings = Surroundings(context, host)
     guard.begin_call()
@@ -125,7 +125,7 @@ def begin_request(served: Served, context: Context, token_floor: Callable[[], in
 
 
 def plans_of(served: Served, state_format: int) -> dict[str, dict[str, Plan]]:
-    """By the names of their classes and their own, the methods that can be called directly."""
+    """Return the plans of all methods that can take the fast path, by class name and method name."""
     return {
         stored.kind.name: {
             name: _plan(served, stored, method, state_format) for name, method in stored.kind.methods.items()

@@ -39,7 +39,7 @@ from quorate.objects.values.typed import NO_CODECS, UNHANDLED
 
 _LIVES: Final = b"\0lives"
 _TOKEN: Final = b"\0token\0"
-"""With the name of a class: the highest `Token` of its deleted objects."""
+"""Key prefix, followed by a class name, of the highest `Token` among that class's deleted objects."""
 _NOT_BY_ITS_NAME: Final = (
     "a timer calls a method under its own name, as in `quorate.call_later(5, self._close)`: not by an alias, and not "
     "one with two leading underscores"
@@ -56,16 +56,16 @@ _Step = Callable[[StoredClass, Rows, bytes, bytes], bytes]
 
 
 class Service(Protocol):
-    """What outlasts an operation."""
+    """The service state that outlives an operation."""
 
     objects_opened: int
     reply_bytes_max: int
 
     def next_seed(self, context: Context) -> bytes:
-        """Another seed for each operation."""
+        """Return a distinct random seed for each operation."""
 
     def token_floor(self) -> int:
-        """The number that all new fencing tokens lie above."""
+        """Return the exclusive lower bound of new fencing tokens."""
 
 
 class _Used(msgspec.Struct):
@@ -75,13 +75,13 @@ class _Used(msgspec.Struct):
     loaded: Loaded
     is_new: bool
     as_it_was: bytes | None
-    """None: it is stored whether it changes or not."""
+    """Its row before the call, or None if it is stored unconditionally."""
     is_unassigned: bool = False
     """It is new, a method has opened it, and none of its fields was assigned to."""
 
 
 def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClass, Method]:
-    """What a call means. Raises LookupError if nothing."""
+    """Resolve a call to its class and method. Raises LookupError if either is unknown."""
     if "\0" in call.name:
         raise LookupError("the name of an object has a zero byte in it")
     if call.method in OF_NO_CLASS and state_format >= features.OBJECT_INSPECTION:
@@ -114,14 +114,14 @@ class Execution:
         self._served, self._service, self._context, self._rows = served, service, context, rows
         self._used: dict[bytes, _Used] = {}
         self.hashes: dict[int, int] = {}
-        """Those of the objects in use, by their ids (`surroundings.hash_of`)."""
+        """Hashes of the loaded objects, by id (`surroundings.hash_of`)."""
         self._changes = 0
-        """How many changes the rows would have if the method had made none."""
+        """The value of `rows.changes` without the method's own writes."""
         self._is_migrating = False
         self._timer_arguments: list[dict[str, Any]] = []
         self._only_reads = False
         self._hidden: ExitStack | None = None
-        """While a method runs that only reads: the fields that it may not look at."""
+        """Hides the fields with varying defaults while a read-only method runs."""
         self._tickets: dict[bytes, int | None] = {}
         """The ticket of the present call, if it has one, by the key of its object."""
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
@@ -134,7 +134,7 @@ class Execution:
         return self._load_work + ROW_WORK * self._rows.charged(self._context.state_format)
 
     def call(self, call: Call, *, has_types: bool) -> bytes:
-        """The written result of one call."""
+        """Execute one call and return its encoded result."""
         guard = self._served.class_values
         guard.begin_call()
         try:
@@ -230,7 +230,8 @@ class Execution:
         return result
 
     def _refuse_changed_module_values(self, stored: StoredClass, owners: codec.Owners | None) -> None:
-        """*owners* has what the call has stored. None: it fails, and what it would have stored has to be found out."""
+        """Raise TypeError if the call has stored and changed a module-level value. *owners* holds the stored values. It
+        is None for a failed call, for which they are computed here."""
         for used in self._used.values():
             if (values := used.loaded.stored.kind.module_values) and not stored.is_lenient:
                 if owners is None:
@@ -239,7 +240,7 @@ class Execution:
                 values.refuse_changes(owners or ())
 
     def _clear_caches(self) -> None:
-        """No later call has these instances. They would pile up in the caches of methods, all with the same hash."""
+        """Clear method caches. Instances are never reused, so they would pile up there, all with the same hash."""
         for used in self._used.values():
             for method in used.loaded.stored.kind.cached_methods:
                 method.cache_clear()
@@ -263,7 +264,8 @@ class Execution:
         return self._used[key].loaded.instance
 
     def _new(self, stored: StoredClass, name: str) -> Loaded:
-        """A read creates no object, as its client may have no right to. So it must not see a default that varies."""
+        """Build an object from its defaults. A read does not store it, as the client may lack write access, so defaults
+        that vary are hidden from reads."""
         key, varying = stored.key_of(name), stored.kind.varying
         if not self._only_reads or not varying:
             return stored.load(self._rows, key, None)
@@ -313,7 +315,7 @@ class Execution:
         return loaded.stored.load(self._rows, loaded.key, loaded.source).row(is_stored=False)
 
     def _store(self, owners: codec.Owners | None) -> None:
-        """Write the objects of a call. Another one than that of the call stays unmade while it is only read."""
+        """Store the objects that the call has used. A new object that it has only opened and read is not created."""
         rows, all_used = self._rows, list(self._used.values())
         replacements = [(used.loaded, used.loaded.take_replacements()) for used in all_used if used.loaded.attached]
         for loaded, entries in replacements:
@@ -368,7 +370,7 @@ class Execution:
     # For `objects.surroundings`
 
     def open(self, cls: type, name: str) -> Any:
-        """Another object."""
+        """Load an object for `quorate.open_object`."""
         self._refuse_in_migration()
         self._service.objects_opened += 1
         stored = self._served.of_class(cls)
@@ -400,7 +402,7 @@ class Execution:
         return timers.time_offset(self._rows)
 
     def set_timer(self, due: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:
-        """Have a method called at this agreed time. Returns the number of the timer."""
+        """Schedule a method call for the agreed time *due*, and return the timer's number."""
         used, rows = self._used_as(getattr(method, "__self__", None)), self._rows
         stored = used.loaded.stored
         if getattr(stored.kind.cls, method.__name__, None) is not method.__func__:
@@ -421,7 +423,7 @@ class Execution:
         return timers.add(rows, due, timer)
 
     def cancel_timer(self, number: int) -> bool:
-        """Whether the timer was still set."""
+        """Cancel a timer, and return whether it was pending."""
         self._refuse_in_migration()
         timer = timers.remove(self._rows, number) if type(number) is int else None
         return timer is not None and timers.has_its_object(self._rows, timer)

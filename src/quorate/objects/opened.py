@@ -52,7 +52,7 @@ _OPENED: Final = "__quorate_opened__"
 _ASK_LATER: Final = "__quorate_ask_later__"
 _WATCHED_AS: Final = "__quorate_watched_as__"
 IN_CLIENT: Final = "__quorate_in_client__"
-"""The attribute of a method that a client does not simply send: its `InClient`."""
+"""Name of the attribute that holds a method's `InClient`."""
 _WITHOUT_TYPES: Final = 100
 """Number of operations sent without types after replicas in state format 1 or 2 have refused them."""
 _without_types: Final[WeakKeyDictionary[Cluster, int]] = WeakKeyDictionary()
@@ -69,18 +69,18 @@ class Cluster(Protocol):
 
 
 class InClient(NamedTuple):
-    """What a client does in place of one call (`quorate.blocking`). Both take the opened object and the arguments."""
+    """Client-side implementations of a method (`quorate.blocking`). Both take the proxy and the arguments."""
 
     blocking: Callable[..., Any]
     later: Callable[..., Awaitable[Any]]
 
 
 class _Opened(NamedTuple):
-    """What an opened object is made of."""
+    """The state of a proxy."""
 
     cluster: Cluster
     kind: Kind | None
-    """None: it is the service itself."""
+    """The object's class, or None for calls of the service itself."""
     name: str
     scope: OpenScope
 
@@ -133,7 +133,7 @@ class Pending(Generic[_Result]):
 
 
 class _WatchedAs(Pending[Any]):
-    """A call that is watched through another one, where the replicas have that."""
+    """A call that is watched through another method, if the replicas support typed calls."""
 
     def __init__(self, call: Pending[Any], other: Method) -> None:
         super().__init__(call._opened, call.method, call._arguments)
@@ -147,7 +147,7 @@ class _WatchedAs(Pending[Any]):
 
 
 class AsStored(Pending[tuple[Any, Any]]):
-    """A call whose result comes twice: without any class of this client's, and as usual."""
+    """A call that returns a pair: its result decoded without the client's classes, and with them."""
 
     def __init__(self, call: Pending[Any]) -> None:
         super().__init__(call._opened, call.method, call._arguments)
@@ -188,18 +188,18 @@ def watched_as(name: str) -> Callable[[_Function], _Function]:
 
 
 def cluster_of(opened: object) -> Cluster | None:
-    """The client that has opened an object; None: it is a plain one."""
+    """Return the client that opened an object, or None for a local instance."""
     inside = getattr(opened, "__dict__", {}).get(_OPENED)
     return inside.cluster if isinstance(inside, _Opened) else None
 
 
 def method_of(method: Callable[..., Any]) -> Method:
-    """What is known of a method of an opened object."""
+    """Return the `Method` behind a proxy's method."""
     return method.__quorate_method__  # type: ignore[attr-defined,no-any-return]
 
 
 def open_object(cls: type[_Class], name: str, cluster: Cluster) -> _Class:
-    """The object of this class and name. It need not exist: an object begins with its defaults."""
+    """Return a proxy for an object. The object need not exist: it starts with its defaults."""
     if not isinstance(name, str) or not name or "\0" in name:
         raise TypeError(
             f'the name of an object is text, not empty and without NUL: cluster.open({cls.__name__}, "alice")'
@@ -212,7 +212,7 @@ def open_object(cls: type[_Class], name: str, cluster: Cluster) -> _Class:
 
 
 def without_types(opened: _Class) -> _Class:
-    """The same object, as `quorate.Dict` for a `quorate.Dict[str, Job]`. It takes any arguments."""
+    """Reopen a proxy without type arguments, so that it accepts any values: `Dict[str, Job]` becomes `Dict`."""
     inside = vars(opened)[_OPENED]
     return cast(_Class, open_object(inside.kind.cls, inside.name, inside.cluster))
 
@@ -261,7 +261,7 @@ def watched_call(watched: Any) -> Pending[Any]:
 
 
 def written(calls: tuple[Pending[Any], ...], *, has_types: bool | None = None) -> tuple[bytes, bool]:
-    """The operation that makes these calls, and whether it only reads."""
+    """Encode calls as one operation. Return it and whether it is read-only."""
     if has_types is None and calls and isinstance(calls[0], WithTicket):
         has_types = True
     elif has_types is None:
@@ -319,7 +319,7 @@ def perform(
 async def perform_later(
     calls: tuple[Pending[Any], ...], ask: Callable[[bytes, bool], Awaitable[bytes]], answer: bytes | None = None
 ) -> list[Any]:
-    """The same for asyncio."""
+    """Asynchronous version of `perform`."""
     if answer is None:
         answer = await ask(*written(calls))
     return results_of(calls, await ask(*written(calls, has_types=False)) if refuses_types(calls, answer) else answer)
@@ -356,8 +356,8 @@ def aio(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, Awaitab
 
 @cache
 def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], Kind, OpenScope]:
-    """The class of opened objects: the methods and properties ask the cluster, and the fields refuse. *types* are those
-    that the class was given, as `str` in `quorate.Queue[str]`: arguments and results are of these."""
+    """Build the proxy class, whose methods and properties call the cluster and whose fields raise AttributeError.
+    *types* are its type arguments, such as `str` in `quorate.Queue[str]`."""
     kind = kind_of(cls)
     given = dict(zip(getattr(cls, "__parameters__", ()), map(type_of, types), strict=False))
     scope = OpenScope([*with_their_fields(classes_of(given.values())), *kind.classes]) if given else kind.scope

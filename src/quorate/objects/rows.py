@@ -1,4 +1,4 @@
-"""The rows in which objects and their entries are stored, and how large containers are removed little by little."""
+"""Row storage for objects and entries, and incremental garbage collection of cleared containers."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ import msgspec
 from quorate import features
 
 _CONTAINERS: Final = b"\0containers"
-"""The key under which containers are counted."""
+"""Key of the counter that numbers containers."""
 GARBAGE: Final = b"\0garbage"
-"""The key of the number of containers that are cleared, and whose entries are still there. Each has a row."""
+"""Key of the number of cleared containers that await `sweep`. Each also has its own row."""
 
 ALIAS: Final = b"\xc1"
-"""Begins an alias. No place begins so, as no msgpack does."""
+"""First byte of an alias. It is invalid msgpack, so no place starts with it."""
 
 encode: Final = msgspec.msgpack.Encoder().encode
 
 
 class Rows(Protocol):
-    """Where the entries are: in the table of a replica, or in memory."""
+    """A key-value store: a replica's table, or memory."""
 
     def get(self, key: bytes) -> Any:
         """The row with this key; None: there is none."""
@@ -48,7 +48,7 @@ class MemoryRows:
 
 
 class ChangedRows:
-    """The rows of a table as an operation sees them: with its own changes, which are not written yet."""
+    """A write buffer over a table. Reads see the buffered changes."""
 
     __slots__ = ("_table", "changed", "changes")
 
@@ -56,7 +56,7 @@ class ChangedRows:
         self._table = table
         self.changed: Final[dict[bytes, Any]] = {}
         self.changes = 0
-        """How many there were."""
+        """Number of calls of `put`."""
 
     def get(self, key: bytes) -> Any:
         """The row with this key."""
@@ -68,7 +68,7 @@ class ChangedRows:
         self.changes += 1
 
     def net(self) -> dict[bytes, Any]:
-        """The rows that differ from those beneath."""
+        """Return the buffered rows that differ from the underlying table."""
         return {key: row for key, row in self.changed.items() if row != self._table.get(key)}
 
     def charged(self, state_format: int) -> int:
@@ -76,7 +76,7 @@ class ChangedRows:
         return len(self.net() if state_format >= features.NET_CHANGES else self.changed)
 
     def pass_on(self) -> None:
-        """Make the changes in the rows beneath."""
+        """Apply the buffered changes to the underlying table."""
         for key, row in self.changed.items():
             self._table.put(key, row)
 
@@ -91,9 +91,9 @@ class Entry(msgspec.Struct, array_like=True):
     """The number of migrations that the class had, and the shape of the annotation, when the value was written. None:
     it was written without its types."""
     key: bytes | None = None
-    """Empty: the place is the key. None: it is, but without its types."""
+    """The encoded key. Empty if that equals the place; None if the place is the key's untyped encoding."""
     alias: bytes | None = None
-    """Another place, whose row is the place of this one: that of the key without its types."""
+    """The place of the key's untyped encoding, whose row points to this entry."""
 
 
 read_entry: Final = msgspec.msgpack.Decoder(Entry).decode
@@ -101,14 +101,14 @@ _read_garbage: Final = msgspec.msgpack.Decoder(tuple[bytes, bytes | int, int]).d
 
 
 def next_number(rows: Rows, key: bytes) -> int:
-    """1, 2, 3 ..., counted under this key."""
+    """Increment and return the counter under *key*. The first result is 1."""
     number: int = (rows.get(key) or 0) + 1
     rows.put(key, number)
     return number
 
 
 def new_prefix(rows: Rows) -> bytes:
-    """A beginning for the keys of entries, which no container had before."""
+    """Allocate a unique key prefix for a container's entries."""
     return b"\0entry\0" + encode(next_number(rows, _CONTAINERS))
 
 
@@ -118,7 +118,7 @@ def discard(rows: Rows, prefix: bytes, first: bytes | int, end: int = 0) -> None
 
 
 def sweep(rows: Rows, most: int) -> None:
-    """Remove up to so many entries that were discarded."""
+    """Delete up to *most* discarded entries."""
     while most and (count := rows.get(GARBAGE)):
         key = GARBAGE + encode(count)
         place: bytes | int | None

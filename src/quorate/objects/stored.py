@@ -40,7 +40,7 @@ from quorate.objects.values.instances import ITEMS, MEMBER, UnknownRecord
 from quorate.objects.values.scopes import Scope
 
 _ROW: Final = b"\x93"
-"""Begins a row. Those of state format 2 are dictionaries."""
+"""First byte of a row. In state format 2, rows are dictionaries instead."""
 _UNANNOTATED: Final = -1
 """No annotation has this stamp."""
 _ONE_ITEM: Final = b"\x81"
@@ -55,12 +55,12 @@ def _prefix_of(key: bytes, name: str) -> bytes:
 
 
 def has_types(row: bytes) -> bool:
-    """Whether a row is of state format 3."""
+    """Whether a row has the typed encoding of state format 3 and later."""
     return row.startswith(_ROW)
 
 
 def shapes_in(row: bytes) -> dict[str, int]:
-    """By name the stamps of a row's fields. State format 2 has none."""
+    """Return the stamps of a row's fields, by name. State format 2 has none."""
     if not has_types(row):
         return {}
     _, shapes, written = _read_row(row)
@@ -68,28 +68,28 @@ def shapes_in(row: bytes) -> dict[str, int]:
 
 
 def may_differ_in_one_shape(written: bytes) -> bool:
-    """Whether a value may have the member of an enum or a named tuple. A version can renumber the one, and under `Any`
-    reorder the other, and no shape shows that."""
+    """Whether a value may contain an enum member or a named tuple. A new version can renumber the enum, or reorder a
+    tuple under `Any`, without changing any shape."""
     return encode(MEMBER) in written or encode(ITEMS) in written
 
 
 def with_level(row: bytes, level: int) -> bytes:
-    """The row, saying that it has so many migrations behind it."""
+    """Return the row with its migration count set to *level*."""
     return encode((level, *_read_row(row)[1:]))
 
 
 class Fields(msgspec.Struct, frozen=True):
-    """What a row holds."""
+    """The decoded fields of a row."""
 
     values: dict[str, Any]
     """The fields that the class declares, as far as the row has them."""
     lost: dict[str, tuple[int, Any]]
-    """The others, with their stamps."""
+    """Stored fields that the class does not declare, with their stamps."""
     misfits: dict[str, Misfit]
     """Declared fields whose values are of another type."""
 
     def unannotated(self, kind: Kind) -> dict[str, tuple[int, Any]]:
-        """Those of *lost* that are unannotated fields of a class. A field that has become a constant is none."""
+        """Return the items of `lost` that are unannotated fields, excluding those that have become constants."""
         return {name: one for name, one in self.lost.items() if one[0] == _UNANNOTATED and name in kind.unannotated}
 
 
@@ -105,7 +105,7 @@ class Loaded(msgspec.Struct, eq=False):
     """The row that it was read from, if the typed codec has read it."""
 
     def row(self, owners: codec.Owners | None = None, *, is_stored: bool = True) -> bytes:
-        """Its row. Unless that *is_stored*, it has the entries of a container that has replaced the field's own."""
+        """Encode the object. If *is_stored* is false, a value that has replaced a container is encoded inline."""
         stored, own = self.stored, self.instance.__dict__
         if not self.lost:
             values = own | self._placeholders(is_stored) if self.attached else own
@@ -148,20 +148,20 @@ class Loaded(msgspec.Struct, eq=False):
         return list(value)
 
     def claim_containers(self, owners: codec.Owners) -> None:
-        """What a container's field holds must not be stored anywhere else too."""
+        """Claim the values of container fields, so that no other row can store them."""
         for name in self.attached:
             if isinstance(value := self.instance.__dict__.get(name), Container | dict | list):
                 owners.claim([value], f"{self.stored.kind.cls.__name__}.{name}")
 
     def fill(self, replacements: dict[str, list[Any]]) -> None:
-        """Put these entries into its containers, in place of theirs."""
+        """Replace the contents of the named containers."""
         for name, entries in replacements.items():
             container: Any = self.attached[name]._successor()
             container.update(entries) if isinstance(container, Map) else container.extend(entries)
             self.instance.__dict__[name] = self.attached[name] = container
 
     def stored_alone(self) -> bytes:
-        """Write its entries, where no other object is in use. Returns its row."""
+        """Flush the containers and return the object's row. No other object may be in use."""
         self.fill(self.take_replacements())
         for container in self.attached.values():
             container.flush()
@@ -174,10 +174,10 @@ class StoredClass:
 
     kind: Kind
     name: str
-    """What the keys of its objects begin with."""
+    """Key prefix of the class's objects."""
     history: History
     level: int
-    """How many of its migrations this version has behind it."""
+    """Number of the class's migrations up to this version."""
     scope: Scope
     in_version: Callable[[StoredClass, Migration | Declared | Stage, Callable[[StoredClass], Any]], Any]
     """Calls a function with the class as the version of a migration has it, while that version's modules are used."""
@@ -209,12 +209,12 @@ class StoredClass:
 
     @cached_property
     def header(self) -> bytes:
-        """How a row begins that has the fields of this version, and no others."""
+        """Prefix of a row that has exactly this version's fields."""
         return _ROW + encode(self.level) + encode(list(self._stamps.values()))
 
     @cached_property
     def title_of_fields(self) -> str:
-        """What errors call an object's row."""
+        """The name of an object's row in error messages."""
         return f"the fields of {self.kind.cls.__name__}"
 
     @property
@@ -266,7 +266,7 @@ class StoredClass:
         return cls._attached(rows, _prefix_of(key, name), contents)
 
     def load(self, rows: Rows, key: bytes, row: bytes | None) -> Loaded:
-        """The object of a row that is migrated; None: a new one. Raises TypeError if a field is of another type."""
+        """Load a migrated row, or a new object if *row* is None. Raises TypeError if a field has the wrong type."""
         if row is not None and row.startswith(self.header):
             values = self.typed_fields.read(row[len(self.header) :])
             if values is not typed.UNHANDLED:
@@ -383,7 +383,7 @@ class StoredClass:
 
     @with_equal_nesting
     def write(self, values: dict[str, Any], lost: dict[str, tuple[int, Any]], owners: codec.Owners | None) -> bytes:
-        """The row of an object. Raises TypeError if a field cannot be stored, or is not what the class declares."""
+        """Encode an object's row. Raises TypeError if a field cannot be stored or does not fit its annotation."""
         title, types, header = self.kind.cls.__name__, self.kind.types, self.header
         try:
             if self._may_convert:
@@ -409,7 +409,7 @@ class StoredClass:
     # Conversions
 
     def adapted(self, value: Any, stamp: int, place: str, declared: Type) -> Any:
-        """What a value becomes that was stored under another annotation. Raises Misfit."""
+        """Convert a value that was stored under another annotation. Raises Misfit."""
         changes = self.conversions.changes_since(stamp, place, declared)
         adapted = changes.adapt(value, strictly=Strictly.unless(self.is_lenient))
         return like_default(changes, value, adapted, self.kind.defaults.get(place))
@@ -417,8 +417,8 @@ class StoredClass:
     def through_earlier_versions(
         self, written: bytes, stamps: dict[str, int], types: Mapping[str, Type], prefix: str = ""
     ) -> tuple[bytes, dict[str, int]]:
-        """Values by name and their stamps, after the conversions that they have missed before this version. Their
-        places have *prefix* before their names."""
+        """Apply the conversions of earlier versions that the encoded fields have missed, and return the new encoding
+        and stamps. Each field's place is *prefix* plus its name."""
         missed: dict[Stage, list[str]] = {}
         stages_since = partial(self.conversions.stages_since, has_names=may_differ_in_one_shape(written))
         for name in (name for name in stamps if name in types):
@@ -501,8 +501,8 @@ class StoredClass:
         return models_among(self.kind.classes)
 
     def missed_by(self, row: bytes) -> list[tuple[int, Migration]]:
-        """The migrations that an object has missed. One of entries counts if these are still in the object's own row,
-        as after a `dict` has become a `Map`."""
+        """Return an object's pending migrations. Entry migrations count while the entries are still in the object's own
+        row, as after a `dict` has become a `Map`."""
         if not self.history.migrations or row.startswith(self.header):
             return []
         level, _, written = _read_row(row) if has_types(row) else (self._level_in_format_2(row), [], row)

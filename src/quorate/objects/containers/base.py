@@ -1,7 +1,7 @@
-"""What `Map` and `Log` have in common.
+"""The base class of `Map` and `Log`.
 
-Each has a head row, which says how the keys of its entries begin. So it is cleared by removing the head, and its
-entries are swept up later (`objects.rows`).
+A container's head row holds the key prefix of its entries. Clearing it only removes the head, and the entries are
+garbage-collected later (`objects.rows`).
 """
 
 from __future__ import annotations
@@ -30,19 +30,19 @@ NEW: Final = (-1, 0)
 """The value and the stamp of an entry that is not written yet."""
 
 Migrated = dict[tuple[bytes, object], Entry]
-"""What migrations have made of entries during one call, by their stored values and stamps."""
+"""Cache of the entries migrated during one call, by stored value and stamp."""
 
 
 @dataclass(frozen=True)
 class Contents:
-    """What a container holds, and how that is read and written."""
+    """The key and value types of a container, and their codecs."""
 
     title: str
     key: Type
     value: Type
     scope: Scope
     migrations: int = 0
-    """How many its class has had."""
+    """Number of migrations that the owning class has had."""
     migrate: Callable[[Entry], Entry] | None = None
     """Brings an entry up to date."""
     is_lenient: bool = False
@@ -51,13 +51,13 @@ class Contents:
     converts: bool = False
     """Whether values are converted to their annotation when they are stored, as state format 2 did."""
     is_migrating: bool = False
-    """Whether those are converted that do not fit it: a migration gets values without their classes."""
+    """Whether values that do not fit the annotation are converted: a migration gets values without their classes."""
     is_plain: bool = False
     """Whether values are read without their classes, for a migration."""
     is_strict: bool = False
     """See `StoredClass`."""
     own_stamp: int | None = None
-    """That of its annotation (`objects.evolution.conversions`). None: it is the shape."""
+    """The stamp of the value annotation (`objects.evolution.conversions`), or None to use its shape."""
     convert: Callable[[bytes, int], tuple[Any, str]] | None = None
     """`codec.read_and_judge` for a value that has another stamp. Raises Misfit."""
     typed: TypedCodec = NO_CODEC
@@ -65,11 +65,11 @@ class Contents:
 
     @cached_property
     def stamp(self) -> tuple[int, int]:
-        """What its entries are written with."""
+        """The stamp of the entries that this version writes."""
         return self.migrations, self.value.shape if self.own_stamp is None else self.own_stamp
 
     def read(self, entry: Entry, migrated: Migrated | None = None) -> Any:
-        """The value of an entry. If that cannot be brought up to date, the present call fails."""
+        """Decode an entry. If it cannot be migrated, the current call fails even if it catches the error."""
         try:
             return self.try_to_read(entry, migrated)
         except Exception as error:
@@ -77,7 +77,7 @@ class Contents:
             raise
 
     def try_to_read(self, entry: Entry, migrated: Migrated | None = None) -> Any:
-        """The same for a caller that can do without it. Raises TypeError if it is not what the class declares now."""
+        """Decode an entry without failing the call. Raises TypeError if it does not fit the current annotation."""
         if self.migrate is not None:
             migrated, stored = {} if migrated is None else migrated, (bytes(entry.value), entry.stamp)
             if stored in migrated:
@@ -110,7 +110,7 @@ class Contents:
         return self.value.adapt(value, strictly=Strictly.unless(self.is_lenient)), problem
 
     def read_key(self, written: bytes) -> Any:
-        """A key. Raises TypeError if it has lost its class."""
+        """Decode a key. Raises TypeError if its class is gone or no longer fits."""
         key, problem = codec.read_and_judge(written, self.scope)
         if problem and self.is_strict:
             raise TypeError(
@@ -120,7 +120,7 @@ class Contents:
         return key
 
     def write(self, value: Any, owners: codec.Owners | None = None) -> bytes:
-        """The bytes of a value. Raises TypeError if it cannot be stored, or is not what the class declares."""
+        """Encode a value. Raises TypeError if it cannot be stored or does not fit the annotation."""
         try:
             if self.converts or self.is_migrating:
                 value = codec.read(codec.write(value, self.scope), self.scope)
@@ -147,9 +147,10 @@ _ANYTHING: Final = Contents("a container", ANY, ANY, OpenScope())
 
 
 class Container:
-    """What `Map` and `Log` have in common: rows, and the values that a method has stored or looked at.
+    """Base class that tracks the values that a method has read or assigned.
 
-    They are compared with their rows at the end of the call. So a change in place is kept, as with a `dict`."""
+    They are compared with their rows at the end of the call, so a change in place is kept, as with a `dict`.
+    """
 
     _may_cache = False
     """Whether decoded rows may be kept, because only this container changes them and it lives for one call."""
@@ -217,13 +218,13 @@ class Container:
 
     @with_equal_nesting
     def _means_the_same(self, entry: Entry, written: bytes) -> bool:
-        """Whether this version would write an entry of an earlier one like this."""
+        """Whether decoding *entry* and encoding it with this version gives *written*."""
         value = self._contents.read(entry, self._migrated)
         return written == (self._contents.typed.write(value) or self._contents.write(value))
 
     def _successor(self) -> Self:
-        """An empty container in this one's place. This one keeps its entries for the rest of the call: the method may
-        have put it elsewhere, as in `self.last, self.counts = self.counts, {}`."""
+        """Return an empty container that replaces this one. This one keeps its entries for the rest of the call, as the
+        method may have moved it: `self.last, self.counts = self.counts, {}`."""
         successor: Any = self._attached(self._rows, self._head_key, self._contents)
         self._rows = ChangedRows(self._rows)
         self._rows.put(self._head_key, self._rows.get(self._head_key))

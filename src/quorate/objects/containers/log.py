@@ -30,14 +30,14 @@ from quorate.objects.values.forms import Form, add_form
 _Item = TypeVar("_Item")
 
 _MARK: Final = b"\xc1"
-"""Begins the row of an item. No msgpack begins so, as the rows of state format 2 do."""
+"""First byte of an item's row. It is invalid msgpack, which distinguishes the row from those of state format 2."""
 
 
 class _Ends(msgspec.Struct, array_like=True):
     first: int = 0
     end: int = 0
     prefix: bytes | None = None
-    """None: it is the key of the head, as in state format 2."""
+    """Key prefix of the items. None means the head's own key, as in state format 2."""
 
 
 _read_ends: Final = msgspec.msgpack.Decoder(_Ends).decode
@@ -101,7 +101,7 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
             self[:] = items
 
     def clear(self) -> None:
-        """Remove all items. It is quick however many there are."""
+        """Remove all items, in constant time."""
         ends = self._ends()
         if ends.first < ends.end:
             self._discard(self._prefix(ends), ends.first, ends.end)
@@ -211,7 +211,7 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
         self.extend(items)
 
     def _keep(self, places: range) -> None:
-        """Remove the items before and behind these."""
+        """Remove all items outside *places*."""
         if not places:
             self.clear()
             return

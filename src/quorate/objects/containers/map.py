@@ -46,9 +46,9 @@ class _Head(msgspec.Struct, array_like=True):
     first: bytes | None = None
     last: bytes | None = None
     prefix: bytes | None = None
-    """None: it is the key of the head, as in state format 2."""
+    """Key prefix of the entries. None means the head's own key, as in state format 2."""
     classes: dict[str, int] = {}
-    """What the places of its keys have taken from their classes (`keys.marks_of`)."""
+    """Checksums of the class definitions that the encoded keys depend on (`keys.marks_of`)."""
 
 
 _read_head: Final = msgspec.msgpack.Decoder(_Head).decode
@@ -134,7 +134,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         raise KeyError("popitem(): dictionary is empty")
 
     def clear(self) -> None:
-        """Remove all entries. It is quick however many there are."""
+        """Remove all entries, in constant time."""
         head = self._head()
         if head.first is not None:
             self._discard(self._prefix(head), head.first)
@@ -144,8 +144,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return dict(self.items())
 
     def after(self, key: _Key | None, count: int) -> list[_Key]:
-        """Up to *count* keys that follow *key*, to go through a large map in pages. If *key* is None or absent, they
-        are the first ones."""
+        """Return up to *count* keys that follow *key*, for paging. If *key* is None or absent, start at the first
+        key."""
         entry = None if key is None else self._find(key)[1]
         place = self._head().first if entry is None else entry.after
         keys: list[_Key] = []
@@ -178,7 +178,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return repr(self.copy())
 
     def _page(self, cursor: str | None, count: int) -> tuple[list[tuple[Any, Any]], str | None]:
-        """Items for `objects.inspection`, and the cursor of the next page. That needs no class of a key."""
+        """Return a page of items for `objects.inspection` and the next cursor, which needs no key class."""
         head, items = self._head(), list[tuple[Any, Any]]()
         place = head.first
         if cursor is not None:
@@ -192,7 +192,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return items, None if place is None else place.hex()
 
     def _find(self, key: Any, *, is_to_be_set: bool = False) -> tuple[bytes, Entry | None]:
-        """The place of a key, and its entry."""
+        """Return a key's place (`keys.place_of`) and its entry, or None for the entry if it is absent."""
         contents, head = self._contents, self._head()
         is_untyped = contents.key is VARIABLE  # older clients send a UUID as text, and a tuple as a list
         if not is_untyped and not contents.is_lenient:
@@ -343,7 +343,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
 
 
 def _as_dict(other: Any) -> dict[Any, Any]:
-    """Any other mapping stays as it is, since it may decide the class of a result, as a `defaultdict` does."""
+    """Copy a `Map` to a `dict`. Other mappings are kept, as they may decide a result's class, like `defaultdict`."""
     return other.copy() if isinstance(other, Map) else cast(dict[Any, Any], other)
 
 
@@ -364,7 +364,7 @@ class _View(MappingView):
 
 
 def _alias_of(key: Any, place: bytes) -> bytes | None:
-    """Under what a client without types finds a key, if that is not its place."""
+    """Return the place under which an untyped client looks up *key*, or None if it needs no alias."""
     with suppress(TypeError, OverflowError, ValueError):
         return None if (untyped := calls.encode(key)) == place else ALIAS + untyped
     return None

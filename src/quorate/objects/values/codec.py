@@ -39,11 +39,12 @@ from quorate.objects.values.scopes import Scope
 from quorate.objects.values.validation import validate
 
 DEPTH_MAX: Final = 200
-"""Values may be nested so deep. An instance or a set counts twice, as reading it nests twice as many calls. The limit
-is not left to Python, whose own depends on what else is in progress."""
+"""Maximum nesting depth. An instance or a set counts twice, as decoding it takes twice as many frames. Python's own
+limit would depend on the caller's stack."""
 _ARGUMENT_DEPTH_MAX: Final = DEPTH_MAX - 10
 _REPEATED_MAX: Final = 1 << 22
-"""Arguments may repeat so many parts. A few hundred bytes could otherwise name more than any replica can compare."""
+"""Maximum number of parts that arguments repeat by reference. Without it, a few hundred bytes could expand to more than
+a replica can compare."""
 _TOO_DEEP: Final = f"a value contains itself or is nested more than {DEPTH_MAX // 2} deep; keep its parts by their keys"
 
 ATOMS: Final = frozenset({type(None), bool, int, float, str, bytes})
@@ -57,8 +58,8 @@ _decode: Final = msgspec.msgpack.Decoder().decode
 
 
 def write(value: Any, scope: Scope | None = None, owners: Owners | None = None, title: str = "") -> bytes:
-    """The bytes of a value. Raises TypeError if it cannot be written, or if *scope* would not find a class again. With
-    *owners* it is stored, and is also refused if it would then behave otherwise."""
+    """Encode a value. Raises TypeError if that is impossible, or if *scope* would not find one of its classes. Pass
+    *owners* for a value to be stored: it is then also refused if it would behave differently once loaded."""
     if type(value) in _ALWAYS_FIT or (type(value) is str and value.isascii()) or (type(value) is int and _fits(value)):
         return encode(value)
     written, writer = _write(value, scope, DEPTH_MAX)
@@ -81,7 +82,7 @@ def _attributes_of(mutables: list[Any]) -> list[Any]:
 
 
 def write_arguments(value: Any, scope: Scope) -> bytes:
-    """The same for arguments. They leave room for what a method puts around them."""
+    """Encode arguments. Their depth limit is lower, so that a method can wrap them before storing them."""
     return _write(value, scope, _ARGUMENT_DEPTH_MAX)[0]
 
 
@@ -113,16 +114,16 @@ def _write(value: Any, scope: Scope | None, room: int) -> tuple[bytes, _Writer]:
 def read(
     written: bytes | msgspec.Raw, scope: Scope, mutables: list[Any] | None = None, *, is_plain: bool = False
 ) -> Any:
-    """The value that was written. If it *is_plain*, records and enums come without their classes (`instances.plain`).
-    *mutables* gets its mutable parts, in an order that depends on neither that nor the scope."""
+    """Decode a value. With *is_plain*, records and enums lose their classes (`instances.plain`). Its mutable parts are
+    appended to *mutables*, in an order that depends on neither *is_plain* nor *scope*."""
     return read_and_judge(written, scope, mutables, is_plain=is_plain)[0]
 
 
 def read_and_judge(
     written: bytes | msgspec.Raw, scope: Scope, mutables: list[Any] | None = None, *, is_plain: bool = False
 ) -> tuple[Any, str]:
-    """The value as `read` gives it, and a sentence if a record in it has lost its class. Such a record is read as
-    a stand-in, which passes an annotation such as `Any`, and which `isinstance` silently misses."""
+    """Like `read`, but also return an error message if a record's class is gone or does not fit. Such a record becomes
+    a stand-in, which passes `Any` but silently fails `isinstance`."""
     reader = _Reader(scope, is_plain=is_plain)
     value = reader.read(written)
     if mutables is not None:
@@ -159,7 +160,7 @@ def read_arguments(written: bytes | msgspec.Raw, scope: Scope, *, is_strict: boo
 
 
 def _check_argument(layout: Layout, made: Any, missing: list[str]) -> None:
-    """The fields that an earlier client does not know have their defaults, which is wrong if a check computes them."""
+    """Validate an argument. Fields that an older client omits get their defaults, so no check may compute them."""
     defaults = {name: write(getattr(made, name)) for name in missing}
     checked = validate(layout, made, missing)
     for name in (name for name in missing if write(getattr(checked, name)) != defaults[name]):
@@ -179,8 +180,7 @@ def mutables_in(value: Any) -> list[Any]:
 
 
 class Owners:
-    """Says in which row each mutable value is stored. One that is in two rows would be two values when they are read,
-    and a change of one would not reach the other."""
+    """Tracks which row stores each mutable value. A value shared by two rows would load as two independent copies."""
 
     __slots__ = ("_claims", "_ids")
 
@@ -222,7 +222,7 @@ class _Writer:
         self._numbers: dict[int, int] = {}
         self.mutables: list[Any] = []
         self.in_sets: list[Any] = []
-        """The mutable parts of elements."""
+        """The mutable parts of set elements."""
         self.with_caches: list[tuple[Layout, Any]] = []
         self._keyed: list[Collection[Any]] = []
         self.may_have_changed_keys = False
@@ -299,7 +299,7 @@ class _Writer:
         return [TAGS[FORMS[dict].tag], *self._all(list(pairs_in_a_row(value)), room)]
 
     def _sorted(self, elements: Collection[Any], room: int) -> list[msgspec.Raw]:
-        """The elements of a set. Not even an error may depend on their order."""
+        """Encode and sort the elements of a set. Even errors must not depend on iteration order."""
         written, errors = [], []
         for element in elements:
             try:
@@ -367,11 +367,11 @@ class _Reader:
         self._is_plain = is_plain
         self._repeated_max = repeated_max
         self._mutables: list[tuple[Any, int]] = []
-        """With the number of their parts."""
+        """The mutable values decoded so far, each with its number of parts."""
         self._parts = 0
         self._repeated = 0
         self.to_validate: list[tuple[Layout, Any, list[str]]] = []
-        """With the fields that were not sent."""
+        """The records to validate, each with the fields that were not sent."""
         self.problem = ""
         self.misfit = ""
         self.unknown = ""

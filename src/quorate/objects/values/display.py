@@ -23,7 +23,7 @@ def as_json_value(value: Any) -> Any:
 
 
 def as_text(value: Any) -> str:
-    """The same on one line. Text is quoted, so it cannot pass for another field."""
+    """Format a value as one line of JSON. Text is quoted, so it cannot pass for another field."""
     return json.dumps(as_json_value(value), ensure_ascii=False)
 
 

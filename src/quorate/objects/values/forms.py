@@ -19,9 +19,9 @@ import msgspec
 from msgspec.msgpack import Ext
 
 _FRACTION_BITS_MAX: Final = 1 << 16
-"""Reducing a larger fraction takes seconds."""
+"""Maximum size of a numerator or denominator. Reducing a larger fraction takes seconds."""
 _RANGE_MAX: Final = 1 << 16
-"""A method that goes through a list must not be handed a few bytes that never end."""
+"""Maximum length of a range, so that a few bytes of arguments cannot cause an endless loop."""
 _FACTORIES: Final = {
     "" if one is None else one.__name__: one
     for one in (None, bool, bytes, Counter, Decimal, deque, dict, float, Fraction, int, list, set, str, tuple)
@@ -38,7 +38,7 @@ class Form(NamedTuple):
     make: Callable[..., Any]
     is_mutable: bool = False
     keys: slice | None = None
-    """Which of the parts have to be unequal."""
+    """The parts that must be distinct."""
 
 
 EACH: Final = slice(None)
@@ -46,12 +46,12 @@ EVERY_SECOND: Final = slice(0, None, 2)
 
 
 def pairs_in_a_row(mapping: Mapping[Any, Any]) -> Iterable[Any]:
-    """Key, value, key, value ..."""
+    """Flatten a mapping into alternating keys and values."""
     return chain.from_iterable(mapping.items())
 
 
 def paired(parts: tuple[Any, ...]) -> dict[Any, Any]:
-    """The dictionary of key, value, key, value ..."""
+    """Build a dictionary from alternating keys and values."""
     return dict(zip(parts[::2], parts[1::2], strict=True))
 
 
@@ -60,7 +60,7 @@ def _clock(value: datetime | time) -> tuple[Any, ...]:
 
 
 def _zone(zone: tzinfo | None) -> tzinfo | bool | None:
-    """True: UTC. The libraries' own classes for a fixed offset are written as Python's."""
+    """Normalise a time zone: UTC becomes True, and a library's fixed offset becomes a `timezone`."""
     if zone is None or type(zone) is ZoneInfo:
         return zone
     offset = zone.utcoffset(None)
@@ -141,7 +141,7 @@ FORMS: Final[dict[type, Form]] = {
     msgspec.Raw: Form(26, lambda raw: (bytes(raw),), msgspec.Raw),
     Ext: Form(27, lambda ext: (ext.code, bytes(ext.data)), Ext),
 }
-"""By exact type. `objects.containers` adds 28 and 29."""
+"""The forms by exact type. `objects.containers` adds the tags 28 and 29."""
 BY_TAG: Final = {form.tag: form for form in FORMS.values()}
 INSTANCE: Final = 64
 """The tag of an instance of a user's class (`objects.values.instances.Parts`)."""
@@ -150,5 +150,5 @@ AGAIN: Final = 65
 
 
 def add_form(cls: type, form: Form) -> None:
-    """Let the values of one more type be stored."""
+    """Register the form of another type."""
     FORMS[cls] = BY_TAG[form.tag] = form

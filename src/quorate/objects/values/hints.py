@@ -38,14 +38,14 @@ _NUMBERS: Final[dict[type, tuple[type, ...]]] = {
     bytes: _BINARY,
     bytearray: _BINARY,
 }
-"""What may stand for what: `max(amount - 5, 0)` is a Decimal or an int."""
+"""The types accepted for each annotation: `max(amount - 5, 0)` is a Decimal or an int."""
 _CONCRETE: Final[dict[Any, type]] = {abc.Set: set, abc.MutableSet: set, abc.Mapping: dict, abc.MutableMapping: dict}
 _COLLECTIONS: Final = (list, tuple, set, frozenset, deque)
 _MAPPINGS: Final = (dict, OrderedDict, Counter, defaultdict)
 _TRANSPARENT: Final = (Final, typing.Required, typing.NotRequired)
 
 Given = Mapping[Any, "Type"]
-"""What type variables stand for."""
+"""Bindings of type variables."""
 
 
 class Misfit(TypeError):
@@ -57,19 +57,19 @@ class Misfit(TypeError):
         super().__init__(problem, place)
 
     def inside(self, step: str) -> Misfit:
-        """The same, seen from the value that contains it."""
+        """Return this error with *step* prepended to its path."""
         return Misfit(self.args[0], step + self.args[1])
 
     def at(self, title: str) -> str:
-        """The problem in words, for a value of this name."""
+        """Format the error for a value named *title*."""
         return f"{self.args[0]} - at `{title}{self.args[1]}`"
 
 
 class Strictly(Enum):
-    """What may stand for a record or for the member of an enum (`Type.adapt`)."""
+    """Which values `Type.adapt` may convert to a record or an enum member."""
 
     NOT = auto()
-    """All that has its fields or its name. State format 2 stored records as dictionaries."""
+    """Any value with matching fields or member name. State format 2 stored records as dictionaries."""
     BY_NAME = auto()
     """No instance of a class with another name."""
     FULLY = auto()
@@ -78,7 +78,7 @@ class Strictly(Enum):
 
     @classmethod
     def unless(cls, is_lenient: bool) -> Strictly:
-        """That of stored values."""
+        """Return the strictness for stored values."""
         return cls.NOT if is_lenient else cls.FULLY
 
 
@@ -94,10 +94,10 @@ class Type:
         self.name: Final = name
 
     def check(self, value: Any) -> None:
-        """Raise Misfit if the value is something else."""
+        """Raise Misfit if the value does not fit this annotation."""
 
     def fits(self, value: Any) -> bool:
-        """Whether `check` is content."""
+        """Whether the value passes `check`."""
         try:
             self.check(value)
         except Misfit:
@@ -105,8 +105,8 @@ class Type:
         return True
 
     def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
-        """The value of this type that *value* stands for, as a set for a list. Otherwise *value* itself. One
-        that is mutable and keeps its class is changed in place, as it may be in several places."""
+        """Convert *value* to this type, such as a list to a set, or return it unchanged if that is impossible. A
+        mutable value that keeps its class is converted in place, as it may be shared."""
         return value
 
     def describe(self, inside: frozenset[type] = frozenset()) -> str:
@@ -189,7 +189,7 @@ class Scalar(Type):
 
 
 def _is_of_other_class(value: Any, parts: Parts | None, declared: Layout | None, strictly: Strictly) -> bool:
-    """A `Debit` is no `Credit`, although it has the same fields."""
+    """Whether the value's class forbids a conversion: a `Debit` is not a `Credit`, even with the same fields."""
     if parts is None or declared is None or strictly is Strictly.NOT:
         return False
     has_both = not isinstance(value, StandIn) and parts.name == declared.name
@@ -201,7 +201,7 @@ def _is_of_other_class(value: Any, parts: Parts | None, declared: Layout | None,
 
 
 def _means_the_same(given: Any, converted: Any) -> bool:
-    """Msgspec also takes text for base64, and rounds numbers."""
+    """Whether a conversion was lossless. msgspec also decodes text as base64, and rounds numbers."""
     if isinstance(given, _BINARY) or isinstance(converted, _BINARY):
         return isinstance(given, _BINARY) and isinstance(converted, (*_BINARY, Enum))
     return not isinstance(converted, float) or converted == given or str(converted) == str(given)
@@ -237,7 +237,7 @@ class Either(Type):
         raise inner or self._misfit(value)
 
     def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
-        """A value stays if it is of one of the types. A record is not guessed among several."""
+        """Convert to the matching alternative. A value that fits already, or an ambiguous record, is kept."""
         own = [part for part in self.parts if type(value) is (get_origin(part.hint) or part.hint)]
         parts = [part for part in own or self.parts if part.hint is not NoneType]
         if len(parts) > 1:
@@ -490,7 +490,7 @@ record_of: Final[Callable[[type], Record]] = cache(lambda cls: Record(cls, cls, 
 
 
 def type_of(hint: Any, given: Given | None = None) -> Type:
-    """What an annotation says. One that Quorate does not understand says nothing."""
+    """Build the `Type` of an annotation. An unsupported annotation counts as `Any`."""
     origin, arguments = get_origin(hint), get_args(hint)
     if isinstance(hint, TypeVar):
         return (given or {}).get(hint, VARIABLE)

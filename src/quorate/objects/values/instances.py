@@ -62,7 +62,7 @@ class Parts(NamedTuple):
     module: str
     attributes: dict[str, Any] | None
     base: tuple[Any, ...] = ()
-    """What it is besides, if anything: the value of an enum, the `str` of a subclass of `str`."""
+    """The underlying value, if any: an enum member's value, or the `str` of a subclass of `str`."""
 
 
 def module_of(cls: type) -> str:
@@ -87,24 +87,24 @@ class Layout:
     def __init__(self, cls: type[Any], base: type[Any] | None) -> None:
         self.cls: Final = cls
         self.base: Final = base
-        """None: it is a record, which is a dataclass, a pydantic model, a msgspec struct or an attrs class."""
+        """The built-in base class, or None for a record (dataclass, pydantic model, msgspec struct or attrs class)."""
         self.name: Final = cls.__qualname__
         self.module: Final = module_of(cls)
         makers = fields_of(cls) or {}
         self.fields: Final = {name: make if is_constant(make) else None for name, make in makers.items()}
-        """What makes the default of each field. None: it has none, or one that replicas could differ in, as `uuid4`."""
+        """Each field's default factory, or None if it has none or a non-deterministic one such as `uuid4`."""
         self.optional: Final = {name for name, make in makers.items() if make is not None}
         private = {name: private_maker(one) for name, one in getattr(cls, "__private_attributes__", {}).items()}
         self._private: Final = {name: make for name, make in private.items() if make is not None and is_constant(make)}
         self.has_factories: Final = self.fields != makers
         has_identity = base is None and (not is_frozen(cls) or not defines_equality(cls))
         self.is_mutable: Final = has_identity or base not in (None, Enum, *_IMMUTABLE_BASES)
-        """Whether it matters that an instance in two places is one."""
+        """Whether shared references to an instance must be preserved."""
         namespaces = [(one, namespace_of(one)) for one in reversed(cls.__mro__)]
         members = {name: member for _, namespace in namespaces for name, member in namespace.items()}
         own = {name for one, namespace in namespaces if one.__flags__ & _PLAIN_CLASS for name in namespace} - _NO_STATE
         self.caches: Final = _caches_of(cls, members)
-        """What computes each `cached_property`."""
+        """The function of each `cached_property`."""
         stored = own - self.caches.keys()
         self._slots: Final = sorted(name for name in stored if isinstance(members[name], MemberDescriptorType))
         self._left_out: Final = _NO_STATE.union(self.caches)
@@ -113,7 +113,7 @@ class Layout:
         self._attributes: Final = {} if base is tuple else self.fields | (_OF_PYDANTIC if is_model(cls) else {})
         managed = () if is_model(cls) else (name for name in self._attributes if name in own - {*self._slots})
         self.descriptors: Final = {name: members[name] for name in managed if isdatadescriptor(members[name])}
-        """Those of fields, properties included (`objects.descriptors`)."""
+        """The descriptors and properties that manage fields (`objects.descriptors`)."""
         is_constructed = issubclass(cls, msgspec.Struct) and hasattr(cls, "__post_init__")
         self.may_not_read_back: Final = bool(self.descriptors) or is_constructed
         """Whether the user's code runs when an instance is put together."""
@@ -169,8 +169,8 @@ class Layout:
                 )
 
     def _refuse_unset(self, value: Any, missing: list[str]) -> None:
-        """A reader takes a missing field for one that the class has gained, and gives it its default. That is right
-        only where the instance shows that default already, as an attribute of its class."""
+        """Raise TypeError for an unset field, unless the instance shows its class's default. Decoding treats a missing
+        field as newly added, and gives it that default."""
         for name in missing:
             if self.fields[name] is None or not hasattr(value, name):
                 raise TypeError(f"`{self.name}.{name}` is not set: set it, or give the field a default such as None")
@@ -189,7 +189,8 @@ class Layout:
         return self.base(value if self.base is Decimal else self.base.__iter__(value))
 
     def stale_caches(self, value: Any) -> Iterator[str]:
-        """A `cached_property` is not stored, so that no client can forge one. Says where that would lose a value."""
+        """Yield an error for each `cached_property` that would be recomputed differently. Cached values are not stored,
+        so that no client can forge one."""
         for name, compute in self.caches.items():
             try:
                 holder = getattr(self.cls, name)
@@ -216,8 +217,7 @@ class Layout:
         return tuple(found[name] for name in self.fields)
 
     def try_to_put_together(self, parts: Parts) -> Any:
-        """The instance. Fields that the class has gained since have their defaults. None: the parts are not those of
-        this class."""
+        """Build an instance, with defaults for newly added fields. Return None if the parts do not fit this class."""
         try:
             return self._put_together(parts)
         except MemoryError:
@@ -269,7 +269,7 @@ class Layout:
         return made
 
     def _completed(self, attributes: dict[str, Any]) -> dict[str, Any]:
-        """With the defaults of what is missing. A record that has become a model was given all that it has."""
+        """Add defaults for missing attributes. If a record has become a model, its stored fields count as set."""
         missing = (name for name in self._attributes if name not in attributes and name not in self.descriptors)
         defaults = self._defaults(missing)
         if FIELDS_SET in defaults:
@@ -279,14 +279,15 @@ class Layout:
         return attributes | defaults
 
     def _with_extras_as_fields(self, attributes: dict[str, Any]) -> dict[str, Any]:
-        """A model may have gained a field for what was one of its extras."""
+        """Move a model's extras that have since become fields."""
         extras = attributes.get(EXTRA) or {}
         gained = {name: one for name, one in extras.items() if name in self.fields and name not in attributes}
         others = {name: one for name, one in extras.items() if name not in gained}
         return attributes | gained | {EXTRA: others} if gained else attributes
 
     def _with_fields_as_extras(self, attributes: dict[str, Any]) -> dict[str, Any]:
-        """The other way round, as at an earlier client. A mere attribute would hide the extra that is assigned next."""
+        """Move unknown fields to the extras, as an older client needs. A plain attribute would hide later
+        assignments."""
         if not allows_extras(self.cls):
             return attributes
         known = {name: one for name, one in attributes.items() if name in self._attributes or name.startswith("_")}
@@ -349,7 +350,7 @@ class Layout:
 
     @cached_property
     def validate(self) -> Callable[..., object] | None:
-        """Runs the checks of the constructor again, and may spoil the instance. None: there are none."""
+        """The function that repeats the constructor's checks, if there are any. It may modify the instance."""
         cls = self.cls
         if is_model(cls):  # `FutureDatetime` and its like read the clock in compiled code
             return None if "'now_op'" in repr(cls.__pydantic_core_schema__) else _validate_model
@@ -388,7 +389,7 @@ def _names_of_class(cls: type, members: dict[str, Any]) -> set[str]:
 
 
 def _caches_of(cls: type, members: dict[str, Any]) -> dict[str, Callable[[Any], Any]]:
-    """Attrs turns those of a class with slots into slots, and keeps their functions with its `__getattr__`."""
+    """Find the functions of cached properties. For a class with slots, attrs keeps them with `__getattr__`."""
     caches = {name: member.func for name, member in members.items() if isinstance(member, cached_property)}
     for base in reversed(cls.__mro__) if hasattr(cls, "__attrs_attrs__") else ():
         for default in getattr(vars(base).get("__getattr__"), "__defaults__", None) or ():
@@ -481,7 +482,7 @@ def member_name(value: Any) -> str | None:
 
 
 def stand_in(parts: Parts, *, is_mutable: bool = False) -> StandIn:
-    """What stands in for an instance."""
+    """Build a placeholder for an instance whose class is unavailable."""
     made: Any
     attributes = parts.attributes or {}
     if not parts.base:

@@ -1,4 +1,7 @@
-"""Where a `quorate.Map` keeps a key. Keys that are equal in Python have one place: 1, 1.0, True and Decimal("1.00")."""
+"""The canonical encoding of a `quorate.Map` key, called its place.
+
+Keys that are equal in Python have the same place: 1, 1.0, True and Decimal("1.00").
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ from quorate.objects.values.instances import EXTRA, FIELDS_SET, ITEMS, MEMBER, P
 from quorate.objects.values.scopes import Renamed
 
 OWN_PLACE: Final = frozenset({str, bytes, int})
-"""The place of such a key is its encoding."""
+"""Key types whose place is their ordinary encoding."""
 _AS_MSGSPEC_WRITES_THEM: Final = frozenset({type(None), date, timedelta, UUID})
 _EXPONENT_MAX: Final = 4000
 _RATIO: Final = Ext(0, b"/")
@@ -51,17 +54,17 @@ def place_of(key: Any) -> bytes:
 
 
 class Mark(NamedTuple):
-    """A checksum of what the place of a key takes from one class."""
+    """A checksum of the part of a class definition that a key's place depends on."""
 
     cls: str
     name: str
-    """That of the class, and for an enum that of a member too."""
+    """The class name, followed by the member for an enum."""
     checksum: int
 
 
 def marks_of(key: Any) -> Iterator[Mark]:
-    """What the place of a key takes from its classes: the fields of records, and the values of members. If one of them
-    changes, stored keys have other places than the keys that equal them."""
+    """Yield checksums of the record fields and enum values that a key's place depends on. If one changes, lookups no
+    longer find the stored keys."""
     if type(key) in (tuple, list, frozenset, set):
         yield from (found for part in key for found in marks_of(part))
     elif (parts := parts_of(key)) is not None:

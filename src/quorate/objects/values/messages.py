@@ -18,9 +18,9 @@ _BRACE: Final = re.compile("{")
 _CLOSING: Final = {"(": ")", "[": "]", "{": "}"}
 _DEPTH_MAX: Final = 500
 _NUMBER: Final = re.compile(r"[-+.0-9e]+")
-"""Numbers have the same hashes everywhere. Anything else may be the `repr` of an element that has not."""
+"""Matches a number. Only numbers are known to hash equally in all processes, so their sets need no sorting."""
 _LENGTH_MAX: Final = 50_000
-"""A client may choose a text. A longer one is not taken apart, and ends where it may begin to differ."""
+"""Maximum length of a parsed message, which a client may control. A longer one is cut where it may start to differ."""
 _MAY_DIFFER: Final = re.compile(r"\{|<module '| \(/| from '/|renaming '/")
 
 
@@ -30,7 +30,7 @@ def without_addresses(text: str) -> str:
 
 
 def equal_everywhere(text: str, error: BaseException) -> str:
-    """A text of this exception, as every replica has it."""
+    """Normalise a message of *error*, so that it is equal at all replicas."""
     text = without_addresses(text)
     if len(text) > _LENGTH_MAX:
         doubt = _MAY_DIFFER.search(text)

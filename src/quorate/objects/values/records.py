@@ -1,4 +1,4 @@
-"""What dataclasses, named tuples, pydantic, msgspec and attrs say of a class, each in its own way."""
+"""Uniform introspection of dataclasses, named tuples, and pydantic, msgspec and attrs classes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def allows_extras(cls: type[Any]) -> bool:
 
 
 def is_constant(make: Any) -> bool:
-    """Whether a maker of defaults is sure to give equal values."""
+    """Whether a default factory is certain to return equal values each time."""
     if isinstance(make, partial):
         return make.func is deepcopy
     if isinstance(make, type):
@@ -42,7 +42,7 @@ def is_frozen(cls: type[Any]) -> bool:
 
 
 def fields_of(cls: type[Any]) -> dict[str, Callable[[], Any] | None] | None:
-    """The fields of a record or of a named tuple, with what makes their defaults. None: it is neither."""
+    """Return the default factory of each field of a record or named tuple, or None for any other class."""
     if dataclasses.is_dataclass(cls):
         return {one.name: maker_of(one) for one in dataclasses.fields(cls)}
     if issubclass(cls, msgspec.Struct):
@@ -59,15 +59,15 @@ def fields_of(cls: type[Any]) -> dict[str, Callable[[], Any] | None] | None:
 
 
 def maker_of(default: Any) -> Callable[[], Any] | None:
-    """What makes a default, which is a value or a `field(...)` of dataclasses, msgspec or pydantic. None: it is a
-    `field()` without one."""
+    """Return the factory for a default value or a `field(...)` of dataclasses, msgspec or pydantic, or None if the
+    field has no default."""
     if type(default).__name__ not in ("Field", "FieldInfo") or not hasattr(default, "default_factory"):
         return partial(deepcopy, default)
     return default.default_factory if callable(default.default_factory) else _maker(default.default)
 
 
 def private_maker(attribute: Any) -> Callable[[], Any] | None:
-    """What makes the default of a model's private attribute."""
+    """Return the default factory of a model's private attribute."""
     return attribute.default_factory or _maker(attribute.default)
 
 

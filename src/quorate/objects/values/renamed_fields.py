@@ -1,4 +1,4 @@
-"""Tells a record whose sender has another name for one of its fields. The receiver would read that field's default."""
+"""Detects a record whose sender has renamed a field. The receiver would silently read that field's default."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def has_renamed_field(layout: Layout, parts: Parts) -> bool:
 
 @cache
 def _names_in_methods(layout: Layout) -> frozenset[str]:
-    """A method such as `__post_init__` may set an attribute that is no field."""
+    """Return the names that the class's methods use: `__post_init__` may set an attribute that is not a field."""
     members = (member for base in layout.cls.__mro__ for member in namespace_of(base).values())
     codes = [code for member in members if (code := getattr(member, "__code__", None)) is not None]
     return frozenset(name for code in codes for name in (*code.co_names, *code.co_consts) if type(name) is str)

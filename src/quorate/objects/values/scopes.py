@@ -16,7 +16,7 @@ from quorate.objects.values.instances import Layout, Parts, defines_equality, ge
 from quorate.objects.values.records import namespace_of
 
 _EXACT: Final = " (of another module)"
-"""Behind the name of a class: it is found in its own module only."""
+"""Suffix of a class name that restricts the lookup to the named module."""
 
 
 def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[type]:
@@ -69,14 +69,14 @@ class Scope:
         self._homes: Final = homes or {}
         self.renamed: Final = renamed or {}
         self._is_exact: Final = is_exact
-        """Otherwise a class is also found after it has moved to another module, if no other one has its name."""
+        """Whether modules must match. If not, a class with a unique name is also found after it has moved."""
         self._known: Final[dict[str, dict[str, Layout]]] = {}
         self.flags: Final[set[Layout]] = set()
         for cls in classes:
             self.add(cls)
 
     def add(self, cls: type) -> None:
-        """Know this class too, unless one of its name and module is known."""
+        """Register a class, unless one with its name and module is registered."""
         if (layout := layout_of(cls)) is not None:
             self._known.setdefault(layout.name, {}).setdefault(layout.module, layout)
             if issubclass(cls, Flag):
@@ -96,11 +96,11 @@ class Scope:
         return next((known[other] for other in others if other in known), None)
 
     def later_names(self, name: str, module: str) -> list[str] | None:
-        """The names that a class may have had since it went. None: no such class has gone."""
+        """Return the possible new names of a removed class, or None if no such class was removed."""
         return self.renamed.get(f"{module}:{name}", self.renamed.get(name))
 
     def of_stand_in(self, parts: Parts) -> Parts:
-        """What a value keeps whose class is not found."""
+        """Return the parts to keep in the stand-in for a value whose class is not found."""
         return parts
 
     def admit(self, layout: Layout) -> None:
@@ -141,7 +141,7 @@ class MarkingScope(Scope):
     """Finds no class, and marks the values of those that have a namesake, or had one."""
 
     def of_stand_in(self, parts: Parts) -> Parts:
-        """What a value keeps."""
+        """Return the stand-in's parts, marked for exact lookup if the class name is ambiguous."""
         homes = self._homes.get(parts.name, ())
         has_namesake = len(homes) > 1 and any(parts.module in home for home in homes)
         is_exact = has_namesake or f"{parts.module}:{parts.name}" in self.renamed
@@ -149,7 +149,7 @@ class MarkingScope(Scope):
 
     @cached_property
     def is_needed(self) -> bool:
-        """Whether there is any such class."""
+        """Whether any class name is or was ambiguous."""
         return any(len(homes) > 1 for homes in self._homes.values()) or any(":" in name for name in self.renamed)
 
 

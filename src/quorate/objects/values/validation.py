@@ -25,14 +25,14 @@ _DIFFER: Final = frozenset({
 
 
 class _WouldDiffer(BaseException):
-    """It is no `Exception`, so that a check which catches those does not go on."""
+    """Aborts a non-deterministic check. It is a `BaseException`, so that `except Exception` misses it."""
 
     __module__ = "quorate.objects.validation"  # replies contain it, so it must not follow the file
 
 
 def validate(layout: Layout, made: Any, missing: Collection[str]) -> Any:
-    """Raise what the checks raise. They may spoil the instance. Returns it as they leave it. The *missing* fields were
-    not given."""
+    """Run the constructor's checks and return the instance, which they may modify. *missing* names the fields that the
+    client did not send."""
     check, results = layout.validate, [made]
     assert check is not None
     try:

@@ -12,7 +12,7 @@ from quorate.objects.values import codec
 
 
 def is_validation_error(name: str, module: str) -> bool:
-    """Whether this names that class."""
+    """Whether *name* and *module* identify pydantic's `ValidationError`."""
     return name == "ValidationError" and module.startswith("pydantic_core")
 
 
