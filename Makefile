@@ -99,13 +99,11 @@ lock: $(VENV)/.installed  ## Renew requirements.lock, the versions that tests ru
 	$(BIN)/uv pip compile --quiet --system-certs --universal --python-version 3.11 --no-annotate --custom-compile-command 'make lock' \
 	  --extra test --extra bench --group build $(or $(ARGS),--upgrade) --output-file requirements.lock pyproject.toml
 
-bench: $(VENV)/.installed-for-development native packages-for-bench  ## Quorate beside its peers, in twenty minutes; ARGS="--full --output benchmarks/results" takes hours and writes the page there.
+bench: $(VENV)/.installed-for-development native packages-for-bench  ## Quorate beside its peers, in at most 18 minutes; writes build/RESULTS.md; ARGS="--list" shows the parts.
 	$(BIN)/python -m benchmarks $(ARGS)
 
-storage: $(VENV)/.installed-for-development native  ## What checkpoints, fetching a state, and disks cost; docs/reference/measurements.md has figures.
-	$(BIN)/python -m benchmarks.checkpoints
-	$(BIN)/python -m benchmarks.transfer
-	$(BIN)/python -m benchmarks.room
+storage: $(VENV)/.installed-for-development native  ## What a million keys cost: disk writes, memory, a restart and a state transfer.
+	$(BIN)/python -m benchmarks --only large-state $(ARGS)
 
 campaign: $(VENV)/.installed-for-development  ## Ten minutes of simulated worlds; goes on where the last one ended; report in build/campaign.
 	$(BIN)/quorate campaign --seconds 600 --output build/campaign --mix $(ARGS)

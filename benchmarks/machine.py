@@ -4,96 +4,68 @@ from __future__ import annotations
 
 import os
 import platform
-import shutil
-import subprocess
+import re
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
+from contextlib import suppress
+from importlib.metadata import version
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from benchmarks.measurement import MeasurementFailed
+from benchmarks.measurement import MeasurementFailed, Metric, Sample
+from benchmarks.processes import ROOT, output_of
+from quorate import native
 
 _TICKS_A_SECOND = os.sysconf("SC_CLK_TCK")
 _SYNCS = 50
-
-Roles = Mapping[str, Sequence[int]]
-"""The processes of a system, by what they do."""
+_VERSION_ARGUMENTS = {"etcd": "--version", "cometbft": "version", "redis-server": "--version"}
 
 
 class Snapshot(NamedTuple):
-    """Clocks at one moment, all in seconds."""
+    """The counters of the average server at one moment."""
 
     moment: float
-    machine: float
-    """What all processors together have been busy."""
-    roles: dict[str, float]
-    """What the processes of each role have used, together."""
-    sent: dict[str, int]
-    """Bytes that they sent by a network interface; empty where none was named."""
-    received: dict[str, int]
-    written: dict[str, int]
-    """Bytes that they had written to disks."""
+    cpu_seconds: float
+    written: float
 
     @classmethod
-    def take(cls, roles: Roles, interface: str = "") -> Snapshot:
-        """Read the clocks, and the bytes of the interface that every process has for itself."""
-        used = {role: sum(map(processor_seconds, pids)) for role, pids in roles.items()}
-        carried = {role: [carried_bytes(pid, interface) for pid in pids] for role, pids in roles.items() if interface}
-        received = {role: sum(each[0] for each in all_of) for role, all_of in carried.items()}
-        sent = {role: sum(each[1] for each in all_of) for role, all_of in carried.items()}
-        written = {role: sum(map(written_bytes, pids)) for role, pids in roles.items()}
-        return cls(time.perf_counter(), machine_seconds(), used, sent, received, written)
+    def take(cls, pids: Sequence[int]) -> Snapshot:
+        """Read the counters. The kernel counts disk writes in whole pages."""
+        written, count = sum(_counter(pid, "io", "write_bytes") for pid in pids), len(pids) or 1
+        return cls(time.perf_counter(), sum(map(_cpu_seconds, pids)) / count, written / count)
+
+    def since(self, before: Snapshot, operations: int) -> Sample:
+        """The rate and the costs of the operations between two snapshots."""
+        return {
+            Metric.RATE: operations / (self.moment - before.moment),
+            Metric.CPU: 1e6 * (self.cpu_seconds - before.cpu_seconds) / operations,
+            Metric.DISK: (self.written - before.written) / operations,
+        }
 
 
-def processor_seconds(pid: int) -> float:
-    """The processor time that a process and its threads have used; 0.0 when it is gone."""
-    try:
-        text = Path(f"/proc/{pid}/stat").read_text()
-    except (FileNotFoundError, ProcessLookupError):
-        return 0.0
-    fields = text.rpartition(")")[2].split()  # what stands before may hold spaces
-    return (int(fields[11]) + int(fields[12])) / _TICKS_A_SECOND
+def _cpu_seconds(pid: int) -> float:
+    # The clock that clock_getcpuclockid(3) returns. The ticks in /proc are too coarse for short turns.
+    return time.clock_gettime(~pid << 3 | 2)
 
 
-def thread_seconds(pid: int) -> float:
-    """The same for the threads that it has now, in nanoseconds: ticks are too coarse for an idle process."""
-    return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e9
+def _counter(pid: int, file: str, name: str) -> int:
+    return int(Path(f"/proc/{pid}/{file}").read_text().split(f"\n{name}:")[1].split()[0])
 
 
-def written_bytes(pid: int) -> int:
-    """What a process has written to disks, in whole pages; 0 when it is gone, or the kernel does not tell."""
-    try:
-        return int(Path(f"/proc/{pid}/io").read_text().split("\nwrite_bytes:")[1].split()[0])
-    except OSError:
-        return 0
+def megabytes(pid: int, name: str = "VmHWM") -> float:
+    """A memory counter of a process; by default its peak resident size."""
+    return _counter(pid, "status", name) * 1024 / 1e6
 
 
-def carried_bytes(pid: int, interface: str) -> tuple[int, int]:
-    """The bytes that came and went by an interface of a process's network; headers of TCP, IP and Ethernet count."""
-    for line in Path(f"/proc/{pid}/net/dev").read_text().splitlines():
-        name, _, numbers = line.partition(":")
-        if name.strip() == interface:
-            fields = numbers.split()
-            return int(fields[0]), int(fields[8])
-    raise MeasurementFailed(f"process {pid} has no network interface {interface}")
+def busy_with_others() -> float:
+    """Seconds that the average core has worked, except for this process and its ended descendants.
 
-
-def machine_seconds() -> float:
-    """What all processors have been busy since the machine started; time that a hypervisor took counts."""
+    Time that a hypervisor took counts."""
     with open("/proc/stat") as lines:
         user, nice, system, _idle, _waiting, hard, soft, stolen = map(int, lines.readline().split()[1:9])
-    return (user + nice + system + hard + soft + stolen) / _TICKS_A_SECOND
-
-
-def others_share(before: Snapshot, after: Snapshot, own: float) -> float:
-    """The share of the machine's processors that others used in between; *own* are the seconds used on purpose."""
-    return share_of_processors(max(0.0, after.machine - before.machine - own), after.moment - before.moment)
-
-
-def share_of_processors(used: float, seconds: float) -> float:
-    """What so much processor time is of all that the machine had in so many seconds."""
-    return used / (seconds * (os.cpu_count() or 1))
+    busy = (user + nice + system + hard + soft + stolen) / _TICKS_A_SECOND
+    return (busy - sum(os.times()[:4])) / (os.cpu_count() or 1)
 
 
 def sync_seconds(directory: Path) -> float:
@@ -113,18 +85,18 @@ def sync_seconds(directory: Path) -> float:
     return median(times)
 
 
-def describe(directory: Path) -> dict[str, str | int | float]:
-    """What a reader of the figures has to know of the machine."""
-    return {
-        "processors": os.cpu_count() or 0,
-        "processor": _processor(),
-        "system": f"{platform.system()} {platform.release()}",
-        "python": platform.python_version(),
-        "load_average": os.getloadavg()[0],
-        "fdatasync_ms": round(1000 * sync_seconds(directory), 3),
-        "commit": _commit(),
-        "date": time.strftime("%Y-%m-%d %H:%M:%S %z"),
-    }
+def describe(directory: Path) -> str:
+    """The hardware, and the versions of the programs."""
+    peers = [f"PySyncObj {version('pysyncobj')}"]
+    for name, argument in _VERSION_ARGUMENTS.items():
+        with suppress(OSError, MeasurementFailed):
+            peers += [f"{name} {number}" for number in re.findall(r"\d+\.\d+\.\d+", output_of([name, argument]))[:1]]
+    return (
+        f"Measured on {time.strftime('%Y-%m-%d')}, {'with' if native.is_used else 'without'} the native extension.\n"
+        f"Machine: {os.cpu_count()} cores ({_processor()}), Linux {platform.release().partition('-')[0]}, "
+        f"Python {platform.python_version()}; fdatasync takes {1000 * sync_seconds(directory):.2f} ms.\n"
+        f"Peers: {', '.join(peers)}."
+    )
 
 
 def _processor() -> str:
@@ -135,12 +107,11 @@ def _processor() -> str:
     return platform.machine()
 
 
-def _commit() -> str:
-    """The checkout's commit; a plus sign says that files differ from it. "unknown" outside of a checkout."""
-    git = shutil.which("git")
-    root = Path(__file__).parent.parent
-    if git is None:
+def commit(ignored: Sequence[Path]) -> str:
+    """The checkout's commit, with a plus sign if tracked files other than *ignored* differ from it."""
+    git = ["git", "-C", str(ROOT)]
+    try:
+        changed = {ROOT / name for name in output_of([*git, "diff", "--name-only", "HEAD"]).splitlines()}
+        return output_of([*git, "rev-parse", "--short=8", "HEAD"]).strip() + ("+" if changed - set(ignored) else "")
+    except (OSError, MeasurementFailed):
         return "unknown"
-    command = [git, "-C", str(root), "describe", "--always", "--dirty=+", "--exclude=*"]
-    answer = subprocess.run(command, capture_output=True, text=True, check=False)
-    return answer.stdout.strip() or "unknown"

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import json
 import random
 import shutil
 import socket
 import subprocess
 import sys
+import tempfile
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from types import TracebackType
+from typing import Any
 
 from benchmarks.measurement import MeasurementFailed
 
@@ -21,7 +25,8 @@ LOOPBACK = "127.0.0.1"
 _PORTS = range(12_000, 20_000)
 """Below the range that the system takes the ports of outgoing connections from."""
 _STOP_SECONDS = 10.0
-_LOG_LINES = 5
+_COMMAND_SECONDS = 120.0
+_LOG_LINES = 2
 
 
 def free_ports(count: int) -> int:
@@ -53,6 +58,34 @@ def is_listening(port: int) -> bool:
 def python_module(*arguments: str) -> list[str]:
     """The command that runs a module with this Python."""
     return [sys.executable, "-m", *arguments]
+
+
+def output_of(command: Sequence[str], environment: Mapping[str, str] | None = None) -> str:
+    """Run a command. Raises MeasurementFailed if it fails."""
+    ended = subprocess.run(
+        command, capture_output=True, text=True, env=environment, timeout=_COMMAND_SECONDS, check=False
+    )
+    if ended.returncode:
+        raise MeasurementFailed(f"{Path(command[0]).name} ended with exit code {ended.returncode}: {ended.stderr}")
+    return ended.stdout
+
+
+def local_json(port: int, path: str, body: bytes | None = None) -> Any:
+    """The answer of an HTTP server on loopback, or None if it is not ready."""
+    with closing(HTTPConnection(LOOPBACK, port, timeout=2)) as connection:
+        try:
+            connection.request("POST" if body else "GET", path, body)
+            answer = connection.getresponse()
+            return json.load(answer) if answer.status == 200 else None
+        except (OSError, HTTPException, ValueError):
+            return None
+
+
+@contextmanager
+def temporary_processes() -> Iterator[Processes]:
+    """Processes in a temporary folder."""
+    with tempfile.TemporaryDirectory() as folder, Processes(Path(folder)) as processes:
+        yield processes
 
 
 class Processes:

@@ -9,10 +9,8 @@ import msgspec
 
 CLIENTS = {
     "quorate": "benchmarks.load.quorate_client",
-    "unreplicated": "benchmarks.load.unreplicated_client",
-    "redis": "benchmarks.load.redis_client",
     "etcd": "benchmarks.load.etcd_client",
-    "pysyncobj": "benchmarks.load.pysyncobj_leader",
+    "cometbft": "benchmarks.load.cometbft_client",
 }
 """Modules with a function `main(options)`, imported when they are used."""
 

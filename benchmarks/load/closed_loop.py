@@ -8,10 +8,8 @@ from functools import partial
 from itertools import count
 
 from benchmarks.load.order import Order
-from benchmarks.load.window import CLIENT, Window
-from benchmarks.measurement import Measured
-
-__all__ = ["CLIENT", "ClosedLoop", "Done", "Submit"]
+from benchmarks.load.window import Window
+from benchmarks.measurement import Sample
 
 Done = Callable[[bool], None]
 """Called when an operation is answered: whether the answer is the expected one."""
@@ -24,11 +22,9 @@ class ClosedLoop:
 
     The measured window begins and ends at the first answer after its planned begin and end: it counts whole bursts
     where answers come in bursts, and does not cut the operations of slow systems. It is never shorter than ordered.
-    Answers may come in another thread than `start` is called in, as long as they all come in one.
     """
 
     def __init__(self, order: Order, submit: Submit, on_finished: Callable[[], None] = lambda: None) -> None:
-        self.is_finished = False
         self._order = order
         self._submit = submit
         self._on_finished = on_finished
@@ -54,7 +50,7 @@ class ClosedLoop:
             window.failures += 1
         elif window.last is None:
             if window.first is not None:
-                window.add(now - sent, now)
+                window.latencies.append(now - sent)
             elif now >= self._begin:
                 self._end = max(self._end, window.open() + self._order.seconds)
         if now < self._end:
@@ -66,9 +62,8 @@ class ClosedLoop:
         self._window.close()
         self._ended += 1
         if self._ended == self._order.outstanding:
-            self.is_finished = True
             self._on_finished()
 
-    def result(self) -> Measured:
+    def result(self) -> Sample:
         """What was measured, once the loop has finished."""
-        return self._window.result(next(self._numbers))
+        return self._window.result()

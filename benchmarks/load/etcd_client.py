@@ -14,12 +14,10 @@ from collections.abc import Sequence
 from typing import cast
 
 import uvloop
-from msgspec.structs import replace
 
 from benchmarks.load.closed_loop import Done, Submit
-from benchmarks.load.operations import VALUE, keys, refuse_others
+from benchmarks.load.operations import WRITES, Operations, maker
 from benchmarks.load.serving import serve
-from benchmarks.plan import Operations
 from benchmarks.processes import LOOPBACK
 
 _PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -96,7 +94,7 @@ class Client(asyncio.Protocol):
 
     def __init__(self, together: int) -> None:
         self._together = together
-        self._use(PUT)
+        self.submit_for(WRITES)
         self._headers = first_headers(PUT if together == 1 else TRANSACTION)
         self._stream = 1
         self._window = _WINDOW
@@ -116,16 +114,16 @@ class Client(asyncio.Protocol):
         self._transport.write(_PREFACE + frame(_SETTINGS, 0, 0) + frame(_WINDOW_UPDATE, 0, 0, grant))
 
     def submit_for(self, operations: Operations) -> Submit:
-        """What sends the default operations, or gets of their keys."""
-        refuse_others(replace(operations, is_read=False, is_ordered=True))
-        self._use(RANGE if operations.is_read else PUT)
-        return self.submit
+        """Prepare the requests of a turn."""
+        method, is_alone = RANGE if operations.is_read else PUT, self._together == 1
 
-    def _use(self, method: bytes) -> None:
-        requests = [put(key, VALUE) if method == PUT else get(key) for key in keys()]
-        is_alone = self._together == 1
-        self._operations = requests if is_alone else [operation_of_transaction(one, method) for one in requests]
-        self._is_range = is_alone and method == RANGE
+        def encode(key: bytes) -> bytes:
+            request = get(key) if operations.is_read else put(key, operations.value)
+            return request if is_alone else operation_of_transaction(request, method)
+
+        self._make = maker(operations, encode)
+        self._is_range = is_alone and operations.is_read
+        return self.submit
 
     def submit(self, number: int, done: Done) -> None:
         """Send a put at the end of this turn, or when the server can take it."""
@@ -146,7 +144,7 @@ class Client(asyncio.Protocol):
             if len(chosen) < self._together and len(self._waiting) + len(self._held) >= UNDER_WAY:
                 self._submitted = chosen
                 break
-            whole = b"".join([self._operations[number % len(self._operations)] for number, _ in chosen])
+            whole = b"".join([self._make(number) for number, _ in chosen])
             self._held.append((message_of(whole), [done for _, done in chosen]))
         self._release()
 

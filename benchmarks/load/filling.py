@@ -9,7 +9,7 @@ from functools import partial
 from benchmarks.load.closed_loop import Submit
 from benchmarks.load.order import Order
 from benchmarks.load.window import Window
-from benchmarks.measurement import Measured, MeasurementFailed
+from benchmarks.measurement import MeasurementFailed, Sample
 
 
 class Filling:
@@ -36,7 +36,7 @@ class Filling:
         now = time.perf_counter()
         self._ended += 1
         if is_right:
-            self._window.add(now - sent, now)
+            self._window.latencies.append(now - sent)
         else:
             self._window.failures += 1
         if self._sent < self._order.operations.keys:
@@ -45,8 +45,8 @@ class Filling:
             self._window.close()
             self._on_finished()
 
-    def result(self) -> Measured:
+    def result(self) -> Sample:
         """What it took."""
         if self._window.failures:
             raise MeasurementFailed(f"{self._window.failures} keys could not be set")
-        return self._window.result(self._sent)
+        return self._window.result()

@@ -4,27 +4,23 @@ from __future__ import annotations
 
 import msgspec
 
-from benchmarks.plan import DEFAULT_OPERATIONS, Operations
+from benchmarks.load.operations import WRITES, Operations
+
+WARM_UP_SHARE = 0.2
+"""The unmeasured load before a turn, as a share of its length."""
 
 
 class Order(msgspec.Struct, frozen=True, kw_only=True):
-    """Measure for a while, in one of two ways, or only fill the keys."""
+    """One turn of a closed loop, or the filling of all keys."""
 
     outstanding: int = 1
-    """Closed loop: keep so many operations under way."""
-    rate: float = 0.0
-    """Open loop, if it is above 0: so many operations a second arrive on a schedule, whatever is answered."""
+    """Number of operations in flight."""
     seconds: float = 0.0
     warm_up: float = 0.0
-    roles: dict[str, list[int]] = {}
-    """The processes of the system, whose processor time is read too."""
-    operations: Operations = DEFAULT_OPERATIONS
+    pids: list[int] = []
+    """The servers whose CPU time and disk writes are counted."""
+    operations: Operations = WRITES
     is_filling: bool = False
-    """Set every key once, and measure only that it was done."""
-    interface: str = ""
-    """The network interface that each of the processes has for itself, where it does: its bytes are counted."""
-    is_outage: bool = False
-    """Something is killed meanwhile: the moments of the answers are wanted, and the last answers may take long."""
 
 
 class Ready(msgspec.Struct, frozen=True):

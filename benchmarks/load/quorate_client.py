@@ -6,14 +6,15 @@ import asyncio
 import functools
 from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack
+from typing import Any
 
 import uvloop
 
 import quorate
+from benchmarks import classes
 from benchmarks.load.closed_loop import Done, Submit
-from benchmarks.load.operations import answer_to, maker
+from benchmarks.load.operations import Operations, answer_to, redis_maker
 from benchmarks.load.serving import serve
-from benchmarks.plan import Operations
 
 
 def main(options: dict[str, list[str]]) -> None:
@@ -26,15 +27,28 @@ async def _run(folders: list[str]) -> None:
         clients = [await stack.enter_async_context(quorate.connect(folder)) for folder in folders]
 
         def submit_for(operations: Operations) -> Submit:
-            make, expected = maker(operations), answer_to(operations)
-            only_reads = operations.is_read and not operations.is_ordered
-            submits = [functools.partial(client.submit, only_reads=only_reads) for client in clients]
+            if operations.class_name:
+                return _calls(clients[0], getattr(classes, operations.class_name))
+            make, expected = redis_maker(operations), answer_to(operations)
+            submits = [functools.partial(client.submit, only_reads=operations.is_read) for client in clients]
             return _one(submits[0], make, expected) if len(submits) == 1 else _in_turn(submits, make, expected)
 
         await serve(submit_for)
 
 
 Ask = Callable[[bytes], "asyncio.Future[bytes]"]
+
+
+def _calls(client: quorate.AsyncClient, cls: type[Any]) -> Submit:
+    """Calls of one object, each in its own task, as in a web server."""
+    proxy, is_shop = client.open(cls, "measured"), cls is classes.Shop
+    method = quorate.aio(proxy.add if is_shop else proxy.deposit)
+
+    def submit(number: int, done: Done) -> None:
+        call = method(number % classes.ORDERS, classes.PRICE) if is_shop else method(1)
+        asyncio.ensure_future(call).add_done_callback(lambda task: done(task.exception() is None and task.result() > 0))
+
+    return submit
 
 
 def _one(ask: Ask, make: Callable[[int], bytes], expected: bytes) -> Submit:

@@ -8,20 +8,17 @@ from collections.abc import Callable
 
 import msgspec
 
-from benchmarks.load.alarm import Alarm
 from benchmarks.load.closed_loop import ClosedLoop, Submit
 from benchmarks.load.filling import Filling
-from benchmarks.load.open_loop import OpenLoop
+from benchmarks.load.operations import Operations
 from benchmarks.load.order import Order, Ready
-from benchmarks.measurement import Measured
-from benchmarks.plan import Operations
+from benchmarks.measurement import Sample
 
 SubmitFor = Callable[[Operations], Submit]
-"""Gives what sends such operations; raises MeasurementFailed where the client knows none such."""
-_POLL_SECONDS = 0.01
+"""Returns the function that sends such operations."""
 
 
-def say(message: msgspec.Struct) -> None:
+def say(message: Ready | Sample) -> None:
     """One line to the suite."""
     sys.stdout.buffer.write(msgspec.json.encode(message) + b"\n")
     sys.stdout.buffer.flush()
@@ -39,28 +36,12 @@ async def serve(submit_for: SubmitFor) -> None:
     say(Ready())
     while (order := await loop.run_in_executor(None, read_order)) is not None:
         submit = submit_for(order.operations)
-        say(await (_open(order, submit) if order.rate else _closed(order, submit)))
+        say(await _closed(order, submit))
 
 
-async def _closed(order: Order, submit: Submit) -> Measured:
+async def _closed(order: Order, submit: Submit) -> Sample:
     finished = asyncio.Event()
     loop = (Filling if order.is_filling else ClosedLoop)(order, submit, finished.set)
     loop.start()
     await finished.wait()
     return loop.result()
-
-
-async def _open(order: Order, submit: Submit) -> Measured:
-    open_loop = OpenLoop(order, submit)
-
-    def ring() -> None:
-        moment = open_loop.pump()
-        if moment is not None:
-            alarm.set(moment)
-
-    alarm = Alarm(asyncio.get_running_loop(), ring)
-    ring()
-    while not open_loop.is_finished:
-        await asyncio.sleep(_POLL_SECONDS)
-    alarm.close()
-    return open_loop.result()

@@ -1,99 +1,75 @@
-"""etcd of Debian: three nodes, on disk, the load at the leader."""
+"""etcd: three nodes on disk, with the load at the leader."""
 
 from __future__ import annotations
 
-import json
 import os
-import urllib.error
-import urllib.request
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, Final
 
+from benchmarks.load.operations import WRITES, Operations
 from benchmarks.load.process import LoadProcess
 from benchmarks.measurement import MeasurementFailed
-from benchmarks.plan import Load
-from benchmarks.processes import LOOPBACK, Processes, free_ports
-from benchmarks.systems.system import AS_IT_IS, Running, Setting, need_command
+from benchmarks.processes import LOOPBACK, free_ports, local_json, temporary_processes
+from benchmarks.systems.system import System, in_one_view, need_command
 
-NODES = 3
-_START_SECONDS = 20.0
+NODES: Final = 3
+TRANSACTION_SIZE: Final = 64
+_START_SECONDS: Final = 30.0
+_QUOTA_BYTES: Final = 8 << 30
 
 
-@dataclass(frozen=True, slots=True)
-class Etcd:
-    """Raft, in Go: tolerates one crash, and writes every entry to disk before it answers."""
-
-    name: str = "etcd"
-    title: str = "etcd, 3 nodes, on disk"
-    together: int = 1
-    """How many puts its client sends in one transaction."""
-    loads: tuple[Load, ...] = (Load.CLIENT,)
-    settings: tuple[Setting, ...] = (AS_IT_IS,)
-
-    def check(self) -> None:
-        """It comes from Debian."""
-        need_command("etcd", "etcd-server")
-
-    def start(self, processes: Processes, setting: Setting, load: Load) -> Running:
-        """Start three nodes and find the one that leads."""
-        command = need_command("etcd", "etcd-server")
-        first = free_ports(2 * NODES)
-        clients = [f"http://{LOOPBACK}:{first + index}" for index in range(NODES)]
-        peers = [f"http://{LOOPBACK}:{first + NODES + index}" for index in range(NODES)]
-        everyone = ",".join(f"node-{index}={url}" for index, url in enumerate(peers))
-        # Settings of the user's own etcd, which it takes from the environment, are not for these.
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
+@contextmanager
+def etcd(together: int = 1, filled: Operations = WRITES) -> Iterator[System]:
+    """Start the nodes, and set the keys of *filled*. The client sends up to *together* operations per request."""
+    command = need_command("etcd", "apt-get install etcd-server")
+    first = free_ports(2 * NODES)
+    ports = range(first, first + NODES)
+    peers = [f"http://{LOOPBACK}:{port + NODES}" for port in ports]
+    # The user's own etcd may take settings from the environment.
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
+    with temporary_processes() as processes:
         pids = []
-        for index in range(NODES):
+        for index, port in enumerate(ports):
             name = f"node-{index}"
             options = {
                 "name": name,
-                "data-dir": str(processes.folder / name),
-                "listen-client-urls": clients[index],
-                "advertise-client-urls": clients[index],
+                "data-dir": processes.folder / name,
+                "listen-client-urls": f"http://{LOOPBACK}:{port}",
+                "advertise-client-urls": f"http://{LOOPBACK}:{port}",
                 "listen-peer-urls": peers[index],
                 "initial-advertise-peer-urls": peers[index],
-                "initial-cluster": everyone,
+                "initial-cluster": ",".join(f"node-{number}={url}" for number, url in enumerate(peers)),
+                "quota-backend-bytes": _QUOTA_BYTES,
                 "log-level": "warn",
             }
             arguments = [f"--{option}={value}" for option, value in options.items()]
             pids.append(processes.start(f"etcd-{name}", [command, *arguments], environment).pid)
-        processes.wait_until(lambda: _leader(clients) is not None, _START_SECONDS, "electing etcd's leader")
-        leader = _leader(clients) or 0
-        followers = [pid for index, pid in enumerate(pids) if index != leader]
-        roles = {"leader": [pids[leader]], "follower": followers}
-        client = LoadProcess(processes, "etcd", {"port": first + leader, "together": self.together})
-        return Running(roles, client, view=lambda: _term(clients))
+        processes.wait_until(lambda: _leader(ports) is not None, _START_SECONDS, "electing etcd's leader")
+        load = LoadProcess(processes, "etcd", {"port": _leader(ports), "together": together})
+        system = System(pids, load, partial(in_one_view, partial(_term, ports), lambda: "etcd held an election"))
+        system.fill(filled)
+        yield system
+        for pid in pids:  # a leader would spend seconds on handing over to nodes that are stopping too
+            processes.kill(pid)
 
 
-def _term(clients: list[str]) -> int:
-    """The highest of any node."""
-    terms = [int(answer["raftTerm"]) for answer in map(_status, clients) if answer]
+def _term(ports: Sequence[int]) -> int:
+    """The highest term of any node."""
+    terms = [int(answer["raftTerm"]) for answer in map(_status, ports) if answer]
     if not terms:
-        raise MeasurementFailed("no node said in which term it is")
+        raise MeasurementFailed("no node of etcd reported its term")
     return max(terms)
 
 
-def _leader(clients: list[str]) -> int | None:
-    """Which node says that it leads, once all answer."""
-    answers = [_status(url) for url in clients]
-    if None in answers:
+def _leader(ports: Sequence[int]) -> int | None:
+    """The leader's port, once all nodes answer."""
+    answers = {port: _status(port) for port in ports}
+    if not all(answers.values()):
         return None
-    for index, answer in enumerate(answers):
-        if answer and answer.get("leader") == answer["header"]["member_id"]:
-            return index
-    return None
+    return next((port for port, one in answers.items() if one.get("leader") == one["header"]["member_id"]), None)
 
 
-def _status(url: str) -> dict[str, Any] | None:
-    request = urllib.request.Request(f"{url}/v3/maintenance/status", data=b"{}", method="POST")
-    try:
-        with urllib.request.urlopen(request, timeout=2) as answer:
-            status: dict[str, Any] = json.load(answer)
-            return status
-    except (urllib.error.URLError, OSError, ValueError):
-        return None
-
-
-ETCD = Etcd()
-ETCD_TRANSACTIONS = Etcd("etcd-txn", "etcd, 3 nodes, on disk, 64 puts a transaction", 64)
+def _status(port: int) -> Any:
+    return local_json(port, "/v3/maintenance/status", b"{}")

@@ -1,82 +1,68 @@
-"""PySyncObj of PyPI: Raft in Python, three nodes, no journal; as installed, and at its best."""
+"""PySyncObj: three nodes in memory. It is a library, so the calling process is one of them."""
 
 from __future__ import annotations
 
-import importlib.util
-from dataclasses import dataclass
+import signal
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from decimal import Decimal
+from typing import Final
 
-import msgspec
+from pysyncobj import SyncObj, SyncObjConf, replicated
 
-from benchmarks.load.process import LoadProcess
-from benchmarks.measurement import MissingPeer
-from benchmarks.plan import Load
-from benchmarks.processes import Processes, free_ports, python_module
-from benchmarks.systems.system import Running, Setting
+from benchmarks.classes import Order, Status
+from benchmarks.processes import LOOPBACK, free_ports, python_module, temporary_processes
 
-NODES = 3
-
-
-def _setting(name: str, tick_seconds: float, *, ticks_itself: bool, **configuration: float | bool) -> Setting:
-    options = {"tick_seconds": tick_seconds, "ticks_itself": ticks_itself, "configuration": configuration}
-    return Setting(name, options)
+_START_SECONDS: Final = 30.0
 
 
-def _batching(seconds: float, *, ticks_itself: bool) -> Setting:
-    """Entries go out together once in so many seconds, and the log is never compacted."""
-    thread = "own thread" if ticks_itself else "ticked by the caller"
-    return _setting(
-        f"batches of {1000 * seconds:g} ms, {thread}",
-        seconds,
-        ticks_itself=ticks_itself,
-        appendEntriesPeriod=seconds,
-        logCompactionMinEntries=100_000_000,
-        logCompactionMinTime=100_000,
-    )
+class Node(SyncObj):
+    """The methods of `Account` and `Shop`. With its default settings, each call would wait for a timer."""
+
+    def __init__(self, own: str, *others: str) -> None:
+        super().__init__(
+            own, others, SyncObjConf(autoTickPeriod=0.001, appendEntriesUseBatch=False, connectionRetryTime=0.1)
+        )
+        self._balance = 0
+        self._revenue = Decimal(0)
+        self._orders: dict[int, Order] = {}
+
+    @replicated
+    def deposit(self, amount: int) -> int:
+        self._balance += amount
+        return self._balance
+
+    @replicated
+    def add(self, number: int, price: Decimal) -> Decimal:
+        order = self._orders.setdefault(number, Order())
+        if order.status is not Status.OPEN:
+            raise ValueError("the order is closed")
+        order.total += price
+        self._revenue += price
+        return order.total
 
 
-AS_INSTALLED = _setting("as installed", 0.05, ticks_itself=True)
-CANDIDATES = (
-    _setting("no batches, own thread", 0.05, ticks_itself=True, appendEntriesUseBatch=False),
-    _setting("no batches, ticked by the caller", 0.05, ticks_itself=False, appendEntriesUseBatch=False),
-    _batching(0.0005, ticks_itself=True),
-    _batching(0.002, ticks_itself=True),
-    _batching(0.0005, ticks_itself=False),
-    _batching(0.002, ticks_itself=False),
-)
-"""What was found to be best for some number of concurrent operations. A run tries them all, and takes the best for
-each workload."""
+@contextmanager
+def pysyncobj() -> Iterator[Node]:
+    """Start the nodes, and yield the one in this process."""
+    first = free_ports(3)
+    own, one, other = (f"{LOOPBACK}:{first + index}" for index in range(3))
+    with temporary_processes() as processes:
+        processes.start("node-1", python_module(__name__, one, own, other))
+        processes.start("node-2", python_module(__name__, other, own, one))
+        node = Node(own, one, other)
+        try:
+            processes.wait_until(
+                lambda: node.isReady() and all(map(node.isNodeConnected, node.otherNodes)),
+                _START_SECONDS,
+                "starting PySyncObj",
+            )
+            yield node
+        finally:
+            node.destroy()
 
 
-@dataclass(frozen=True, slots=True)
-class PySyncObj:
-    """Tolerates one crash."""
-
-    name: str
-    title: str
-    settings: tuple[Setting, ...]
-    loads: tuple[Load, ...] = (Load.CLIENT,)
-
-    def check(self) -> None:
-        """It comes from PyPI."""
-        if importlib.util.find_spec("pysyncobj") is None:
-            raise MissingPeer("there is no package pysyncobj: install it with `.venv/bin/pip install -e '.[bench]'`")
-
-    def start(self, processes: Processes, setting: Setting, load: Load) -> Running:
-        """Start two followers, then the load process, which leads."""
-        first = free_ports(NODES)
-        ports = list(range(first, first + NODES))
-        pids = []
-        for index in range(1, NODES):
-            options = {**setting.options, "ports": _own_first(ports, index), "is_leader": False}
-            command = python_module("benchmarks.peers.pysyncobj_store", msgspec.json.encode(options).decode())
-            pids.append(processes.start(f"follower-{index}", command).pid)
-        options = {**setting.options, "ports": ports, "is_leader": True}
-        return Running({"follower": pids}, LoadProcess(processes, "pysyncobj", options))
-
-
-def _own_first(ports: list[int], index: int) -> list[int]:
-    return [ports[index], *ports[:index], *ports[index + 1 :]]
-
-
-PYSYNCOBJ = PySyncObj("pysyncobj", "PySyncObj at its best, 3 nodes", CANDIDATES)
-PYSYNCOBJ_INSTALLED = PySyncObj("pysyncobj-installed", "PySyncObj as installed, 3 nodes", (AS_INSTALLED,))
+if __name__ == "__main__":
+    _node = Node(*sys.argv[1:])
+    signal.pause()

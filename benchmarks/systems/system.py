@@ -1,83 +1,79 @@
-"""What the suite knows of a system."""
+"""What the suite knows of a running system."""
 
 from __future__ import annotations
 
 import shutil
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
-from pathlib import Path
-from typing import Protocol
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from dataclasses import dataclass
+from typing import Final, NoReturn
 
+from msgspec.structs import replace
+
+from benchmarks.load.operations import Operations
+from benchmarks.load.order import WARM_UP_SHARE, Order
 from benchmarks.load.process import LoadProcess
-from benchmarks.measurement import MissingPeer
-from benchmarks.plan import Load
-from benchmarks.processes import Processes
+from benchmarks.measurement import MeasurementFailed, MissingPeer, Sample
+
+_FILL_IN_FLIGHT: Final = 1000
+_FILL_SECONDS: Final = 3600.0
 
 
-@dataclass(frozen=True, slots=True)
-class Setting:
-    """One way to run a system. A system with several is run with the one that suits each workload best."""
+@dataclass(frozen=True)
+class System:
+    """Servers, and the process that loads them."""
 
-    name: str
-    options: Mapping[str, object] = field(default_factory=dict)
+    pids: list[int]
+    load: LoadProcess
+    around_turn: Callable[[], AbstractContextManager[object]] = nullcontext
 
+    def turn(self, operations: Operations, in_flight: int, seconds: float) -> Sample:
+        """Warm up, and measure a closed loop."""
+        warm_up = WARM_UP_SHARE * seconds
+        order = Order(outstanding=in_flight, seconds=seconds, warm_up=warm_up, pids=self.pids, operations=operations)
+        with self.around_turn():
+            return self.load.measure(order)
 
-AS_IT_IS = Setting("")
-"""The setting of a system that has one."""
-
-
-@dataclass(frozen=True, slots=True)
-class Running:
-    """A started system."""
-
-    roles: dict[str, list[int]]
-    """Its processes, by what they do; without the load process."""
-    load: LoadProcess | None = None
-    """For the loads of `Load.CLIENT`."""
-    redis_port: int | None = None
-    """Where redis-benchmark connects, for the loads of `Load.REDIS_BENCHMARK`."""
-    batches: Callable[[], int | None] = lambda: None
-    """How many batches its log holds so far, if it tells."""
-    interface: str = ""
-    """The network interface that each process has for itself, where it does."""
-    cluster: Path | None = None
-    """The cluster's folder, of Quorate."""
-    view: Callable[[], int] = lambda: 0
-    """A number that grows when its leader is replaced: Quorate's view, etcd's term."""
-    view_change_reason: Callable[[], str] = lambda: ""
-    """Why that happened, if the system says so."""
+    def fill(self, operations: Operations) -> None:
+        """Set every key once."""
+        sets = replace(operations, is_read=False, is_scattered=False)
+        self.load.measure(Order(outstanding=_FILL_IN_FLIGHT, operations=sets, is_filling=True, seconds=_FILL_SECONDS))
 
 
-class System(Protocol):
-    """One row of the tables."""
+@dataclass(frozen=True)
+class Unavailable:
+    """A system that did not start."""
 
-    @property
-    def name(self) -> str:
-        """As the command line calls it."""
+    error: Exception
 
-    @property
-    def title(self) -> str:
-        """As the tables call it."""
-
-    @property
-    def loads(self) -> tuple[Load, ...]:
-        """The kinds of load it can take."""
-
-    @property
-    def settings(self) -> tuple[Setting, ...]:
-        """The ways to run it; at least one."""
-
-    def check(self) -> None:
-        """Raise MissingPeer, whose message says how to install what is missing."""
-
-    def start(self, processes: Processes, setting: Setting, load: Load) -> Running:
-        """Start it, empty, with what this kind of load needs and nothing else that might cost time. Returns once it
-        takes the load; MeasurementFailed when it does not."""
+    def turn(self, operations: Operations, in_flight: int, seconds: float) -> NoReturn:
+        """Raise the reason, which then stands in the system's rows."""
+        raise self.error
 
 
-def need_command(name: str, package: str) -> str:
-    """The path of a command; MissingPeer names the package of Debian that has it."""
+@contextmanager
+def if_available(starting: AbstractContextManager[System]) -> Iterator[System | Unavailable]:
+    """Start a system without letting its failure stop the others."""
+    with ExitStack() as stack:
+        try:
+            system: System | Unavailable = stack.enter_context(starting)
+        except (MissingPeer, MeasurementFailed) as error:
+            system = Unavailable(error)
+        yield system
+
+
+@contextmanager
+def in_one_view(view: Callable[[], int], reason: Callable[[], str]) -> Iterator[None]:
+    """Raise MeasurementFailed if the leader is replaced meanwhile. A healthy cluster keeps it under any load."""
+    before = view()
+    yield
+    if (after := view()) > before:
+        raise MeasurementFailed(f"its view changed from {before} to {after} ({reason()})")
+
+
+def need_command(name: str, installation: str) -> str:
+    """The path of a program. Raises MissingPeer with the command that installs it."""
     path = shutil.which(name)
     if path is None:
-        raise MissingPeer(f"there is no command {name}: install it with `sudo apt-get install {package}`")
+        raise MissingPeer(f"{name} is not on the PATH; install it with `{installation}`")
     return path

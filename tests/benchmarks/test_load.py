@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import time
 from collections import deque
-from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
-from benchmarks.latencies import count
-from benchmarks.load.closed_loop import CLIENT, ClosedLoop, Done
+from benchmarks.load.closed_loop import ClosedLoop, Done
+from benchmarks.load.cometbft_client import Connection, Subscriber
 from benchmarks.load.etcd_client import (
     LATER_HEADERS,
     RANGE,
@@ -26,20 +26,16 @@ from benchmarks.load.etcd_client import (
     put,
 )
 from benchmarks.load.filling import Filling
-from benchmarks.load.open_loop import OpenLoop
 from benchmarks.load.operations import (
+    Operations,
     answer_to,
-    keys,
+    key_of,
     maker,
-    quorate_operation,
-    redis_commands,
-    refuse_others,
+    redis_maker,
 )
 from benchmarks.load.order import Order
-from benchmarks.load.process import check
-from benchmarks.measurement import MeasurementFailed
-from benchmarks.plan import DEFAULT_OPERATIONS, KEYS, Operations
-from benchmarks.redis_benchmark import parse
+from benchmarks.measurement import MeasurementFailed, Metric
+from benchmarks.parts.gateway import parse
 
 from quorate.core.ports import Context
 from quorate.redis.engine import RedisService
@@ -72,7 +68,7 @@ class Wire:
 
 def order(outstanding: int, seconds: float = 0.01) -> Order:
     """A short one."""
-    return Order(outstanding=outstanding, seconds=seconds, warm_up=0.001, roles={})
+    return Order(outstanding=outstanding, seconds=seconds, warm_up=0.001)
 
 
 def test_a_closed_loop_keeps_as_many_operations_outstanding_as_it_is_told():
@@ -87,11 +83,7 @@ def test_a_closed_loop_keeps_as_many_operations_outstanding_as_it_is_told():
     assert wire.most_waiting == 7
     assert wire.numbers == list(range(len(wire.numbers)))
     assert finished == [True]
-    assert closed_loop.is_finished
-    assert 0 < measured.operations < measured.operations_in_all == len(wire.numbers)
-    assert count(measured.histogram) == measured.operations
-    assert measured.moments == {}
-    assert list(measured.processor_seconds) == [CLIENT]
+    assert measured[Metric.RATE] > 0
 
 
 @pytest.mark.parametrize("outstanding", [1, 64])
@@ -104,8 +96,7 @@ def test_a_system_that_answers_only_after_the_planned_end_is_measured_all_the_sa
     wire.answer_all()
 
     measured = closed_loop.result()
-    assert measured.operations > 0
-    assert measured.seconds >= 0.001
+    assert measured[Metric.RATE] > 0
 
 
 def test_wrong_answers_are_counted_and_not_measured():
@@ -117,17 +108,6 @@ def test_wrong_answers_are_counted_and_not_measured():
 
     with pytest.raises(MeasurementFailed, match=f"{len(wire.numbers)} wrong"):
         closed_loop.result()
-
-
-def test_all_systems_get_the_same_keys_and_values():
-    service = RedisService()
-    context = Context(bytes(32), 1, bytes(32), 1)
-
-    assert len(set(keys())) == KEYS
-    operations = [quorate_operation(DEFAULT_OPERATIONS, key) for key in keys()]
-    assert {service.execute(operation, context) for operation in operations} == {b"+OK\r\n"}
-    for key, command in zip(keys(), redis_commands(), strict=True):
-        assert b"\r\nSET\r\n$16\r\n%b\r\n$32\r\n" % key in command
 
 
 def test_a_frame_of_http_2():
@@ -165,7 +145,7 @@ def test_puts_that_arrive_one_by_one_gather_while_etcd_is_busy():
     async def turns() -> list[int]:
         for _ in range(3):
             await asyncio.sleep(0)
-        return [data.count(b"key:") for data in written[1:]]
+        return [data.count(b"key-") for data in written[1:]]
 
     async def play() -> None:
         client = Client(64)
@@ -184,123 +164,13 @@ def test_puts_that_arrive_one_by_one_gather_while_etcd_is_busy():
 
 
 def test_the_figures_of_redis_benchmark():
-    rate, latency = parse(CSV)
-
-    assert rate == 20000.0
-    assert latency == pytest.approx({"p50": 0.001, "p99": 0.004})
+    assert parse(CSV) == {Metric.RATE: 20000, Metric.P50: 1, Metric.P99: 4}
 
 
 @pytest.mark.parametrize("output", ["", "Could not connect to Redis", CSV.splitlines()[0]])
 def test_an_output_without_figures_is_a_failure(output):
     with pytest.raises(MeasurementFailed, match="no figures"):
         parse(output)
-
-
-# ------------------------------------------------------------------------------------------------ open loop
-
-
-class Clock:
-    """Time that passes when it is told to."""
-
-    def __init__(self) -> None:
-        self.now = 100.0
-
-    def __call__(self) -> float:
-        """Now."""
-        return self.now
-
-
-def pump_all(open_loop: OpenLoop, clock: Clock) -> None:
-    """Be punctual until the end."""
-    while (due := open_loop.pump()) is not None:
-        assert due > clock.now
-        clock.now = due
-
-
-def test_an_open_loop_sends_at_its_rate_whatever_is_answered():
-    wire, clock = Wire(), Clock()
-    open_loop = OpenLoop(Order(rate=1000.0, seconds=10.0, warm_up=1.0), wire.submit, clock)
-
-    pump_all(open_loop, clock)
-
-    assert clock.now == 111.0
-    assert len(wire.waiting) == pytest.approx(11_000, rel=0.05)
-    assert not open_loop.is_finished
-    wire.answer_all()
-    assert open_loop.is_finished
-    measured = open_loop.result()
-    assert measured.operations == pytest.approx(10_000, rel=0.05)
-    assert measured.throughput == measured.operations / 10.0
-    assert measured.operations_in_all == len(wire.numbers)
-    assert measured.failures == 0
-
-
-def test_a_stop_is_felt_by_all_that_arrive_meanwhile():
-    wire, clock = Wire(), Clock()
-    open_loop = OpenLoop(Order(rate=1000.0, seconds=2.0, warm_up=0.0), wire.submit, clock)
-
-    def answer_after_a_stop_of_a_second() -> None:
-        while (due := open_loop.pump()) is not None:
-            if not 101.0 < clock.now < 102.0:
-                wire.answer_all()
-            clock.now = due
-        wire.answer_all()
-
-    answer_after_a_stop_of_a_second()
-
-    # Half of all operations arrived in the second in which nothing was answered: they waited half a second on average.
-    measured = open_loop.result()
-    assert measured.latency["p50"] < 0.1
-    assert measured.latency["p90"] == pytest.approx(0.8, abs=0.1)
-
-
-def test_a_late_generator_counts_from_the_schedule():
-    wire, clock = Wire(), Clock()
-    open_loop = OpenLoop(Order(rate=100.0, seconds=1.0, warm_up=0.0), wire.submit, clock)
-    open_loop.pump()
-
-    clock.now += 5.0
-    assert open_loop.pump() is None
-    wire.answer_all()
-
-    assert open_loop.result().latency["p50"] > 4.0
-
-
-def test_what_is_never_answered_has_failed():
-    wire, clock = Wire(), Clock()
-    open_loop = OpenLoop(Order(rate=100.0, seconds=1.0, warm_up=0.0), wire.submit, clock)
-    pump_all(open_loop, clock)
-    wire.waiting.popleft()
-    for _ in range(10):
-        wire.waiting.popleft()(True)
-    unanswered = len(wire.waiting) + 1
-
-    assert not open_loop.is_finished
-    clock.now += 11.0
-    assert open_loop.is_finished
-    assert open_loop.result().failures == unanswered
-
-
-@pytest.mark.parametrize(
-    ("late", "is_right", "words"), [(0.0, True, ""), (0.0, False, "1 answers were wrong"), (0.5, True, "not keep up")]
-)
-def test_a_wrong_answer_or_a_collapse_fails_the_measurement(late, is_right, words):
-    wire, clock, asked = Wire(), Clock(), Order(rate=100.0, seconds=1.0)
-    open_loop = OpenLoop(asked, wire.submit, clock)
-    open_loop.pump()
-    wire.waiting.popleft()(is_right)
-    while (due := open_loop.pump()) is not None:
-        if not late:
-            wire.answer_all()
-        clock.now = due
-    clock.now += late
-    wire.answer_all()
-
-    with pytest.raises(MeasurementFailed, match=words) if words else nullcontext():
-        check(asked, open_loop.result())
-
-
-# ---------------------------------------------------------------------------------------- filling, operations
 
 
 def test_filling_sets_every_key_once():
@@ -314,7 +184,7 @@ def test_filling_sets_every_key_once():
     assert wire.numbers == list(range(50))
     assert wire.most_waiting == 7
     assert finished == [True]
-    assert filling.result().operations == 50
+    assert filling.result()[Metric.RATE] > 0
 
 
 def test_keys_that_could_not_be_set_end_the_measurement():
@@ -336,22 +206,33 @@ def test_what_was_set_is_what_is_read(value_bytes):
     reads = Operations(keys=20, value_bytes=value_bytes, is_read=True)
 
     for operations in (writes, reads):
-        make = maker(operations)
+        make = redis_maker(operations)
         assert {service.execute(make(number), context) for number in range(20)} == {answer_to(operations)}
 
 
-@pytest.mark.parametrize("is_random", [False, True])
-def test_composed_operations_are_those_that_would_be_prepared(is_random):
-    many = Operations(keys=20_000, is_random=is_random)
-    prepared = {quorate_operation(many, key) for key in keys(many)}
-
-    made = [maker(many)(number) for number in range(3)] + list(map(maker(many), range(200)))
-
-    assert set(made) <= prepared
-    assert len(set(made)) > 150
+@pytest.mark.parametrize("keys", [1000, 3000])
+def test_scattered_operations_visit_every_key_once(keys):
+    made = list(map(maker(Operations(keys=keys, is_scattered=True), lambda key: b"<%b>" % key), range(keys)))
+    assert made != sorted(made) == [b"<%b>" % key_of(number) for number in range(keys)]
 
 
-def test_a_peers_client_refuses_operations_that_it_does_not_know():
-    refuse_others(DEFAULT_OPERATIONS)
-    with pytest.raises(MeasurementFailed):
-        refuse_others(Operations(value_bytes=4096))
+def test_a_write_of_cometbft_counts_only_when_a_block_has_executed_it():
+    block = {"block": {"data": {"txs": ["a", "b"]}}, "result_finalize_block": {"tx_results": [{}, {"code": 2}]}}
+    accepted, event = (json.dumps({"result": one}).encode() for one in ({"code": 0}, {"data": {"value": block}}))
+    written, answers = [], []
+
+    async def play() -> None:
+        reader = asyncio.StreamReader()
+        subscriber = Subscriber(connection := Connection(reader, SimpleNamespace(write=written.append)))
+        for transaction in "abc":
+            subscriber.write(transaction, answers.append)
+            reader.feed_data(b"\x81%c%b" % (len(accepted), accepted))
+        # Two fragments with a ping between them, and then an error.
+        reader.feed_data(b"\x01\x7e\0\x7e" + event[:126] + b"\x89\0" + b"\x80%c" % len(event[126:]) + event[126:])
+        reader.feed_data(b'\x81\x10{"error":"full"}')
+        await subscriber.listen(connection)
+
+    with pytest.raises(MeasurementFailed, match="full"):
+        asyncio.run(play())
+    assert answers == [True, False]
+    assert written[-1] == b"\x8a\x80\0\0\0\0"

@@ -22,8 +22,7 @@ from pathlib import Path
 from statistics import median
 from typing import Final
 
-from benchmarks.files import andrew
-
+from benchmarks import andrew
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 

@@ -1,1 +1,0 @@
-"""How much clients delay each other: `python -m benchmarks.fairness`."""

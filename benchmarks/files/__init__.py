@@ -1,1 +1,0 @@
-"""The file service: the Andrew benchmark, large writes and reads against their floors, and memory."""

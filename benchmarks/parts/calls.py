@@ -1,0 +1,64 @@
+"""Calls of replicated classes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from itertools import cycle
+from typing import Any, Final
+
+import quorate
+from benchmarks.classes import ORDERS, PRICE, Account, Shop
+from benchmarks.load.operations import Operations
+from benchmarks.load.threads import in_threads
+from benchmarks.measurement import Metric, Sample
+from benchmarks.rounds import Options, Rows, alternate
+from benchmarks.systems.pysyncobj import pysyncobj
+from benchmarks.systems.quorate import CLASSES, cluster_of, loaded
+
+_NUMBERS: Final = cycle(range(ORDERS))
+_FIELDS: Final = {
+    "Account": "one `int`",
+    "Flagged": "an `int` and a `bool`",
+    "Labelled": "an `int`, a `Literal` and an empty `dict`",
+    "Shop": "a `Decimal` and a `Map` of dataclasses",
+    "Book": "a `dict` of 1,000",
+}
+
+
+def _deposit(account: Any, **options: Any) -> None:
+    account.deposit(1, **options)
+
+
+def _add(shop: Any, **options: Any) -> None:
+    shop.add(next(_NUMBERS), PRICE, **options)
+
+
+def beside_pysyncobj(options: Options) -> Rows:
+    """Blocking calls. Both keep their state in memory, as PySyncObj does by default."""
+    with cluster_of(CLASSES, durability="memory") as cluster, quorate.connect_sync(cluster.client) as client:
+
+        def own(cls: type[Any], call: Callable[..., None], threads: int) -> Sample:
+            with cluster.in_one_view():
+                return in_threads(partial(call, client.open(cls, "measured")), threads, options.seconds)
+
+        def peer(call: Callable[..., None], threads: int) -> Sample:
+            with pysyncobj() as node:  # it polls while idle, so it runs only for its own turn
+                return in_threads(partial(call, node, sync=True, timeout=10), threads, options.seconds)
+
+        for cls, call, threads in ((Shop, _add, 64), (Account, _deposit, 64), (Account, _deposit, 1)):
+            turns = {"Quorate": partial(own, cls, call, threads), "PySyncObj": partial(peer, call, threads)}
+            found = alternate(turns, options.rounds)
+            title = f"{cls.__name__} in memory, {f'{threads} threads' if threads > 1 else 'one thread'}"
+            yield found.row(f"{title}: Quorate", "Quorate", Metric.RATE)
+            yield found.row(f"{title}: PySyncObj", "PySyncObj", Metric.RATE, ("Quorate", "PySyncObj"))
+
+
+def fields(options: Options) -> Rows:
+    """A replica's CPU time for a call, with the default settings and 64 calls in flight."""
+    with loaded(CLASSES) as system:
+        turns = {name: partial(system.turn, Operations(class_name=name), 64, options.seconds) for name in _FIELDS}
+        found = alternate(turns, options.rounds)
+    for name, declared in _FIELDS.items():
+        ratio = None if name == "Account" else (name, "Account")
+        yield found.row(f"a call of {name}, with {declared}", name, Metric.CPU, ratio)

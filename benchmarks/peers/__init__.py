@@ -1,1 +1,0 @@
-"""Servers that exist for comparison only."""
