@@ -28,8 +28,8 @@ class Cell:
     oral: SearchResult
     signed: SearchResult
     signed_one_more: SearchResult | None
-    """The search of SM(m) with m + 1 traitors. None if under two lieutenants are loyal: nothing can break (section
-    4)."""
+    """Search result for SM(m) with m + 1 traitors. None if fewer than two lieutenants would be loyal, since IC1 and IC2
+    cannot fail then (section 4)."""
 
     @property
     def rounds(self) -> int:

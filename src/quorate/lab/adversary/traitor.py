@@ -78,7 +78,7 @@ class Conspiracy:
         self.stolen[replica] = self.authenticators.pop(replica)
 
     def remember_signed(self, message: Message, frame: bytes) -> None:
-        """Keep a signed message: the first ones, and some of the later ones."""
+        """Store a signed message for replay. A full list keeps its oldest and its newest entries."""
         self.signed.append((message, frame))
         if len(self.signed) > SIGNED_MAX:
             del self.signed[SIGNED_MAX // 2]

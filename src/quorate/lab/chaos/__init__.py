@@ -1,4 +1,5 @@
-"""Chaos: a cluster of ordinary processes on this machine is maltreated for a while, from a seed, and then judged.
+"""Chaos tests: inject seeded faults into a cluster of real local processes, then check the outcome.
 
-The plan of faults (`plan`), who may be hit when (`ledger`) and the judgement (`judge`) are pure; `driver` does it.
+The fault schedule (`plan`), the limit on faulty replicas (`victims`) and the checks (`judge`) are pure. `driver`
+injects the faults.
 """

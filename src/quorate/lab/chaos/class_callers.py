@@ -1,4 +1,4 @@
-"""Callers of replicated classes, each with objects of its own, who know what every answer has to be.
+"""A workload for replicated classes that checks every answer against a local model.
 
 Only one caller uses an object, and makes one call after the other. So the class itself, executed here with the same
 calls, says what the replicas have to answer. After a call whose outcome nobody learnt the caller turns to a new object,
@@ -30,7 +30,7 @@ from quorate.services.objects import ObjectsService
 from quorate.services.registry import SHORT_NAMES, describe
 
 CALLS_MAX: Final = 40
-"""After so many calls of one object a caller goes on with another one."""
+"""Number of calls after which a caller moves to a new object."""
 _BURST_OBJECTS: Final = 10
 _THINK_SECONDS: Final = 0.1
 _SHOWN: Final = 80
@@ -39,7 +39,7 @@ _CONTEXTS: Final = (Context(b"a" * 32, 10**15, b"a" * 32, 1), Context(b"b" * 32,
 
 
 class Expected:
-    """Knows what one object has to answer."""
+    """A local model of one replicated object, which predicts its answers."""
 
     def __init__(self, kind: str, name: str, service: str) -> None:
         self.kind: Final = kind
@@ -52,7 +52,7 @@ class Expected:
         self._replicas = [_classes(service) for _ in _CONTEXTS]
 
     def answer(self, operation: bytes) -> bytes | None:
-        """What the object has to answer to the next call. None: that cannot be foreseen, now or later."""
+        """Apply a call and return the expected answer, or None once the object has become unpredictable."""
         self.calls += 1
         answers = {
             replica.execute(operation, context) for replica, context in zip(self._replicas, _CONTEXTS, strict=True)
@@ -62,7 +62,7 @@ class Expected:
         return answers.pop() if self.is_foreseeable else None
 
     def last_answers(self, operation: bytes) -> set[bytes | None]:
-        """What the object may answer at the end. The doubtful call was executed before that, or never."""
+        """Return the valid answers to the final call: with and without the call whose outcome is unknown."""
         if self.doubtful is None:
             return {self.answer(operation)}
         for replica in self._replicas:
@@ -75,19 +75,19 @@ class Expected:
 
 
 def callers_of_classes(clients: Sequence[AsyncClient], service: str, seed: int) -> ClassCallers:
-    """A few callers for each client."""
+    """Create a workload for replicated classes, with a few callers per client."""
     patience = list(enumerate(PATIENCE_SECONDS))
     callers = {f"client {index}-{one}": (each, wait) for one, wait in patience for index, each in enumerate(clients)}
     return ClassCallers(callers, service, seed)
 
 
 class ClassCallers(CallersAtWork):
-    """The callers. They serve a course as `workload.Workload` does."""
+    """The workload for replicated classes. It has the interface of `workload.Workload`."""
 
     def __init__(self, clients: dict[str, tuple[AsyncClient, float]], service: str, seed: int) -> None:
         super().__init__()
         self._clients = clients
-        """By caller its client, and how many seconds it waits for an answer."""
+        """Each caller's client and timeout in seconds."""
         self._service = service
         self._sampler = _classes(service)
         self._kinds = self._sampler.sampled_kinds
@@ -98,23 +98,23 @@ class ClassCallers(CallersAtWork):
 
     @property
     def deeds(self) -> Sequence[Deed]:
-        """Everything that was done."""
+        """The history of all operations."""
         return self._deeds
 
     @property
     def patient(self) -> Collection[str]:
-        """The callers that wait for a long time."""
+        """Names of the callers with a long timeout."""
         return patient_among(self._clients)
 
     async def close(self) -> None:
-        """Nothing: whoever made the clients closes them."""
+        """Do nothing: the clients' owner closes them."""
 
     def start(self) -> None:
         """Start the callers."""
         self._callers.run(self._call(caller) for caller in self._clients)
 
     async def read_all(self) -> None:
-        """Ask every object once more."""
+        """Make a final call on every object, and check its answer."""
         caller = next(iter(self._clients))
         for expected in self._objects:
             operation = self._sample(expected.kind, expected.name)
@@ -126,7 +126,7 @@ class ClassCallers(CallersAtWork):
             self._compare(expected, operation, answer, answers)
 
     async def touch(self) -> None:
-        """Make one more call, after the end."""
+        """Make one more call after the run, to advance the replicas towards a checkpoint."""
         await self._ask(next(iter(self._clients)), "the end", self._sample(self._kinds[0], "touched"))
 
     async def _call(self, caller: str) -> None:

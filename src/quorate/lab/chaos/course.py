@@ -1,4 +1,4 @@
-"""One run of chaos on a running cluster: callers are at work, faults come and go, and then there is a verdict."""
+"""One chaos run on a live cluster: start the workload, inject faults, and check the outcome."""
 
 from __future__ import annotations
 
@@ -21,26 +21,26 @@ from quorate.lab.chaos.watch import Report, Watch, number
 from quorate.lab.chaos.workload import PATIENCE_SECONDS
 
 SERVED_SECONDS: Final = 180.0
-"""Within so many seconds after the last fault every caller is served again, and all replicas are up to date."""
+"""Time limit after the last fault for every caller to be served, and for all replicas to catch up."""
 _TOUCHES: Final = 4
-"""How many writes are made between two looks at the last checkpoint."""
+"""Number of writes between polls for the final checkpoint."""
 _MICROSECONDS: Final = 1_000_000
 
 
 class Work(Protocol):
-    """The callers of a service: a `workload.Workload`, or `class_callers.ClassCallers` for replicated classes."""
+    """The interface of a chaos workload: `workload.Workload`, or `class_callers.ClassCallers`."""
 
     @property
     def deeds(self) -> Sequence[Deed]:
-        """Everything that was done."""
+        """The history of all operations."""
 
     @property
     def problems(self) -> Sequence[str]:
-        """What is wrong with the answers."""
+        """Descriptions of the incorrect answers."""
 
     @property
     def patient(self) -> Collection[str]:
-        """The callers that wait for a long time. The others may never be answered in time if the machine is busy."""
+        """Names of the callers with a long timeout. On a busy machine, the others may always time out."""
 
     def start(self) -> None:
         """Start the callers."""
@@ -54,34 +54,34 @@ class Work(Protocol):
         outcome."""
 
     async def read_all(self) -> None:
-        """Read everything once more."""
+        """Read the final value of everything that the workload used."""
 
     async def touch(self) -> None:
-        """Make one more request, after the end."""
+        """Make one more request after the run, to advance the replicas towards a checkpoint."""
 
     async def close(self) -> None:
-        """Close what the callers use."""
+        """Close the callers' connections."""
 
 
 class SideBySide:
-    """Several works at once, which serve a course as one."""
+    """Runs several workloads concurrently, as one."""
 
     def __init__(self, works: Sequence[Work]) -> None:
         self._works = works
 
     @property
     def deeds(self) -> Sequence[Deed]:
-        """Everything that was done, one work after the other."""
+        """The concatenated histories of all workloads."""
         return [deed for work in self._works for deed in work.deeds]
 
     @property
     def problems(self) -> Sequence[str]:
-        """What is wrong with the answers."""
+        """Descriptions of the incorrect answers."""
         return [problem for work in self._works for problem in work.problems]
 
     @property
     def patient(self) -> Collection[str]:
-        """The callers that wait for a long time. Each has a name of its own."""
+        """Names of the callers with a long timeout, which are unique across workloads."""
         return [caller for work in self._works for caller in work.patient]
 
     def start(self) -> None:
@@ -100,7 +100,7 @@ class SideBySide:
         await asyncio.gather(*(work.stop(seconds) for work in self._works))
 
     async def read_all(self) -> None:
-        """Read everything once more."""
+        """Read the final values of every workload."""
         for work in self._works:
             await work.read_all()
 
@@ -109,13 +109,13 @@ class SideBySide:
         await self._works[0].touch()
 
     async def close(self) -> None:
-        """Close what the callers use."""
+        """Close the callers' connections."""
         for work in self._works:
             await work.close()
 
 
 class Course:
-    """One run. *client* looks at the replicas."""
+    """One chaos run. *client* is used to inspect the replicas."""
 
     def __init__(
         self,
@@ -136,11 +136,11 @@ class Course:
 
     @property
     def deeds(self) -> Sequence[Deed]:
-        """Everything that callers did."""
+        """The history of all operations."""
         return self._workload.deeds
 
     async def run(self, plan: Sequence[Step | Change], seconds: float, restores: Sequence[Restore] = ()) -> None:
-        """Hit the cluster with faults for so many seconds, and see whether all is well again afterwards."""
+        """Inject faults under load for *seconds*, then check that the cluster recovers."""
         workload = self._workload
         async with AsyncExitStack() as closing:
             closing.push_async_callback(workload.close)
@@ -153,11 +153,11 @@ class Course:
             await self._settle(workload)
 
     def reports(self) -> dict[int, Report]:
-        """What each replica said last."""
+        """Return each replica's latest status report."""
         return self._watch.reports()
 
     async def _settle(self, workload: Work) -> None:
-        """Stop all faults, and see whether all goes well again without help."""
+        """After the last fault, check that the cluster serves its callers and converges without help."""
         self._tell(0, "the faults are over; waiting until everybody is served and all replicas are level")
         if self._driver.stuck:
             await self._stop(workload, 1.0)

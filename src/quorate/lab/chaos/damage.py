@@ -1,4 +1,4 @@
-"""Files that rot, are cut off or disappear. A function without side effects decides what happens."""
+"""File damage: bit rot, truncation and deletion. A pure function chooses it."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ _BYTES_MAX: Final = 4
 
 
 class Damage(Struct, frozen=True):
-    """What happens to one file."""
+    """The damage to apply to one file."""
 
     name: str
     kind: str
     places: tuple[tuple[int, int], ...] = ()
-    """If the file rots: offsets, and by what the bytes there are changed."""
+    """For bit rot: (offset, XOR mask) pairs."""
     length: int = 0
-    """If the file is cut off: how much of it is left."""
+    """For truncation: the remaining length."""
 
     def __str__(self) -> str:
         if self.kind == ROT:
@@ -31,7 +31,7 @@ class Damage(Struct, frozen=True):
 
 
 def draw_damage(used: Mapping[str, int], random: Random, is_mapped: bool = False) -> Damage | None:
-    """Draw the damage to one of these files, of which so many bytes are used. None: there are no files yet.
+    """Choose random damage to one of the files in *used* (name to bytes in use), or None if there are none yet.
 
     A file that *is_mapped* is not truncated: the kernel would kill its process with SIGBUS."""
     if not used:

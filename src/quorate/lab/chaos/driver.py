@@ -22,18 +22,17 @@ from quorate.storage.votes import VOTES_FILE
 from quorate.store.lmdb_engine import STORE_FILE
 
 RECOVER_SECONDS: Final = 180.0
-"""A replica that has not recovered by itself within so many seconds never will. The machine may be busy, so this is
-long."""
+"""Time limit for a replica to recover unaided. It is generous, since the machine may be busy."""
 _AGAIN_SECONDS: Final = 0.6
 """The longest time between kills that follow one another."""
 _IN_RECOVERY_SECONDS: Final = 2.5
-"""The same for kills of a replica that recovers: about as long as it takes to start and to fetch its state."""
+"""Maximum time between kills of a recovering replica: about what it needs to start and fetch its state."""
 _RETRY_SECONDS: Final = 1.0
 KILLED_IN_RECOVERY: Final = "killed in recovery"
 
 
 class Driver:
-    """One run. Its counters say afterwards what it did."""
+    """Injects a plan's faults, and keeps statistics on them."""
 
     def __init__(self, machines: Machines, watch: Watch, quorums: Quorums, tell: Callable[[int, str], None]) -> None:
         self.done: Counter[str] = Counter()
@@ -41,7 +40,7 @@ class Driver:
         self.restores = 0
         self.skipped: Counter[str] = Counter()
         self.outages: list[tuple[int, int]] = []
-        """The times in which all replicas were killed or recovered from that, in microseconds."""
+        """The (start, end) of each whole-cluster outage, including its recovery, in microseconds."""
         self.slowest: dict[str, float] = {}
         """The longest time from a fault's end until a replica had recovered from it, in seconds."""
         self.stuck: list[str] = []
@@ -59,8 +58,8 @@ class Driver:
         self._changed = asyncio.Event()
 
     async def carry_out(self, plan: Sequence[Step | Change], seconds: float, restores: Sequence[Restore] = ()) -> None:
-        """Begin steps for so many seconds, and then wait until all are over. Every restore is made, even if it is late.
-        Ends early if a replica does not recover."""
+        """Start steps for *seconds*, then wait for all to finish. Every restore runs, even if late. Stops early if a
+        replica does not recover."""
         start, remaining = now(), deque(plan)
         for restore in restores:
             await self._take_steps(remaining, start + int(restore.due * 1_000_000))

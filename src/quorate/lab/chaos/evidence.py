@@ -1,11 +1,9 @@
-"""What can be known of operations whose outcome nobody learnt: others may have seen their effects. Without side
-effects.
+"""Resolves operations with unknown outcomes from their observed effects, for the linearizability check.
 
-Such an operation may have happened at any time, or never. A checker that tries all of that for dozens of operations
-does not come to an end. But every operation leaves a mark that no other leaves: a text, a value or a number that is
-added. If somebody saw the mark, the operation had happened by then. If nobody saw it, the operation need not have
-happened. Only a compare-and-set may have failed because of a write that nobody saw, so there is a second look for
-those.
+Such an operation may have taken effect at any time, or never, and trying every case for dozens of them is infeasible.
+But each write leaves a unique mark: a token, a value or an addend. If a caller saw the mark, the operation had taken
+effect by then. If none did, it need not have. The exception is an unseen write that made a compare-and-set fail, so a
+second pass includes those.
 """
 
 from __future__ import annotations
@@ -24,14 +22,14 @@ def can_have_happened(deeds: Sequence[Deed]) -> bool:
 
 
 def likely_calls(deeds: Sequence[Deed]) -> list[Call]:
-    """The operations of which somebody has seen the effect. If these are linearizable, all are: the others never
-    happened."""
+    """Return the answered calls and those whose effect was seen. If these are linearizable, the whole history is: the
+    others never took effect."""
     seen = _seen(deeds)
     return [_call(deed, seen) for deed in deeds if deed.result is not None or mark_of(deed) in seen]
 
 
 def possible_calls(deeds: Sequence[Deed]) -> list[Call]:
-    """The same, and also writes whose effect nobody saw: they may have kept a compare-and-set from succeeding."""
+    """Return `likely_calls` plus the unseen writes, which may have made a compare-and-set fail."""
     seen = _seen(deeds)
     return [
         _call(deed, seen)
@@ -41,12 +39,12 @@ def possible_calls(deeds: Sequence[Deed]) -> list[Call]:
 
 
 def mark_of(deed: Deed) -> str:
-    """What others see of an operation if it happens. A read leaves no mark."""
+    """Return the unique value (mark) that an operation writes; empty for a read."""
     return deed.words[-1] if deed.words else ""
 
 
 def marks_in(deed: Deed) -> list[str]:
-    """The marks in an answer that a caller got."""
+    """Return the unique values (marks) of the writes that this operation's result reveals."""
     result = deed.result or ""
     kind = deed.key.partition("-")[0]
     if deed.verb == "swap":
@@ -59,7 +57,7 @@ def marks_in(deed: Deed) -> list[str]:
 
 
 def _seen(deeds: Sequence[Deed]) -> dict[str, Deed]:
-    """For each mark the caller that was answered first of those that saw it."""
+    """Map each written value to the earliest answered operation that observed it."""
     seen: dict[str, Deed] = {}
     answered = (deed for deed in deeds if deed.returned is not None)
     for deed in sorted(answered, key=lambda one: one.call.returned):
@@ -69,8 +67,8 @@ def _seen(deeds: Sequence[Deed]) -> dict[str, Deed]:
 
 
 def _call(deed: Deed, seen: dict[str, Deed]) -> Call:
-    """The operation as the checker takes it. If somebody saw its mark, it had happened by then. Of a text that was
-    appended, the caller also saw what stood before it."""
+    """Convert an operation for the checker. If its outcome is unknown but its value was observed, it returns with that
+    observation, which also gives an append's result."""
     witness = seen.get(mark_of(deed))
     if deed.result is not None or witness is None:
         return deed.call

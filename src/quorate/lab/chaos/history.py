@@ -1,4 +1,4 @@
-"""What callers did and saw, as a list that can be judged and written to a file. Without side effects."""
+"""The operation history of a chaos run, as pure data that can be checked and saved."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ ACCOUNTS: Final = 3
 
 
 class Deed(Struct, frozen=True):
-    """One operation of a caller, in the words of `sim.register`. Times are microseconds of the monotonic clock."""
+    """The record of one operation, in the format of `sim.register`. Times are monotonic microseconds."""
 
     caller: str
     operation: str
@@ -34,7 +34,7 @@ class Deed(Struct, frozen=True):
     """The class name of the error, if the caller got one."""
 
     def failed(self, error: BaseException) -> Deed:
-        """The same operation, ended by this error."""
+        """Return a copy of this record, marked as failed with *error*."""
         if not isinstance(error, RequestFailed):
             return replace(self, failure="the caller stopped waiting")
         return replace(self, failure=str(error), error_type=type(error).__name__)

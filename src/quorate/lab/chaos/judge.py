@@ -1,4 +1,4 @@
-"""Whether the answers that callers got are possible, and how well they were served. Without side effects."""
+"""Pure checks of a chaos run's history: correctness and availability."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _PROBLEMS_MAX: Final = 6
 
 
 def wrong_in(deeds: Sequence[Deed], final: Mapping[str, str]) -> list[str]:
-    """What is wrong with a history. *final* has the last value of every key that could be read at the end."""
+    """Return the violations in a history. *final* has the last value of every key that could be read at the end."""
     histories = by_key(deeds)
     impossible = {key: likely_calls(some) for key, some in histories.items() if not can_have_happened(some)}
     kinds = (_misaccounted(histories, final), _unbalanced(deeds), unexplained(impossible))
@@ -47,7 +47,7 @@ def _unbalanced(deeds: Sequence[Deed]) -> list[str]:
 
 
 def final_values(deeds: Sequence[Deed]) -> dict[str, str]:
-    """What the reads at the end found. They were made by the caller `the end`."""
+    """Return each key's final value, from the reads of the caller named `the end`."""
     reads = (deed for deed in deeds if deed.caller == "the end" and deed.verb == "read")
     return {deed.key: deed.result for deed in reads if deed.result is not None}
 
@@ -64,5 +64,5 @@ def longest_gaps(deeds: Sequence[Deed], since: int, until: int, outages: Sequenc
 
 
 def failures_of(deeds: Sequence[Deed]) -> dict[str, int]:
-    """Why callers did not learn outcomes, and how often."""
+    """Count the operations with an unknown outcome, by cause."""
     return dict(Counter(deed.error_type or deed.failure for deed in deeds if deed.returned is None).most_common())

@@ -1,4 +1,4 @@
-"""What the driver needs of the processes that it hits. The command line provides it."""
+"""The driver's interface to the cluster's processes."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ class Machines(Protocol):
         """Restore the stopped cluster from the folders of *sources*, and start it again. Raises QuorateError."""
 
     async def kill(self, replica: int) -> None:
-        """SIGKILL, and wait for its end."""
+        """Send SIGKILL to a replica, and wait for it to exit."""
 
     async def stop(self, replica: int) -> None:
-        """SIGTERM, and wait for its end."""
+        """Send SIGTERM to a replica, and wait for it to exit."""
 
     async def let_recover(self, replica: int, is_clean: bool) -> None:
         """Run `quorate recover` for a replica that is down, with `--clean` if it must keep nothing of its state."""
@@ -48,13 +48,13 @@ class Machines(Protocol):
         """Let the process go on with SIGCONT, if it runs."""
 
     async def restart_gateway(self, gateway: int, seconds: float) -> None:
-        """Kill a gateway, and start it again after so many seconds."""
+        """Kill a gateway, and restart it after *seconds*."""
 
     async def lose(self, paths: Sequence[LinkPath]) -> None:
-        """Lose everything on these paths between replicas, and nothing else."""
+        """Cut exactly these directed links between replicas, and restore all others."""
 
     def why_no_partitions(self) -> str | None:
-        """Why `lose` is not possible here. None: it is."""
+        """Return why links cannot be cut on this machine, or None if they can."""
 
     def ended_by_itself(self) -> list[str]:
-        """Processes that have ended although nobody ended them, and compiled parts that have crashed."""
+        """Describe unexpected process exits, and crashes of the native extension."""

@@ -1,5 +1,4 @@
-"""The members of the cluster that is hit: an ordinary cluster, with a client for each gateway and for each caller that
-uses the library."""
+"""Creates the cluster under test: an ordinary one, with a client for each gateway and each library caller."""
 
 from __future__ import annotations
 
@@ -19,8 +18,8 @@ SETTINGS: Final = new_settings(
     recovery_pause_ms=1000,
     operation_work_ms=SMALL_WORK_MS,
 )
-"""All replicas may be killed at once, so what is acknowledged has to be on disk. Checkpoints, new session keys,
-recoveries and requests that exceed their budget come often, so that a run sees many of them."""
+"""The cluster's settings. Acknowledged writes must be durable, as all replicas may be killed at once. Checkpoints, key
+refreshes, recoveries and over-budget requests are frequent, so that a run sees many."""
 GATEWAYS: Final = ("gateway-0", "gateway-1")
 CLIENTS: Final = ("client", "client-1")
 """The folders of the clients that use the library. Every cluster has the first one."""

@@ -1,5 +1,4 @@
-"""What is done to a cluster, to which replicas and in which order. It is drawn from a seed, so that a run can be
-repeated. Without side effects.
+"""The fault schedule of a chaos run. It is a pure function of a seed, so that a run can be repeated.
 
 Faults are dealt like cards from a shuffled pack, so that none is missing for long. The driver decides when a step
 begins, since a replica needs its time to recover, and some replicas must not be hit now (`victims`).
@@ -24,7 +23,7 @@ _Card = TypeVar("_Card")
 
 
 class Fault(StrEnum):
-    """What is done to replicas."""
+    """The kinds of injected fault."""
 
     KILL = "kill"
     KILL_AGAIN = "kill-again"
@@ -42,7 +41,7 @@ class Fault(StrEnum):
 
 
 class ChangeKind(StrEnum):
-    """What an administrator changes."""
+    """The kinds of administrative change."""
 
     REPLACE = "replace"
     RESIZE = "resize"
@@ -86,14 +85,14 @@ _PACK: Final = {
     Fault.KILL_ALL: 2,
     Fault.KILL_GATEWAY: 1,
 }
-"""How often each fault is in a pack."""
+"""Relative frequency of each fault: its number of cards in the shuffled deck."""
 _PAUSE_SECONDS: Final = (0.2, 2.0)
 _LENGTHS: Final = {Fault.PAUSE: (0.5, 5.0), Fault.CUT: (0.5, 6.0), Fault.DEAF: (0.5, 6.0), Fault.UNHEARD: (0.5, 6.0)}
 _OTHER_LENGTH: Final = (0.1, 2.5)
 _FAULTS_PER_CHANGE: Final = 4
 _GROWTHS: Final = (1, 3, 3)
 SPARE_MACHINES: Final = max(_GROWTHS) + 1
-"""Enough to replace a replica of the largest group."""
+"""Number of spare machines: enough to replace a replica of the largest group."""
 _FIRST_RESTORE_SECONDS: Final = (5.0, 45.0)
 _RESTORE_INTERVAL_SECONDS: Final = (45.0, 150.0)
 SMALL_WORK_MS: Final = 1
@@ -110,18 +109,18 @@ _SETTINGS: Final[dict[str, tuple[bool | int | str, ...]]] = {
 
 
 class Step(Struct, frozen=True):
-    """One fault."""
+    """One scheduled fault."""
 
     number: int
     pause: float
-    """Seconds after the begin of the step before. It takes longer if a replica has to recover first."""
+    """Delay after the start of the previous step, in seconds. It is longer if a replica must recover first."""
     fault: Fault
     replicas: tuple[int, ...]
     """The replicas that it hits. Empty: it hits a gateway."""
     seconds: float
     """How long it lasts, or how long a process is down."""
     chance: int
-    """A number that decides everything else, for example which byte rots and which gateway dies."""
+    """Seed for the remaining choices, such as which byte is corrupted and which gateway dies."""
 
     def __str__(self) -> str:
         whom = ", ".join(map(str, self.replicas))
@@ -139,7 +138,7 @@ class Change(Struct, frozen=True):
     joining: tuple[int, ...] = ()
     settings: dict[str, bool | int | str] = {}
     version: int = 0
-    """For an upgrade: how many there have been, including this one."""
+    """For an upgrade: its number, counted from 1."""
 
     @property
     def growth(self) -> int:
@@ -153,14 +152,14 @@ class Change(Struct, frozen=True):
 
 
 class Restore(Struct, frozen=True):
-    """All replicas end under load, and the cluster is restored from a backup of their folders."""
+    """A scheduled restore: all replicas stop under load, and restart from a backup of their folders."""
 
     due: float
     """Seconds after the start. Unlike steps, restores follow the clock, so a slow machine has as many of them."""
     kills: bool
-    """SIGKILL rather than SIGTERM."""
+    """Whether the replicas are stopped with SIGKILL rather than SIGTERM."""
     chance: int
-    """Decides which folders are backed up."""
+    """Seed for the choice of folders to back up."""
 
     def __str__(self) -> str:
         return f"restore from the folders, after {'SIGKILL' if self.kills else 'SIGTERM'} for all"
@@ -177,7 +176,7 @@ def machine_of(name: str) -> int:
 
 
 def draw_plan(seed: int, quorums: Quorums, seconds: float, kinds: Sequence[ChangeKind] = ()) -> list[Step | Change]:
-    """As many steps as could begin in so many seconds if no replica ever had to recover. A longer plan of the same seed
+    """Generate as many steps as could start in *seconds* if recovery took no time. A longer plan from the same seed
     begins with the same steps. Changes of these *kinds* come between the faults."""
     steps: list[Step | Change] = []
     passed = 0.0

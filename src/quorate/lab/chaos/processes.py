@@ -49,11 +49,11 @@ _GATEWAY_SECONDS: Final = 30.0
 _PATIENCE_SECONDS: Final = 600.0
 """How long a gateway waits for replicas. It may be started while all of them are down."""
 _IN_PYTHON: Final = ("env", "QUORATE_NATIVE=0")
-"""Runs a command without the compiled parts, as the same process."""
+"""Command prefix that disables the native extension without adding a process."""
 _LOG_LEVELS: Final = ("debug", "info", "info", "warning")
-"""One is drawn whenever a replica starts. No result may depend on it."""
+"""Log levels, of which each replica start picks one at random. No result may depend on it."""
 _CRASH: Final = "compiled-parts-crashed"
-"""What a replica logs when its compiled parts have crashed. It goes on without them, so it does not end."""
+"""The log event for a crash of the native extension. The replica continues without it, rather than exiting."""
 
 
 class LocalMachines:
@@ -162,7 +162,8 @@ class LocalMachines:
     async def restore(self, sources: Sequence[int], members: Sequence[int]) -> None:
         """Restore the stopped cluster from the folders of *sources*, and start it again. Raises QuorateError.
 
-        A replica that has just recovered cannot vouch for everything. If the backup says so, all folders are used."""
+        A just recovered replica may lack votes. If the backup reports that it may be incomplete, all folders are used.
+        """
         for gateway in self._gateways.values():
             await self._end(gateway, signal.SIGKILL)
         file = self._cluster.path.with_suffix(".backup")
@@ -213,18 +214,18 @@ class LocalMachines:
             self._ended.append(f"{child.name} ended by itself ({child.how_it_ended()}), pid {child.pid}")
 
     def ended_by_itself(self) -> list[str]:
-        """Processes that have ended although nobody ended them, and compiled parts that have crashed."""
+        """Describe unexpected process exits, and crashes of the native extension."""
         logs = [path.read_text(errors="replace") for path in sorted(self._logs.glob("replica-*.log"))]
         return [*self._ended, *(line for log in logs for line in log.splitlines() if _CRASH in line)]
 
     # -------------------------------------------------------------------------------------- what is done to them
 
     async def kill(self, replica: int) -> None:
-        """SIGKILL, and wait for its end."""
+        """Send SIGKILL to a replica, and wait for it to exit."""
         await self._end(self._replicas[replica], signal.SIGKILL)
 
     async def stop(self, replica: int) -> None:
-        """SIGTERM, and wait for its end."""
+        """Send SIGTERM to a replica, and wait for it to exit."""
         await self._end(self._replicas[replica], signal.SIGTERM)
 
     async def let_recover(self, replica: int, is_clean: bool) -> None:
@@ -236,7 +237,7 @@ class LocalMachines:
             self._ended.append(f"`quorate recover` of replica {replica}: {child.how_it_ended()}")
 
     async def restart_gateway(self, gateway: int, seconds: float) -> None:
-        """Kill a gateway, and start it again after so many seconds."""
+        """Kill a gateway, and restart it after *seconds*."""
         await self._end(self._gateways[gateway], signal.SIGKILL)
         await asyncio.sleep(seconds)
         await self._start_gateway(gateway)
@@ -258,7 +259,7 @@ class LocalMachines:
     # ---------------------------------------------------------------------------------------------- their links
 
     async def lose(self, paths: Sequence[LinkPath]) -> None:
-        """Lose everything on these paths between replicas, and nothing else."""
+        """Cut exactly these directed links between replicas, and restore all others."""
         if self._relay is not None:
             self._relay.hold(paths)
             return
@@ -266,7 +267,7 @@ class LocalMachines:
         await self._cutter.lose(paths)
 
     def why_no_partitions(self) -> str | None:
-        """Why `lose` is not possible here. None: it is."""
+        """Return why links cannot be cut on this machine, or None if they can."""
         return self._why_no_partitions
 
 

@@ -6,14 +6,14 @@ from msgspec import Struct
 
 
 class Verdict(Struct, frozen=True, kw_only=True):
-    """How a run has ended."""
+    """The violations and statistics of a chaos run."""
 
     seed: int
     replicas: int
     seconds: float
-    """For how long faults were begun."""
+    """Length of the period in which faults were started."""
     problems: tuple[str, ...] = ()
-    """Everything that was broken. It should be empty."""
+    """The violations found; empty if the run passed."""
     faults: dict[str, int] = {}
     """How often each fault has hit a replica, a gateway or a file."""
     restores: int = 0
@@ -25,7 +25,7 @@ class Verdict(Struct, frozen=True, kw_only=True):
     """How many operations were answered."""
     unknown_outcomes: int = 0
     failures: dict[str, int] = {}
-    """Why callers did not learn outcomes."""
+    """Counts of the operations with an unknown outcome, by cause."""
     keys: int = 0
     longest_outage_seconds: float = 0.0
     """The longest time without any answer after all replicas had been killed."""
@@ -36,6 +36,6 @@ class Verdict(Struct, frozen=True, kw_only=True):
     views: int = 0
     """The highest view at the end."""
     incidents: dict[str, int] = {}
-    """What replicas have noticed since they last started."""
+    """The replicas' incident counts since they last started."""
     apart: tuple[int, ...] = ()
     """The replicas that waited alone for a later view at the end."""

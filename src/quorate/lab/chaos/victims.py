@@ -1,4 +1,4 @@
-"""Which replicas are hit or recover, and so which ones may be hit next. Without side effects."""
+"""Tracks which replicas are faulty or recovering, and so which fault may start next."""
 
 from __future__ import annotations
 
@@ -7,14 +7,17 @@ from quorate.lab.chaos.plan import Change, Fault, Step
 
 
 class Ledger:
-    """Lets never more than f replicas be hit, those that have not recovered included. But all may be killed at any
-    time, since that takes nothing from them. During a change the lower f of both groups holds."""
+    """Keeps the number of faulty or recovering replicas at or below f.
+
+    Killing all at once is always allowed, since it loses no data. During a membership change, the lower f of the two
+    groups applies.
+    """
 
     def __init__(self, quorums: Quorums) -> None:
         self._count = quorums.replica_count
         self._change: Change | None = None
         self._held: dict[Step, set[int]] = {}
-        """The steps that are not over, and which replicas each of them still holds."""
+        """The unfinished steps, each with the replicas that have not yet recovered from it."""
 
     @property
     def afflicted(self) -> set[int]:
@@ -37,7 +40,7 @@ class Ledger:
         return quorums_of(self._count + (0 if change is None else min(0, change.growth))).faults
 
     def begin(self, step: Step | Change) -> None:
-        """A step hits its replicas now, or a change begins."""
+        """Record the start of a fault or a change."""
         assert self.may_begin(step)
         if isinstance(step, Change):
             self._change = step
@@ -45,11 +48,11 @@ class Ledger:
             self._held[step] = set(step.replicas)
 
     def finish(self, change: Change) -> None:
-        """A change is made, and its newcomers vote."""
+        """Record that a change is complete, and its newcomers vote."""
         self._count, self._change = self._count + change.growth, None
 
     def release(self, step: Step, replica: int) -> None:
-        """A replica has recovered from a step."""
+        """Record that a replica has recovered from a step."""
         held = self._held[step]
         held.discard(replica)
         if not held:

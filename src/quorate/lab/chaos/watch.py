@@ -1,4 +1,4 @@
-"""Looks at the replicas by what they answer to INSPECT."""
+"""Monitors the replicas with INSPECT."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ Report = Mapping[str, object]
 
 
 def is_well(report: Report) -> bool:
-    """Whether a replica takes part and lacks nothing."""
+    """Whether a replica is participating, needs no state transfer, and has working storage."""
     return report["status"] in TAKES_PART and not report["needs_state"] and report["storage_trouble"] is None
 
 
 def number(report: Report, name: str) -> int:
-    """A number in what a replica says."""
+    """Return an integer field of a status report."""
     value = report[name]
     assert isinstance(value, int)
     return value
@@ -44,7 +44,7 @@ def _has_come_to(report: Report, goal: int) -> bool:
 
 
 class Watch:
-    """Asks the present members, and knows them by their machines."""
+    """Polls the status of the current members, identified by machine number."""
 
     def __init__(self, eye: AsyncClient) -> None:
         self._eye = eye
@@ -52,12 +52,12 @@ class Watch:
 
     @property
     def members(self) -> list[int]:
-        """Their machines, in the order of their ids."""
+        """The members' machine numbers, in replica id order."""
         configuration = self._eye.configuration
         return [machine_of(configuration.name_of(at)) for at in range(configuration.replica_count)]
 
     async def look(self) -> dict[int, Report]:
-        """What all replicas that answer say now."""
+        """Fetch a status report from every replica that answers."""
         members = self.members
         answers = await asyncio.gather(*map(self._ask, range(len(members))))
         if members != self.members:  # the ids have shifted meanwhile
@@ -115,12 +115,12 @@ class Watch:
             return False
 
     def describe(self, replica: int) -> str:
-        """What a replica said last, for people."""
+        """Format a replica's latest status report."""
         report = self._latest.get(replica)
         if report is None:
             return "it never answered"
         return ", ".join(f"{name} {report[name]}" for name in _TOLD)
 
     def reports(self) -> dict[int, Report]:
-        """What each replica said last."""
+        """Return each replica's latest status report."""
         return {replica: self._latest[replica] for replica in self.members if replica in self._latest}

@@ -16,14 +16,13 @@ from quorate.lab.chaos.judge import final_values, wrong_in
 from quorate.lab.sim.register import ABSENT, DONE
 
 PATIENCE_SECONDS: Final = (60.0, 2.0)
-"""How long each caller of a client or a gateway waits for an answer. Callers that wait for a short time may never learn
-outcomes."""
+"""Timeouts of the callers on each client or gateway. The short one produces unknown outcomes."""
 REGISTERS: Final = 5
 DEEDS_PER_AGE: Final = 250
-"""After about so many operations callers go on with new keys, since short histories are judged quickly. The old keys
-have to keep their values until the end."""
+"""Approximate number of operations before callers move to new keys, since short histories are quick to check. The old
+keys must keep their values until the end."""
 BURST_SHARE: Final = 0.2
-"""How often a caller submits many operations at once. They share a request, which the work budget may then cut."""
+"""Probability that a caller submits a burst of operations. They share a request, which the work budget may cut."""
 _BURST_OPERATIONS: Final = (4, 48)
 _THINK_SECONDS: Final = 0.1
 _READERS: Final = 16
@@ -31,15 +30,15 @@ _SHARES: Final = (
     *(("read", 0.2), ("write", 0.35), ("swap", 0.5), ("append", 0.6), ("add", 0.7), ("transfer", 0.88)),
     ("audit", 1.0),
 )
-"""How often each kind of operation comes, added up."""
+"""Cumulative probabilities of the operation kinds."""
 _REGISTER_SHARES: Final = (("read", 0.3), ("write", 0.55), ("swap", 0.75), ("append", 1.0))
-"""The same for a dialect, which knows no additions and no transfers."""
+"""Cumulative probabilities for services used through a `Dialect`, which has no additions or transfers."""
 _KINDS: Final = {"append": "log", "transfer": "ledger", "audit": "ledger"}
-"""Which keys an operation is about, if these are not registers."""
+"""Key prefix for each operation that does not use plain registers."""
 
 
 def callers_of_registers(clients: Sequence[AsyncClient], dialect: Dialect, seed: int) -> Workload:
-    """A few callers for each client, who use a service as registers."""
+    """Create a register workload, with a few callers per client."""
     callers = {
         f"client {index}-{one}": DialectCaller(client, dialect, seconds)
         for one, seconds in enumerate(PATIENCE_SECONDS)
@@ -49,12 +48,12 @@ def callers_of_registers(clients: Sequence[AsyncClient], dialect: Dialect, seed:
 
 
 def patient_among(callers: Iterable[str]) -> list[str]:
-    """The callers that wait for a long time, by their names."""
+    """Return the names of the callers with a long timeout."""
     return [caller for caller in callers if caller.endswith("-0")]
 
 
 class Answer(NamedTuple):
-    """The answer that a caller got, in the words of `sim.register`."""
+    """An operation's result, in the format of `sim.register`."""
 
     result: str
     balances: tuple[int, ...] | None = None
@@ -75,7 +74,7 @@ class Caller(Protocol):
 
 
 class DialectCaller:
-    """Uses this library's client, and waits so many seconds for each answer."""
+    """A `Caller` that uses `AsyncClient`, with a timeout of *seconds*."""
 
     def __init__(self, client: AsyncClient, dialect: Dialect, seconds: float) -> None:
         self._client = client
@@ -87,14 +86,14 @@ class DialectCaller:
         return Answer((await self._dialect.perform(self._invoke, operation.encode())).decode())
 
     async def close(self) -> None:
-        """Nothing: whoever made the client closes it."""
+        """Do nothing: the client's owner closes it."""
 
     async def _invoke(self, operation: bytes) -> bytes:
         return await self._client.invoke(operation, self._seconds)
 
 
 class CallersAtWork:
-    """Callers that run until they are told to stop, whatever they call."""
+    """Base class for workloads whose callers run until they are stopped."""
 
     def __init__(self) -> None:
         self._callers = Callers()
@@ -111,7 +110,7 @@ class CallersAtWork:
 
 
 class Workload(CallersAtWork):
-    """Callers by their names. Each has one operation at a time, but those in *bursting* sometimes have many."""
+    """A register workload with named callers. Each runs one operation at a time, or bursts if in *bursting*."""
 
     def __init__(
         self,
@@ -133,17 +132,17 @@ class Workload(CallersAtWork):
 
     @property
     def deeds(self) -> Sequence[Deed]:
-        """Everything that was done."""
+        """The history of all operations."""
         return self._deeds
 
     @property
     def problems(self) -> list[str]:
-        """What is wrong with the history."""
+        """The violations in the history."""
         return wrong_in(self._deeds, final_values(self._deeds))
 
     @property
     def patient(self) -> Collection[str]:
-        """The callers that wait for a long time."""
+        """Names of the callers with a long timeout."""
         return patient_among(self._named)
 
     async def close(self) -> None:
@@ -170,7 +169,7 @@ class Workload(CallersAtWork):
         await asyncio.gather(*(read() for _ in range(_READERS)))
 
     async def touch(self) -> None:
-        """Make one more write, after the end."""
+        """Make one more write after the run, to advance the replicas towards a checkpoint."""
         await self._perform(next(iter(self._named)), f"write touched {len(self._deeds)}", "the end")
 
     # -------------------------------------------------------------------------------------------- a caller
@@ -192,7 +191,7 @@ class Workload(CallersAtWork):
                 appends.create_task(self._perform(caller, f"append log-burst-{self._bursts} {number}.", caller))
 
     async def _perform(self, caller: str, wanted: str, name: str) -> Answer | None:
-        """Have one operation executed, and write it down. None: the outcome stays unknown."""
+        """Execute and record one operation. Return None if its outcome is unknown."""
         operation = wanted.replace("transfer ", "append ").replace("audit ", "read ")
         deed = Deed(name, operation, now())
         try:

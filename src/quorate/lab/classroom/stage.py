@@ -38,7 +38,7 @@ TEXTBOOK: Final = {"tentative_execution": False, "read_only_path": False}
 """The settings with which the protocol is the textbook's: a request is executed when it is committed, f + 1 equal
 replies are enough, and what only reads is ordered like everything else."""
 CONSEQUENCES: Final = ("equal executions",)
-"""Rules whose violation only follows from another's, and is hidden if that one is reported."""
+"""Secondary rules. Their violations follow from others, so they are shown only if there is no other."""
 SHOWN: Final = ("view-change", "entered-view", "stable", "state-transfer", "state-fetched", "executed")
 """The trace events shown in a lesson."""
 
