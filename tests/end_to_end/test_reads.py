@@ -52,12 +52,12 @@ def test_reads_are_right_while_the_primary_is_killed(start_cluster: Any, helpers
     assert_linearizable(callers)
 
 
-async def wait_for_deliveries(port: int, deeds: int = 150) -> WaitingCallers:
+async def wait_for_deliveries(port: int, records: int = 150) -> WaitingCallers:
     """Let callers push and pop, publish and subscribe at a gateway."""
     callers = WaitingCallers([(LOOPBACK, port)], seed=1)
     try:
         callers.start()
-        while len(callers.deeds) < deeds:
+        while len(callers.records) < records:
             assert await callers.all_served_since(now(), 60.0, callers.patient)
         await callers.stop(60.0)
         await callers.read_all()

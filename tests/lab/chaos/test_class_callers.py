@@ -13,7 +13,7 @@ from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, RequestTimeout
 from quorate.lab.attack.callers import now
 from quorate.lab.chaos import class_callers
-from quorate.lab.chaos.class_callers import ClassCallers, Expected
+from quorate.lab.chaos.class_callers import ClassCallers, ObjectModel
 from quorate.objects.calls import Call, encode, encode_all
 from quorate.services.loading import load_service
 
@@ -81,8 +81,8 @@ def problems(fault: Fault, monkeypatch: pytest.MonkeyPatch) -> list[str]:
         await callers.stop(5)
         replicas.fault = honest
         await callers.read_all()
-        assert len(callers.deeds) > 1500
-        assert {deed.key for deed in callers.deeds} >= {"client-0-0-0"}
+        assert len(callers.records) > 1500
+        assert {record.key for record in callers.records} >= {"client-0-0-0"}
         return callers.problems
 
     return asyncio.run(run())
@@ -101,7 +101,7 @@ def test_what_was_executed_twice_or_is_lost_is_noticed(fault: Fault, monkeypatch
 
 
 def test_an_answer_that_depends_on_the_time_is_not_judged() -> None:
-    expected = Expected("quorate.Lock", "x", "objects")
+    expected = ObjectModel("quorate.Lock", "x", "objects")
     acquire = encode_all([Call("quorate.Lock", "x", "acquire", msgspec.Raw(encode([5.0])))], ())
     assert expected.answer(acquire) is None
     assert not expected.is_foreseeable

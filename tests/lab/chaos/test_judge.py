@@ -3,24 +3,24 @@
 from __future__ import annotations
 
 from quorate.errors import RequestFailed, RequestTimeout
-from quorate.lab.chaos.history import Deed, Transfer, balances_of, by_key, transfers_in
+from quorate.lab.chaos.history import OperationRecord, Transfer, balances_of, by_key, transfers_in
 from quorate.lab.chaos.judge import failures_of, final_values, longest_gaps, wrong_in
 
 
-def done(operation: str, result: str, invoked: int, balances: tuple[int, ...] | None = None) -> Deed:
-    return Deed("a", operation, invoked, invoked + 5, result, balances)
+def done(operation: str, result: str, invoked: int, balances: tuple[int, ...] | None = None) -> OperationRecord:
+    return OperationRecord("a", operation, invoked, invoked + 5, result, balances)
 
 
-def unknown(operation: str, invoked: int, failure: str = "TIMEOUT") -> Deed:
-    return Deed("b", operation, invoked, failure=failure)
+def unknown(operation: str, invoked: int, failure: str = "TIMEOUT") -> OperationRecord:
+    return OperationRecord("b", operation, invoked, failure=failure)
 
 
-def read_at_the_end(key: str, result: str, balances: tuple[int, ...] | None = None) -> Deed:
-    return Deed("the end", f"read {key}", 900, 905, result, balances)
+def read_at_the_end(key: str, result: str, balances: tuple[int, ...] | None = None) -> OperationRecord:
+    return OperationRecord("the end", f"read {key}", 900, 905, result, balances)
 
 
-def problems(*deeds: Deed) -> list[str]:
-    return wrong_in(deeds, final_values(deeds))
+def problems(*records: OperationRecord) -> list[str]:
+    return wrong_in(records, final_values(records))
 
 
 GOOD = [
@@ -45,9 +45,9 @@ GOOD = [
 ]
 
 
-def without(key: str) -> list[Deed]:
+def without(key: str) -> list[OperationRecord]:
     """The good history, without the last read of a key."""
-    return [deed for deed in GOOD if not (deed.caller == "the end" and deed.key == key)]
+    return [record for record in GOOD if not (record.caller == "the end" and record.key == key)]
 
 
 def test_what_can_have_happened_is_right() -> None:
@@ -82,8 +82,8 @@ def test_a_lost_addition() -> None:
 
 
 def test_a_transaction_that_was_seen_half() -> None:
-    deed = done("read ledger-0", "1:0:1:5.", 15, (-5, 0, 0))
-    [problem] = problems(*GOOD, deed)
+    record = done("read ledger-0", "1:0:1:5.", 15, (-5, 0, 0))
+    [problem] = problems(*GOOD, record)
     assert problem.startswith("ledger-0: the accounts hold (-5, 0, 0), the ledger says (-5, 5, 0)")
 
 
@@ -105,10 +105,10 @@ def test_histories_are_kept_by_key() -> None:
 
 
 def test_gaps_are_told_apart_by_whether_all_were_killed() -> None:
-    deeds = [done("read x", "-", moment - 5) for moment in (100, 200, 700, 750, 900)]
+    records = [done("read x", "-", moment - 5) for moment in (100, 200, 700, 750, 900)]
 
-    assert longest_gaps(deeds, 0, 1000, [(300, 400)]) == (500, 150)
-    assert longest_gaps(deeds, 0, 1000, []) == (0, 500)
+    assert longest_gaps(records, 0, 1000, [(300, 400)]) == (500, 150)
+    assert longest_gaps(records, 0, 1000, []) == (0, 500)
 
 
 def test_failures_are_counted_by_reason() -> None:
@@ -118,9 +118,9 @@ def test_failures_are_counted_by_reason() -> None:
         RequestFailed("no"),
         KeyboardInterrupt(),
     ]
-    deeds = [Deed("a", "read x", 1).failed(error) for error in errors]
+    records = [OperationRecord("a", "read x", 1).failed(error) for error in errors]
 
-    assert failures_of([*deeds, done("read x", "-", 4)]) == {
+    assert failures_of([*records, done("read x", "-", 4)]) == {
         "RequestTimeout": 2,
         "RequestFailed": 1,
         "the caller stopped waiting": 1,

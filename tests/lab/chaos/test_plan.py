@@ -21,7 +21,7 @@ from quorate.lab.chaos.plan import (
     draw_plan,
     draw_restores,
 )
-from quorate.lab.chaos.victims import Ledger
+from quorate.lab.chaos.victims import FaultBudget
 
 DESTRUCTIVE = frozenset({Fault.DAMAGE_STATE, Fault.DAMAGE_VOTES, Fault.WIPE, Fault.RECOVER})
 """What takes something from a replica that it has to get back from the others."""
@@ -81,7 +81,7 @@ def test_never_more_than_f_are_hit_or_recover(seed: int, replicas: int, chance: 
     """Steps begin as soon as the ledger allows it, and replicas recover in any order. Kills of all take nothing from
     anybody; besides them at most f are afflicted, and at most f ever have something to get back."""
     quorums, random = quorums_of(replicas), Random(chance)
-    ledger = Ledger(quorums)
+    ledger = FaultBudget(quorums)
     running: dict[Step, set[int]] = {}
     most = 0
     for step in draw_plan(seed, quorums, 60):
@@ -101,7 +101,7 @@ def test_never_more_than_f_are_hit_or_recover(seed: int, replicas: int, chance: 
     assert most == quorums.faults
 
 
-def recover_one(ledger: Ledger, running: dict[Step, set[int]], random: Random) -> None:
+def recover_one(ledger: FaultBudget, running: dict[Step, set[int]], random: Random) -> None:
     step = random.choice(list(running))
     replica = running[step].pop()
     ledger.release(step, replica)
@@ -110,7 +110,7 @@ def recover_one(ledger: Ledger, running: dict[Step, set[int]], random: Random) -
 
 
 def test_while_all_recover_from_being_killed_nobody_else_is_hit() -> None:
-    ledger = Ledger(quorums_of(4))
+    ledger = FaultBudget(quorums_of(4))
     everybody = step_of(1, Fault.KILL_ALL, 0, 1, 2, 3)
     ledger.begin(step_of(2, Fault.PAUSE, 2))
     assert ledger.may_begin(everybody)
@@ -123,7 +123,7 @@ def test_while_all_recover_from_being_killed_nobody_else_is_hit() -> None:
 
 @pytest.mark.parametrize("fault", sorted(set(Fault) - {Fault.KILL_ALL, Fault.KILL_GATEWAY}))
 def test_who_has_not_recovered_counts(fault: Fault) -> None:
-    ledger = Ledger(quorums_of(4))
+    ledger = FaultBudget(quorums_of(4))
     first = step_of(1, Fault.DAMAGE_STATE, 3)
     ledger.begin(first)
     assert not ledger.may_begin(step_of(2, fault, 0))
@@ -152,7 +152,7 @@ def test_faults_hit_the_members_that_the_changes_leave(replicas: int) -> None:
 
 
 def test_during_a_change_the_lower_f_holds_and_newcomers_keep_their_disks() -> None:
-    ledger = Ledger(quorums_of(4))
+    ledger = FaultBudget(quorums_of(4))
     grow, shrink = Change(1, 0, ChangeKind.RESIZE, joining=(4, 5, 6)), Change(2, 0, ChangeKind.RESIZE, (0, 1, 6))
     one, two, newcomer = (Step(3, 0, Fault.WIPE, replicas, 1, 0) for replicas in ((2,), (2, 3), (4,)))
     ledger.begin(grow)

@@ -9,7 +9,7 @@ import pytest
 
 from lab.chaos.engine import Engine
 from quorate.lab.chaos import waiting_callers
-from quorate.lab.chaos.history import Deed
+from quorate.lab.chaos.history import OperationRecord
 from quorate.redis.gateway import serve_redis
 from quorate.redis.lab.deliveries import wrong_with_messages, wrong_with_queue
 from quorate.redis.lab.waiting_callers import WaitingCallers
@@ -17,13 +17,13 @@ from quorate.redis.lab.waiting_callers import WaitingCallers
 LOOPBACK = "127.0.0.1"
 
 
-async def work(engine: Engine, deeds: int) -> WaitingCallers:
+async def work(engine: Engine, records: int) -> WaitingCallers:
     """Let callers work at two gateways in front of the engine, until they have done so much."""
     servers = [await serve_redis(engine, LOOPBACK, 0) for _ in range(2)]
     callers = WaitingCallers([(LOOPBACK, server.address[1]) for server in servers], seed=1)
     try:
         callers.start()
-        while len(callers.deeds) < deeds:
+        while len(callers.records) < records:
             await asyncio.sleep(0.01)
         assert await callers.all_served_since(0, 20.0, callers.patient)
         await callers.stop(20.0)
@@ -47,7 +47,7 @@ def test_an_honest_service_is_found_right() -> None:
     callers = asyncio.run(work(Engine(), 300))
 
     assert callers.problems == []
-    done = {(deed.caller.partition(",")[0], deed.verb) for deed in callers.deeds if deed.result}
+    done = {(record.caller.partition(",")[0], record.verb) for record in callers.records if record.result}
     assert {(f"popper {gateway}", "pop") for gateway in range(2)} <= done
     assert {(f"subscriber {gateway}", "hear") for gateway in range(2)} <= done
 
@@ -59,16 +59,18 @@ def test_a_service_that_executes_twice_is_found_out() -> None:
     assert any(problem.startswith("messages: ") for problem in problems)
 
 
-def done(*lines: str) -> list[Deed]:
-    """Deeds one after the other, each as `caller: operation > result`. A `?` stands for an outcome that nobody
+def done(*lines: str) -> list[OperationRecord]:
+    """Records one after the other, each as `caller: operation > result`. A `?` stands for an outcome that nobody
     learnt."""
-    deeds = []
+    records = []
     for time, line in enumerate(lines):
         caller, _, rest = line.partition(": ")
         operation, _, result = rest.partition(" > ")
         known = result != "?"
-        deeds.append(Deed(caller, operation, 2 * time, 2 * time + 1 if known else None, result if known else None))
-    return deeds
+        records.append(
+            OperationRecord(caller, operation, 2 * time, 2 * time + 1 if known else None, result if known else None)
+        )
+    return records
 
 
 PUSHED = ("a: push queue 1", "a: push queue 2", "b: push queue 3")

@@ -20,7 +20,7 @@ from quorate.redis.lab.callers import RedisCaller
 from quorate.redis.lab.doors import DirectDoor, Door, GatewayDoor, ScriptDoor, read_reply
 
 LOOPBACK = "127.0.0.1"
-DEEDS = 400
+OPERATIONS = 400
 
 
 async def work(engine: Engine) -> tuple[Workload, list[str]]:
@@ -37,13 +37,13 @@ async def work(engine: Engine) -> tuple[Workload, list[str]]:
         workload = Workload({name: RedisCaller(door) for name, door in doors.items()}, seed=1)
         stack.push_async_callback(workload.close)
         workload.start()
-        while len(workload.deeds) < DEEDS:
+        while len(workload.records) < OPERATIONS:
             await asyncio.sleep(0.01)
         assert await workload.all_served_since(0, 5.0, doors)
         await workload.stop(5.0)
         engine.is_over = True
         await workload.read_all()
-        return workload, wrong_in(workload.deeds, final_values(workload.deeds))
+        return workload, wrong_in(workload.records, final_values(workload.records))
 
 
 @pytest.fixture(autouse=True)
@@ -55,14 +55,14 @@ def test_an_honest_service_is_found_right() -> None:
     workload, problems = asyncio.run(work(Engine()))
 
     assert problems == []
-    assert all(deed.returned is not None for deed in workload.deeds)
-    verbs = {deed.operation.split(" ")[0] for deed in workload.deeds}
+    assert all(record.returned is not None for record in workload.records)
+    verbs = {record.operation.split(" ")[0] for record in workload.records}
     assert verbs == {"read", "write", "swap", "append", "add"}
-    swaps = {deed.result for deed in workload.deeds if deed.operation.startswith("swap ")}
+    swaps = {record.result for record in workload.records if record.operation.startswith("swap ")}
     assert swaps == {"ok", "no"}
-    assert any(deed.balances and any(deed.balances) for deed in workload.deeds)
-    assert {deed.key.split("-")[0] for deed in workload.deeds} == {"register", "log", "counter", "ledger"}
-    assert final_values(workload.deeds).keys() == {deed.key for deed in workload.deeds}
+    assert any(record.balances and any(record.balances) for record in workload.records)
+    assert {record.key.split("-")[0] for record in workload.records} == {"register", "log", "counter", "ledger"}
+    assert final_values(workload.records).keys() == {record.key for record in workload.records}
 
 
 @pytest.mark.parametrize("fault", ["timeout before", "timeout after"])
@@ -70,7 +70,7 @@ def test_what_nobody_knows_of_may_have_happened_or_not(fault: str) -> None:
     workload, problems = asyncio.run(work(Engine(fault)))
 
     assert problems == []
-    assert any(deed.returned is None and deed.failure for deed in workload.deeds)
+    assert any(record.returned is None and record.failure for record in workload.records)
 
 
 def test_a_service_that_executes_twice_is_found_out() -> None:

@@ -28,7 +28,7 @@ from quorate.errors import ConfigurationError, QuorateError
 from quorate.host.own_command import own_command
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
-from quorate.lab.chaos.course import Course, SideBySide, Work
+from quorate.lab.chaos.course import ChaosRun, CombinedWorkload, Work
 from quorate.lab.chaos.large_state import ENTRY_BYTES, ENTRY_BYTES_MAX, DictCaller, LargeState
 from quorate.lab.chaos.members import CLIENTS, GATEWAYS, SETTINGS, make_members
 from quorate.lab.chaos.plan import SPARE_MACHINES, WORDS, Change, ChangeKind, Restore, Step, draw_plan, draw_restores
@@ -251,12 +251,12 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
         clients = machines.clients
         work = _callers(terms, clients, gateways)
         if terms.entries:
-            work = SideBySide([work, await _fill(terms, clients[-1], progress)])
-        course = Course(machines, clients[0], work, progress.tell)
+            work = CombinedWorkload([work, await _fill(terms, clients[-1], progress)])
+        course = ChaosRun(machines, clients[0], work, progress.tell)
         try:
             await course.run(plan, terms.seconds, terms.restores())
         finally:
-            _write_lines(folder / "history.jsonl", course.deeds)
+            _write_lines(folder / "history.jsonl", course.records)
         verdict = course.judge(terms.seed, terms.seconds)
         (folder / "verdict.json").write_bytes(msgspec.json.format(msgspec.json.encode(verdict)))
         (folder / "reports.json").write_text(json.dumps(course.reports(), indent=1, default=dict))

@@ -22,8 +22,8 @@ from quorate.client.aio import AsyncClient
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.lab.attack.callers import now
-from quorate.lab.chaos.history import Deed
-from quorate.lab.chaos.workload import BURST_SHARE, PATIENCE_SECONDS, CallersAtWork, patient_among
+from quorate.lab.chaos.history import OperationRecord
+from quorate.lab.chaos.workload import BURST_SHARE, PATIENCE_SECONDS, BaseWorkload, patient_among
 from quorate.objects.calls import decode_calls, encode_plain
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService
@@ -38,7 +38,7 @@ _CONTEXTS: Final = (Context(b"a" * 32, 10**15, b"a" * 32, 1), Context(b"b" * 32,
 """Two contexts that differ in everything. An answer that is the same in both depends on none of it."""
 
 
-class Expected:
+class ObjectModel:
     """A local model of one replicated object, which predicts its answers."""
 
     def __init__(self, kind: str, name: str, service: str) -> None:
@@ -81,7 +81,7 @@ def callers_of_classes(clients: Sequence[AsyncClient], service: str, seed: int) 
     return ClassCallers(callers, service, seed)
 
 
-class ClassCallers(CallersAtWork):
+class ClassCallers(BaseWorkload):
     """The workload for replicated classes. It has the interface of `workload.Workload`."""
 
     def __init__(self, clients: dict[str, tuple[AsyncClient, float]], service: str, seed: int) -> None:
@@ -92,14 +92,14 @@ class ClassCallers(CallersAtWork):
         self._sampler = _classes(service)
         self._kinds = self._sampler.sampled_kinds
         self._random = Random(f"calls {seed}")
-        self._objects: list[Expected] = []
-        self._deeds: list[Deed] = []
+        self._objects: list[ObjectModel] = []
+        self._records: list[OperationRecord] = []
         self.problems: list[str] = []
 
     @property
-    def deeds(self) -> Sequence[Deed]:
+    def records(self) -> Sequence[OperationRecord]:
         """The history of all operations."""
-        return self._deeds
+        return self._records
 
     @property
     def patient(self) -> Collection[str]:
@@ -130,7 +130,7 @@ class ClassCallers(CallersAtWork):
         await self._ask(next(iter(self._clients)), "the end", self._sample(self._kinds[0], "touched"))
 
     async def _call(self, caller: str) -> None:
-        objects: list[Expected] = []
+        objects: list[ObjectModel] = []
         while not self._callers.is_over:
             count = _BURST_OBJECTS if caller in self.patient and self._random.random() < BURST_SHARE else 1
             objects = [one for one in objects if one.calls < CALLS_MAX and one.is_foreseeable and not one.doubtful]
@@ -140,12 +140,12 @@ class ClassCallers(CallersAtWork):
                     calls.create_task(self._call_object(caller, expected))
             await asyncio.sleep(self._random.random() * 2 * _THINK_SECONDS)
 
-    def _new_object(self, caller: str) -> Expected:
+    def _new_object(self, caller: str) -> ObjectModel:
         name = f"{caller.replace(' ', '-')}-{len(self._objects)}"
-        self._objects.append(Expected(self._random.choice(self._kinds), name, self._service))
+        self._objects.append(ObjectModel(self._random.choice(self._kinds), name, self._service))
         return self._objects[-1]
 
-    async def _call_object(self, caller: str, expected: Expected) -> None:
+    async def _call_object(self, caller: str, expected: ObjectModel) -> None:
         operation, invoked = self._sample(expected.kind, expected.name), now()
         expected.doubtful = operation
         answer = await self._ask(caller, caller, operation)
@@ -157,19 +157,19 @@ class ClassCallers(CallersAtWork):
     async def _ask(self, caller: str, name: str, operation: bytes) -> bytes | None:
         """Make a call and write down its answer. None: the outcome stays unknown."""
         client, seconds = self._clients[caller]
-        deed = Deed(name, _describe(operation), now())
+        record = OperationRecord(name, _describe(operation), now())
         try:
             answer = await client.submit(operation, seconds, only_reads=self._sampler.only_reads(operation))
         except BaseException as error:
-            self._deeds.append(deed.failed(error))
+            self._records.append(record.failed(error))
             if isinstance(error, RequestFailed):
                 return None
             raise
         result = repr(answer)[:_SHOWN]
-        self._deeds.append(msgspec.structs.replace(deed, returned=now(), result=result))
+        self._records.append(msgspec.structs.replace(record, returned=now(), result=result))
         return answer
 
-    def _compare(self, expected: Expected, operation: bytes, answer: bytes, possible: set[bytes | None]) -> None:
+    def _compare(self, expected: ObjectModel, operation: bytes, answer: bytes, possible: set[bytes | None]) -> None:
         if answer in possible or None in possible:
             return
         expected.is_foreseeable = False  # what follows from this is no new problem

@@ -12,7 +12,7 @@ from quorate.client.aio import AsyncClient
 from quorate.core.quorum import quorums_of
 from quorate.lab.attack.callers import now
 from quorate.lab.chaos.driver import Driver
-from quorate.lab.chaos.history import Deed
+from quorate.lab.chaos.history import OperationRecord
 from quorate.lab.chaos.judge import failures_of, longest_gaps
 from quorate.lab.chaos.machines import Machines
 from quorate.lab.chaos.plan import Change, Restore, Step
@@ -31,7 +31,7 @@ class Work(Protocol):
     """The interface of a chaos workload: `workload.Workload`, or `class_callers.ClassCallers`."""
 
     @property
-    def deeds(self) -> Sequence[Deed]:
+    def records(self) -> Sequence[OperationRecord]:
         """The history of all operations."""
 
     @property
@@ -63,16 +63,16 @@ class Work(Protocol):
         """Close the callers' connections."""
 
 
-class SideBySide:
+class CombinedWorkload:
     """Runs several workloads concurrently, as one."""
 
     def __init__(self, works: Sequence[Work]) -> None:
         self._works = works
 
     @property
-    def deeds(self) -> Sequence[Deed]:
+    def records(self) -> Sequence[OperationRecord]:
         """The concatenated histories of all workloads."""
-        return [deed for work in self._works for deed in work.deeds]
+        return [record for work in self._works for record in work.records]
 
     @property
     def problems(self) -> Sequence[str]:
@@ -114,7 +114,7 @@ class SideBySide:
             await work.close()
 
 
-class Course:
+class ChaosRun:
     """One chaos run. *client* is used to inspect the replicas."""
 
     def __init__(
@@ -135,9 +135,9 @@ class Course:
         """When the callers began, and when they were stopped."""
 
     @property
-    def deeds(self) -> Sequence[Deed]:
+    def records(self) -> Sequence[OperationRecord]:
         """The history of all operations."""
-        return self._workload.deeds
+        return self._workload.records
 
     async def run(self, plan: Sequence[Step | Change], seconds: float, restores: Sequence[Restore] = ()) -> None:
         """Inject faults under load for *seconds*, then check that the cluster recovers."""
@@ -197,8 +197,8 @@ class Course:
 
     def judge(self, seed: int, seconds: float) -> Verdict:
         """The verdict on the run."""
-        driver, deeds = self._driver, self.deeds
-        outage, gap = longest_gaps(deeds, self._begin, self._over, driver.outages)
+        driver, records = self._driver, self.records
+        outage, gap = longest_gaps(records, self._begin, self._over, driver.outages)
         reports = self._watch.reports()
         incidents: Counter[str] = Counter()
         for report in reports.values():
@@ -213,10 +213,10 @@ class Course:
             restores=driver.restores,
             skipped=dict(sorted(driver.skipped.items())),
             why_skipped=self._machines.why_no_partitions() or "",
-            operations=sum(1 for deed in deeds if deed.returned is not None),
-            unknown_outcomes=sum(1 for deed in deeds if deed.returned is None),
-            failures=failures_of(deeds),
-            keys=len({deed.key for deed in deeds}),
+            operations=sum(1 for record in records if record.returned is not None),
+            unknown_outcomes=sum(1 for record in records if record.returned is None),
+            failures=failures_of(records),
+            keys=len({record.key for record in records}),
             longest_outage_seconds=outage / _MICROSECONDS,
             longest_gap_seconds=gap / _MICROSECONDS,
             slowest_recoveries=dict(sorted(driver.slowest.items())),

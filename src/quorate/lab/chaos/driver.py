@@ -16,7 +16,7 @@ from quorate.lab.attack.paths import lost_paths
 from quorate.lab.chaos.damage import STATE_FILES, do_damage, draw_damage, used_bytes
 from quorate.lab.chaos.machines import Machines
 from quorate.lab.chaos.plan import PARTITIONS, Change, Fault, Restore, Step
-from quorate.lab.chaos.victims import Ledger
+from quorate.lab.chaos.victims import FaultBudget
 from quorate.lab.chaos.watch import Watch
 from quorate.storage.votes import VOTES_FILE
 from quorate.store.lmdb_engine import STORE_FILE
@@ -50,7 +50,7 @@ class Driver:
         self._machine_count = quorums.replica_count
         self._members = set(range(quorums.replica_count))
         self._tell = tell
-        self._ledger = Ledger(quorums)
+        self._ledger = FaultBudget(quorums)
         self._down: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
         """For each replica a lock. Whoever keeps the replica down holds it."""
         self._cuts: dict[Step, Fault] = {}

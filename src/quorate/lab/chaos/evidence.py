@@ -10,71 +10,71 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from quorate.lab.chaos.history import Deed, addends_in, entries_in
+from quorate.lab.chaos.history import OperationRecord, addends_in, entries_in
 from quorate.lab.sim.linearizability import Call, is_linearizable
 from quorate.lab.sim.register import DONE
 
 
-def can_have_happened(deeds: Sequence[Deed]) -> bool:
+def can_have_happened(records: Sequence[OperationRecord]) -> bool:
     """Whether the operations on one register are linearizable."""
-    likely, possible = likely_calls(deeds), possible_calls(deeds)
+    likely, possible = likely_calls(records), possible_calls(records)
     return is_linearizable(likely) or (len(possible) > len(likely) and is_linearizable(possible))
 
 
-def likely_calls(deeds: Sequence[Deed]) -> list[Call]:
+def likely_calls(records: Sequence[OperationRecord]) -> list[Call]:
     """Return the answered calls and those whose effect was seen. If these are linearizable, the whole history is: the
     others never took effect."""
-    seen = _seen(deeds)
-    return [_call(deed, seen) for deed in deeds if deed.result is not None or mark_of(deed) in seen]
+    seen = _seen(records)
+    return [_call(record, seen) for record in records if record.result is not None or mark_of(record) in seen]
 
 
-def possible_calls(deeds: Sequence[Deed]) -> list[Call]:
+def possible_calls(records: Sequence[OperationRecord]) -> list[Call]:
     """Return `likely_calls` plus the unseen writes, which may have made a compare-and-set fail."""
-    seen = _seen(deeds)
+    seen = _seen(records)
     return [
-        _call(deed, seen)
-        for deed in deeds
-        if deed.result is not None or mark_of(deed) in seen or deed.verb in ("write", "swap")
+        _call(record, seen)
+        for record in records
+        if record.result is not None or mark_of(record) in seen or record.verb in ("write", "swap")
     ]
 
 
-def mark_of(deed: Deed) -> str:
+def mark_of(record: OperationRecord) -> str:
     """Return the unique value (mark) that an operation writes; empty for a read."""
-    return deed.words[-1] if deed.words else ""
+    return record.words[-1] if record.words else ""
 
 
-def marks_in(deed: Deed) -> list[str]:
+def marks_in(record: OperationRecord) -> list[str]:
     """Return the unique values (marks) of the writes that this operation's result reveals."""
-    result = deed.result or ""
-    kind = deed.key.partition("-")[0]
-    if deed.verb == "swap":
-        return deed.words[:1] if result == DONE.decode() else []
-    if deed.verb == "write":
+    result = record.result or ""
+    kind = record.key.partition("-")[0]
+    if record.verb == "swap":
+        return record.words[:1] if result == DONE.decode() else []
+    if record.verb == "write":
         return []
     if kind in ("log", "ledger"):
         return entries_in(result)
     return [str(one) for one in addends_in(result)] if kind == "counter" else [result]
 
 
-def _seen(deeds: Sequence[Deed]) -> dict[str, Deed]:
+def _seen(records: Sequence[OperationRecord]) -> dict[str, OperationRecord]:
     """Map each written value to the earliest answered operation that observed it."""
-    seen: dict[str, Deed] = {}
-    answered = (deed for deed in deeds if deed.returned is not None)
-    for deed in sorted(answered, key=lambda one: one.call.returned):
-        for mark in marks_in(deed):
-            seen.setdefault(mark, deed)
+    seen: dict[str, OperationRecord] = {}
+    answered = (record for record in records if record.returned is not None)
+    for record in sorted(answered, key=lambda one: one.call.returned):
+        for mark in marks_in(record):
+            seen.setdefault(mark, record)
     return seen
 
 
-def _call(deed: Deed, seen: dict[str, Deed]) -> Call:
+def _call(record: OperationRecord, seen: dict[str, OperationRecord]) -> Call:
     """Convert an operation for the checker. If its outcome is unknown but its value was observed, it returns with that
     observation, which also gives an append's result."""
-    witness = seen.get(mark_of(deed))
-    if deed.result is not None or witness is None:
-        return deed.call
-    call = deed.call._replace(returned=witness.call.returned)
-    if deed.verb != "append":
+    witness = seen.get(mark_of(record))
+    if record.result is not None or witness is None:
+        return record.call
+    call = record.call._replace(returned=witness.call.returned)
+    if record.verb != "append":
         return call
     entries = entries_in(witness.result or "")
-    before = entries[: entries.index(mark_of(deed)) + 1]
+    before = entries[: entries.index(mark_of(record)) + 1]
     return call._replace(results=("".join(before).encode(),))

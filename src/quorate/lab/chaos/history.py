@@ -17,7 +17,7 @@ ACCOUNTS: Final = 3
 """How many accounts a ledger has. Transfers move amounts between them, so the sum is always zero."""
 
 
-class Deed(Struct, frozen=True):
+class OperationRecord(Struct, frozen=True):
     """The record of one operation, in the format of `sim.register`. Times are monotonic microseconds."""
 
     caller: str
@@ -33,7 +33,7 @@ class Deed(Struct, frozen=True):
     error_type: str = ""
     """The class name of the error, if the caller got one."""
 
-    def failed(self, error: BaseException) -> Deed:
+    def failed(self, error: BaseException) -> OperationRecord:
         """Return a copy of this record, marked as failed with *error*."""
         if not isinstance(error, RequestFailed):
             return replace(self, failure="the caller stopped waiting")
@@ -114,9 +114,9 @@ def balances_of(ledger: str) -> tuple[int, ...]:
     return tuple(balances)
 
 
-def by_key(deeds: Sequence[Deed]) -> dict[str, list[Deed]]:
+def by_key(records: Sequence[OperationRecord]) -> dict[str, list[OperationRecord]]:
     """The operations on each register."""
-    found: defaultdict[str, list[Deed]] = defaultdict(list)
-    for deed in deeds:
-        found[deed.key].append(deed)
+    found: defaultdict[str, list[OperationRecord]] = defaultdict(list)
+    for record in records:
+        found[record.key].append(record)
     return dict(found)

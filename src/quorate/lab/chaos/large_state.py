@@ -13,7 +13,7 @@ from quorate.batteries import Dict
 from quorate.client.aio import AsyncClient
 from quorate.errors import QuorateError, RequestFailed
 from quorate.lab.attack.callers import now
-from quorate.lab.chaos.workload import Answer, Caller, CallersAtWork
+from quorate.lab.chaos.workload import Answer, BaseWorkload, Caller
 from quorate.objects.opened import aio
 
 ENTRY_BYTES: Final = 100
@@ -43,13 +43,13 @@ class DictCaller:
         """Do nothing: the client belongs to its creator."""
 
 
-class LargeState(CallersAtWork):
+class LargeState(BaseWorkload):
     """Writes *count* entries of *size* bytes, overwrites random ones during the run, and finally checks them all.
 
     Implements `course.Work`. Its operations are too many for the history, so it keeps only each entry's version.
     """
 
-    deeds: Final = ()
+    records: Final = ()
     patient: Final = (_WRITER,)
 
     def __init__(self, caller: Caller, count: int, size: int, seed: int, report: Callable[[str], None]) -> None:

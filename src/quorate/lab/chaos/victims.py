@@ -6,7 +6,7 @@ from quorate.core.quorum import Quorums, quorums_of
 from quorate.lab.chaos.plan import Change, Fault, Step
 
 
-class Ledger:
+class FaultBudget:
     """Keeps the number of faulty or recovering replicas at or below f.
 
     Killing all at once is always allowed, since it loses no data. During a membership change, the lower f of the two

@@ -11,14 +11,14 @@ from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed
 from quorate.lab.attack.callers import Callers, now
 from quorate.lab.attack.dialects import Dialect
-from quorate.lab.chaos.history import ACCOUNTS, ADDENDS, Deed, Transfer, addend
+from quorate.lab.chaos.history import ACCOUNTS, ADDENDS, OperationRecord, Transfer, addend
 from quorate.lab.chaos.judge import final_values, wrong_in
 from quorate.lab.sim.register import ABSENT, DONE
 
 PATIENCE_SECONDS: Final = (60.0, 2.0)
 """Timeouts of the callers on each client or gateway. The short one produces unknown outcomes."""
 REGISTERS: Final = 5
-DEEDS_PER_AGE: Final = 250
+OPERATIONS_PER_AGE: Final = 250
 """Approximate number of operations before callers move to new keys, since short histories are quick to check. The old
 keys must keep their values until the end."""
 BURST_SHARE: Final = 0.2
@@ -92,7 +92,7 @@ class DialectCaller:
         return await self._client.invoke(operation, self._seconds)
 
 
-class CallersAtWork:
+class BaseWorkload:
     """Base class for workloads whose callers run until they are stopped."""
 
     def __init__(self) -> None:
@@ -109,7 +109,7 @@ class CallersAtWork:
         await self._callers.stop(seconds)
 
 
-class Workload(CallersAtWork):
+class Workload(BaseWorkload):
     """A register workload with named callers. Each runs one operation at a time, or bursts if in *bursting*."""
 
     def __init__(
@@ -125,20 +125,20 @@ class Workload(CallersAtWork):
         self._bursting = bursting
         self._bursts = 0
         self._random = Random(f"workload {seed}")
-        self._deeds: list[Deed] = []
+        self._records: list[OperationRecord] = []
         self._begun = 0
         self._additions = 0
         self._values: dict[str, str] = {}
 
     @property
-    def deeds(self) -> Sequence[Deed]:
+    def records(self) -> Sequence[OperationRecord]:
         """The history of all operations."""
-        return self._deeds
+        return self._records
 
     @property
     def problems(self) -> list[str]:
         """The violations in the history."""
-        return wrong_in(self._deeds, final_values(self._deeds))
+        return wrong_in(self._records, final_values(self._records))
 
     @property
     def patient(self) -> Collection[str]:
@@ -156,7 +156,7 @@ class Workload(CallersAtWork):
 
     async def read_all(self) -> None:
         """Read every key that was ever used once more, by the first caller. These reads are part of the history."""
-        keys = sorted({deed.key for deed in self._deeds})
+        keys = sorted({record.key for record in self._records})
         caller = next(iter(self._named))
         waiting = iter(keys)
 
@@ -170,7 +170,7 @@ class Workload(CallersAtWork):
 
     async def touch(self) -> None:
         """Make one more write after the run, to advance the replicas towards a checkpoint."""
-        await self._perform(next(iter(self._named)), f"write touched {len(self._deeds)}", "the end")
+        await self._perform(next(iter(self._named)), f"write touched {len(self._records)}", "the end")
 
     # -------------------------------------------------------------------------------------------- a caller
 
@@ -193,25 +193,25 @@ class Workload(CallersAtWork):
     async def _perform(self, caller: str, wanted: str, name: str) -> Answer | None:
         """Execute and record one operation. Return None if its outcome is unknown."""
         operation = wanted.replace("transfer ", "append ").replace("audit ", "read ")
-        deed = Deed(name, operation, now())
+        record = OperationRecord(name, operation, now())
         try:
             answer = await self._named[caller].execute(wanted)
         except Unreached:
             return None
         except BaseException as error:
-            self._deeds.append(deed.failed(error))
+            self._records.append(record.failed(error))
             if isinstance(error, RequestFailed):
                 return None
             raise
-        self._deeds.append(Deed(name, operation, deed.invoked, now(), answer.result, answer.balances))
-        self._values[deed.key] = answer.result
+        self._records.append(OperationRecord(name, operation, record.invoked, now(), answer.result, answer.balances))
+        self._values[record.key] = answer.result
         if operation.startswith(("write ", "swap ")):
-            self._values[deed.key] = operation.split(" ")[-1] if answer.result == DONE.decode() else "?"
+            self._values[record.key] = operation.split(" ")[-1] if answer.result == DONE.decode() else "?"
         return answer
 
     def _next_operation(self) -> str:
         self._begun += 1
-        number, age, random = self._begun, self._begun // DEEDS_PER_AGE, self._random
+        number, age, random = self._begun, self._begun // OPERATIONS_PER_AGE, self._random
         draw = random.random()
         verb = next(verb for verb, share in self._shares if draw < share)
         key = f"{_KINDS.get(verb, 'register')}-{age}"

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed
-from quorate.lab.chaos.course import SideBySide, Work
+from quorate.lab.chaos.course import CombinedWorkload, Work
 from quorate.lab.chaos.history import ACCOUNTS
 from quorate.lab.chaos.workload import PATIENCE_SECONDS, Answer, Workload, patient_among
 from quorate.lab.sim.register import ABSENT, DONE, REFUSED
@@ -25,7 +25,7 @@ def callers_of_redis(clients: Sequence[AsyncClient], gateways: Sequence[tuple[st
             doors[f"script {index}-{one}"] = ScriptDoor(host, port, seconds)
     bursting = patient_among(name for name, door in doors.items() if isinstance(door, DirectDoor))
     workload = Workload({name: RedisCaller(door) for name, door in doors.items()}, seed, bursting=bursting)
-    return SideBySide([workload, WaitingCallers(gateways, seed)])
+    return CombinedWorkload([workload, WaitingCallers(gateways, seed)])
 
 
 class RedisCaller:

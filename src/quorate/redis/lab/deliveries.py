@@ -1,6 +1,6 @@
 """Whether elements of a queue and published messages have reached those who waited for them. Without side effects.
 
-Callers write down what they do in these words, as `history.Deed`:
+Callers write down what they do in these words, as `history.OperationRecord`:
 
     push queue 1.7          put 1.7 at the end of the queue
     pop queue               wait for the first element and take it; the result is the element
@@ -19,21 +19,21 @@ from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
 from typing import Final
 
-from quorate.lab.chaos.history import Deed
+from quorate.lab.chaos.history import OperationRecord
 
 _PROBLEMS_MAX: Final = 6
 """How many problems of each kind are shown."""
 
 
-def wrong_with_queue(deeds: Sequence[Deed]) -> list[str]:
+def wrong_with_queue(records: Sequence[OperationRecord]) -> list[str]:
     """What is wrong with the elements of one queue: each has to reach exactly one caller, in the order in which they
     were pushed."""
-    pushed = _sent(deeds, "push")
-    takers = _received(deeds, "pop")
+    pushed = _sent(records, "push")
+    takers = _received(records, "pop")
     taken = Counter(text for texts in takers.values() for text in texts)
-    taken.update(text for deed in deeds if deed.verb == "rest" for text in (deed.result or "").split())
-    lost = [text for text, deed in pushed.items() if deed.returned is not None and text not in taken]
-    unknown = sum(1 for deed in deeds if deed.verb == "pop" and deed.returned is None)
+    taken.update(text for record in records if record.verb == "rest" for text in (record.result or "").split())
+    lost = [text for text, record in pushed.items() if record.returned is not None and text not in taken]
+    unknown = sum(1 for record in records if record.verb == "pop" and record.returned is None)
     problems = [f"{text} was never pushed, and somebody got it" for text in taken if text not in pushed]
     problems += [f"{text} was delivered {count} times" for text, count in taken.items() if count > 1]
     if len(lost) > unknown:  # whoever never learnt what it got may have got one
@@ -44,12 +44,12 @@ def wrong_with_queue(deeds: Sequence[Deed]) -> list[str]:
     return [f"queue: {one}" for one in (*problems[:_PROBLEMS_MAX], *_disorder(pushed, takers.values()))]
 
 
-def wrong_with_messages(deeds: Sequence[Deed]) -> list[str]:
+def wrong_with_messages(records: Sequence[OperationRecord]) -> list[str]:
     """What is wrong with the messages of one channel: what a subscriber hears was published, comes once and in one
     order for everybody, and nothing is left out."""
-    published = _sent(deeds, "publish")
+    published = _sent(records, "publish")
     problems = []
-    audience = _received(deeds, "hear")
+    audience = _received(records, "hear")
     for subscriber, texts in audience.items():
         counts = Counter(texts)
         problems += [f"{subscriber} heard {text}, which was not published" for text in counts if text not in published]
@@ -58,20 +58,20 @@ def wrong_with_messages(deeds: Sequence[Deed]) -> list[str]:
     return [f"messages: {one}" for one in (*problems[:_PROBLEMS_MAX], *_disorder(published, audience.values()))]
 
 
-def _sent(deeds: Sequence[Deed], verb: str) -> dict[str, Deed]:
-    return {deed.words[0]: deed for deed in deeds if deed.verb == verb}
+def _sent(records: Sequence[OperationRecord], verb: str) -> dict[str, OperationRecord]:
+    return {record.words[0]: record for record in records if record.verb == verb}
 
 
-def _received(deeds: Sequence[Deed], verb: str) -> dict[str, list[str]]:
+def _received(records: Sequence[OperationRecord], verb: str) -> dict[str, list[str]]:
     """What each caller got, in its order."""
     received: defaultdict[str, list[str]] = defaultdict(list)
-    for deed in deeds:
-        if deed.verb == verb and deed.result is not None:
-            received[deed.caller].append(deed.result)
+    for record in records:
+        if record.verb == verb and record.result is not None:
+            received[record.caller].append(record.result)
     return received
 
 
-def _left_out(published: dict[str, Deed], texts: Sequence[str]) -> list[str]:
+def _left_out(published: dict[str, OperationRecord], texts: Sequence[str]) -> list[str]:
     """Messages that were surely published between the first and the last one that a subscriber heard."""
     first, last = (published.get(text) for text in (texts[0], texts[-1]))
     if first is None or last is None or first.returned is None:
@@ -79,19 +79,19 @@ def _left_out(published: dict[str, Deed], texts: Sequence[str]) -> list[str]:
     heard = set(texts)
     return [
         text
-        for text, deed in published.items()
-        if text not in heard and deed.returned is not None and first.returned < deed.invoked
-        if deed.returned < last.invoked
+        for text, record in published.items()
+        if text not in heard and record.returned is not None and first.returned < record.invoked
+        if record.returned < last.invoked
     ]
 
 
-def _disorder(sent: dict[str, Deed], received: Iterable[Sequence[str]]) -> list[str]:
+def _disorder(sent: dict[str, OperationRecord], received: Iterable[Sequence[str]]) -> list[str]:
     """Whether no single order explains what everybody has sent and received. One caller sends one text after the
     other."""
     senders: defaultdict[str, list[str]] = defaultdict(list)
-    for text, deed in sent.items():
-        if deed.returned is not None:
-            senders[deed.caller].append(text)
+    for text, record in sent.items():
+        if record.returned is not None:
+            senders[record.caller].append(text)
     order: TopologicalSorter[str] = TopologicalSorter()
     for texts in (*senders.values(), *received):
         for earlier, later in pairwise(dict.fromkeys(texts)):

@@ -11,8 +11,8 @@ from typing import Final
 
 from quorate.errors import RequestFailed
 from quorate.lab.attack.callers import now
-from quorate.lab.chaos.history import Deed
-from quorate.lab.chaos.workload import PATIENCE_SECONDS, CallersAtWork, Unreached
+from quorate.lab.chaos.history import OperationRecord
+from quorate.lab.chaos.workload import PATIENCE_SECONDS, BaseWorkload, Unreached
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.lab.deliveries import wrong_with_messages, wrong_with_queue
 from quorate.redis.lab.doors import GatewayDoor, Reply, as_list, read_reply
@@ -28,7 +28,7 @@ _THINK_SECONDS: Final = 0.1
 Address = tuple[str, int]
 
 
-class WaitingCallers(CallersAtWork):
+class WaitingCallers(BaseWorkload):
     """At each gateway a caller that pushes, one that pops, one that publishes and one that subscribes. They serve a
     course as `workload.Workload` does."""
 
@@ -40,19 +40,19 @@ class WaitingCallers(CallersAtWork):
         for index, address in enumerate(gateways):
             for role in ("pusher", "popper", "publisher"):
                 self._doors[f"{role} {index}"] = GatewayDoor(*address, max(PATIENCE_SECONDS))
-        self._deeds: list[Deed] = []
+        self._records: list[OperationRecord] = []
         self._sent: dict[str, int] = {}
         """For each text when somebody began to push or publish it."""
 
     @property
-    def deeds(self) -> Sequence[Deed]:
+    def records(self) -> Sequence[OperationRecord]:
         """Everything that was done."""
-        return self._deeds
+        return self._records
 
     @property
     def problems(self) -> Sequence[str]:
         """What is wrong with the answers."""
-        return [*wrong_with_queue(self._deeds), *wrong_with_messages(self._deeds)]
+        return [*wrong_with_queue(self._records), *wrong_with_messages(self._records)]
 
     @property
     def patient(self) -> Collection[str]:
@@ -88,14 +88,14 @@ class WaitingCallers(CallersAtWork):
     async def _publish(self, caller: str) -> None:
         await self._send(caller, b"PUBLISH", f"publish {_CHANNEL}")
 
-    async def _send(self, caller: str, command: bytes, deed: str) -> None:
+    async def _send(self, caller: str, command: bytes, operation: str) -> None:
         """Send one text after the other to the queue or the channel."""
-        door, target = self._doors[caller], deed.partition(" ")[2]
+        door, target = self._doors[caller], operation.partition(" ")[2]
         while not self._callers.is_over:
             text, invoked = f"{caller.replace(' ', '-')}.{len(self._sent)}", now()
             self._sent[text] = invoked
             words = [command, target.encode(), text.encode()]
-            if await self._perform(caller, f"{deed} {text}", _run(door, words)) is not None:
+            if await self._perform(caller, f"{operation} {text}", _run(door, words)) is not None:
                 self._callers.served[caller] = invoked
             await asyncio.sleep(self._random.random() * 2 * _THINK_SECONDS)
 
@@ -125,7 +125,7 @@ class WaitingCallers(CallersAtWork):
                 kind, _, text = as_list(reply)
                 if kind == b"message" and isinstance(text, bytes):
                     name = f"{caller}, connection {connection}"
-                    self._deeds.append(Deed(name, f"hear {_CHANNEL}", now(), now(), text.decode()))
+                    self._records.append(OperationRecord(name, f"hear {_CHANNEL}", now(), now(), text.decode()))
                     self._note_received(caller, text.decode())
 
     async def _next_reply(self, reader: asyncio.StreamReader) -> Reply:
@@ -150,13 +150,13 @@ class WaitingCallers(CallersAtWork):
         except Unreached:
             return None
         except RequestFailed as error:
-            self._deeds.append(Deed(caller, operation, invoked, failure=str(error)))
+            self._records.append(OperationRecord(caller, operation, invoked, failure=str(error)))
             return None
         except BaseException:
-            self._deeds.append(Deed(caller, operation, invoked, failure=failure))
+            self._records.append(OperationRecord(caller, operation, invoked, failure=failure))
             raise
         if result or not operation.startswith("pop "):
-            self._deeds.append(Deed(caller, operation, invoked, now(), result))
+            self._records.append(OperationRecord(caller, operation, invoked, now(), result))
         return result
 
 
