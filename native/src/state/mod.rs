@@ -8,6 +8,8 @@ pub mod checkpoints;
 pub mod leaf;
 pub mod msgpack;
 pub mod sha256;
+#[cfg(target_arch = "x86_64")]
+mod sha256_avx2;
 pub mod shape;
 pub mod sparse;
 pub mod table;

@@ -17,23 +17,28 @@ pub fn digests(messages: &mut [Vec<u8>]) -> Vec<Digest> {
     #[cfg(target_arch = "x86_64")]
     if x86::is_supported() {
         return x86::digests(messages);
+    } else if let Some(digests) = super::sha256_avx2::digests(messages) {
+        return digests;
     }
     messages.iter().map(|message| digest(&[message])).collect()
 }
 
 #[cfg(target_arch = "x86_64")]
-mod x86 {
+pub(super) mod x86 {
     use std::arch::is_x86_feature_detected;
     use std::arch::x86_64::*;
 
     use super::Digest;
 
-    const BLOCK: usize = 64;
+    pub const BLOCK: usize = 64;
 
     /// The state of a message that is being hashed, in the order in which the instructions want it.
     type State = [__m128i; 2];
 
-    const CONSTANTS: [u32; 64] = [
+    pub const INITIAL: [u32; 8] =
+        [0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a, 0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19];
+
+    pub const CONSTANTS: [u32; 64] = [
         0x428a2f98, 0x71374491, 0xb5c0fbcf, 0xe9b5dba5, 0x3956c25b, 0x59f111f1, 0x923f82a4, 0xab1c5ed5, 0xd807aa98,
         0x12835b01, 0x243185be, 0x550c7dc3, 0x72be5d74, 0x80deb1fe, 0x9bdc06a7, 0xc19bf174, 0xe49b69c1, 0xefbe4786,
         0x0fc19dc6, 0x240ca1cc, 0x2de92c6f, 0x4a7484aa, 0x5cb0a9dc, 0x76f988da, 0x983e5152, 0xa831c66d, 0xb00327c8,
@@ -86,7 +91,7 @@ mod x86 {
     }
 
     /// Makes whole blocks of a message, as the standard says.
-    fn pad(message: &mut Vec<u8>) {
+    pub fn pad(message: &mut Vec<u8>) {
         let bits = 8 * message.len() as u64;
         message.push(0x80);
         message.resize((message.len() + 8).next_multiple_of(BLOCK) - 8, 0);
@@ -96,9 +101,7 @@ mod x86 {
     // SAFETY of this and the following unsafe functions: they use instructions that `is_supported` has to find first.
     #[target_feature(enable = "sse2")]
     unsafe fn first() -> State {
-        let [a, b, c, d, e, f, g, h] =
-            [0x6a09e667u32, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a, 0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19]
-                .map(|word| word as i32);
+        let [a, b, c, d, e, f, g, h] = INITIAL.map(|word| word as i32);
         [_mm_set_epi32(a, b, e, f), _mm_set_epi32(c, d, g, h)]
     }
 
