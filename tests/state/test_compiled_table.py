@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from quorate.contract.headroom import NO_LIMIT, new_headroom
+from quorate.messages.rows import RowChanges
 from quorate.messages.tree import Path
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.values import Entry, EntryCodec, MemberSet
@@ -208,3 +209,26 @@ def test_both_count_the_size_of_the_contents_however_they_were_written() -> None
         for table, headroom in zip(tables, headrooms, strict=True):
             getattr(table, method)(*arguments)
             assert NO_LIMIT - headroom[0] == sum(len(each + msgspec.msgpack.encode(table.get(each))) for each in table)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_both_record_the_same_rows(seed: int) -> None:
+    """The leaves have all lengths, which also compares the hashing of several at a time with hashlib."""
+    random, seen = Random(seed), set()
+    tables = [kind(PlainCodec(), Shape(3, 2)) for kind in (Table, PythonTable)]
+    native, python = records = RowChanges(), RowChanges()
+    for table, record in zip(tables, records, strict=True):
+        table.record_changes(record)
+    for number in range(30):
+        for _ in range(random.randrange(200)):
+            key = b"%d" % random.randrange(600)
+            value = random.choice([None, [number], random.randbytes(random.randrange(130)), random.randbytes(1100)])
+            for table in tables:
+                table.delete(key) if value is None else table.put(key, value)
+        assert tables[0].checkpoint(number) == tables[1].checkpoint(number)
+        assert native == python
+        seen.update(map(type, native.values()))
+        if number % 3:
+            native.clear()
+            python.clear()
+    assert seen == {bytes, tuple}

@@ -113,7 +113,9 @@ def test_damage_is_named_and_what_is_right_is_kept(tmp_path: Path, owner: Owner,
     log.close()
     path = tmp_path / "state-1.log"
 
-    for _ in damages.flipped(path, 1):
+    for offset in damages.flipped(path, 1):
+        if offset % ROOM >= 512 and offset % 16 != 15:  # the rest of each sector is padding, which is sampled
+            continue
         loaded = StateLog(tmp_path, owner).load(2)
         assert loaded.damage is not None
         assert loaded.damage.startswith(str(path))
@@ -140,7 +142,7 @@ def test_foreign_and_newer_files_are_refused(tmp_path: Path, owner: Owner, monke
     (tmp_path / "state-2.log").unlink()
 
     with monkeypatch.context() as newer:
-        newer.setattr(log_file, "FORMAT", 7)
+        newer.setattr(log_file, "STATE_LOG_FORMAT", 7)
         log_in(tmp_path, owner).write(1, {(0,): b"a"})
     with pytest.raises(ConfigurationError, match=r"state-1.log has format 7"):
         StateLog(tmp_path, owner).load(1)

@@ -102,6 +102,11 @@ impl Before {
         self.items.marked().chain(present.marked().filter(is_new)).map(|(_, item)| item.key())
     }
 
+    /// The changed keys with their old values. None if the whole leaf was replaced.
+    pub fn rows(&self) -> Option<&Leaf> {
+        (!self.is_whole).then_some(&self.items)
+    }
+
     pub fn len(&self) -> usize {
         self.items.len()
     }

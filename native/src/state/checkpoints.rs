@@ -100,6 +100,11 @@ impl Checkpoints {
         Some(&mut self.held[before].nodes)
     }
 
+    /// What changed in a leaf between the two newest checkpoints. None if only one is held.
+    pub fn last_changes(&self, leaf: u32) -> Option<&Before> {
+        self.held[self.held.len().checked_sub(2)?].leaves.get(leaf)
+    }
+
     /// The checkpoint with this number and all later ones. None: it is not held.
     pub fn since(&self, sequence_number: u64) -> Option<&[Checkpoint]> {
         let position = self.held.iter().position(|held| held.sequence_number == sequence_number)?;

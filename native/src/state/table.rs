@@ -29,7 +29,9 @@ const BYTES_A_KEY: usize = 128;
 /// Hashing an inner node is as much work as hashing a key for each so many children.
 const CHILDREN_A_KEY: i64 = 8;
 /// So many nodes are read before they are hashed.
-const HASHED_TOGETHER: usize = 8;
+const HASHED_TOGETHER: usize = 32;
+/// Maximum capacity of a hashing buffer that is kept for reuse.
+const BUFFER_BYTES_KEPT: usize = 1 << 20;
 
 /// The cursor for the next call, and keys.
 type Scanned<'py> = (u32, Vec<Bound<'py, PyBytes>>);
@@ -54,6 +56,8 @@ pub struct Table {
     unhashed: Unhashed,
     /// Where the contents of changed leaves are put.
     record: Option<Py<PyDict>>,
+    /// Whether `record` is a `RowChanges`.
+    records_rows: bool,
     headroom: Option<Headroom>,
     tracker: Tracker,
     #[pyo3(get, set)]
@@ -88,6 +92,7 @@ impl Table {
             interval: 0,
             unhashed: Unhashed::new(&shape, Vec::new()),
             record: None,
+            records_rows: false,
             headroom: None,
             tracker: Tracker::new(codec.py())?,
             call_log: None,
@@ -244,8 +249,10 @@ impl Table {
         Ok(false)
     }
 
-    fn record_changes(&mut self, into: Py<PyDict>) {
-        self.record = Some(into);
+    fn record_changes(&mut self, into: Bound<'_, PyDict>) -> PyResult<()> {
+        self.records_rows = into.is_instance(&into.py().import("quorate.messages.rows")?.getattr("RowChanges")?)?;
+        self.record = Some(into.unbind());
+        Ok(())
     }
 
     fn digest<'py>(&mut self, py: Python<'py>, sequence_number: u64) -> PyResult<Bound<'py, PyBytes>> {
@@ -523,6 +530,7 @@ impl Table {
             self.tree.set_digest(&self.shape, level, *number, digest, self.held.nodes_before());
         }
         self.unhashed.advance(&self.shape, count);
+        messages.retain(|message| message.capacity() <= BUFFER_BYTES_KEPT);
         self.messages = messages;
         Ok(work)
     }
@@ -532,9 +540,34 @@ impl Table {
         let Some(record) = &self.record else { return Ok(()) };
         if digest != self.tree.leaf_digest(&self.shape, number) {
             let path = path_tuple(py, self.shape.path_of(self.shape.levels, number))?;
-            record.bind(py).set_item(path, try_bytes(py, contents)?)?;
+            let record = record.bind(py);
+            match self.changed_rows(py, number)? {
+                Some(rows) if 2 * rows.len() <= contents.len() && !record.contains(&path)? => {
+                    record.set_item(path, (try_bytes(py, &rows)?, contents.len()))?;
+                }
+                _ => record.set_item(path, try_bytes(py, contents)?)?,
+            }
         }
         Ok(())
+    }
+
+    /// The encoded rows of a leaf that the newest checkpoint changed. None if the leaf must be recorded whole.
+    fn changed_rows(&self, py: Python<'_>, number: u32) -> PyResult<Option<Vec<u8>>> {
+        let changed = self.held.last_changes(number).and_then(|before| before.rows());
+        let Some(changed) = changed.filter(|_| self.records_rows) else { return Ok(None) };
+        let leaf = self.frozen_leaf(number);
+        if changed.len() >= leaf.len() || self.tree.leaf_digest(&self.shape, number) == EMPTY {
+            return Ok(None);
+        }
+        let mut rows = Vec::with_capacity(2 * BYTES_A_KEY);
+        msgpack::write_array(&mut rows, changed.len());
+        for (mark, old) in changed.marked() {
+            let item = leaf.find(mark, old.key()).filter(|item| !is_none(py, *item));
+            msgpack::write_array(&mut rows, 1 + usize::from(item.is_some()));
+            msgpack::write_bytes(&mut rows, old.key());
+            rows.extend_from_slice(&self.values.bytes_of(py, item)?);
+        }
+        Ok(Some(rows))
     }
 
     fn hash_rest(&mut self, py: Python<'_>) -> PyResult<()> {

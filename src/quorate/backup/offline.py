@@ -44,7 +44,7 @@ from quorate.runtime.disk.skipped import Batch, read_skipped
 from quorate.runtime.divergence.recorder import read_saved
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.lifetime import LOCK_FILE, has_started, hold_folder
-from quorate.services.emptying import emptied
+from quorate.services.emptying import emptied, move_into
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService
 from quorate.services.store import tree_of
@@ -409,7 +409,7 @@ def _base_of(kept: _Kept, number: int, stack: ExitStack) -> _Base:
             engine = stack.enter_context(closing(LmdbEngine(storage_of(replica), is_read_only=True)))
             tree.open(engine, number, record.service_digest)
         else:
-            emptied(service).install(number, StateLog(storage_of(replica), owner_of(replica)).load(number).leaves)
+            move_into(emptied(service), number, StateLog(storage_of(replica), owner_of(replica)).load(number).leaves)
     except (StorageDamaged, OSError) as error:
         raise _UnusableState(str(error)) from None
     return _Base(service, Target(number, record.digest), record.service_digest, decode_snapshot(record.tables))

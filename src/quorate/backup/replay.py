@@ -7,7 +7,7 @@ gets the result as a checkpoint, so it may have any other settings.
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, MutableMapping
 from functools import partial
 from typing import NamedTuple
 
@@ -28,12 +28,13 @@ from quorate.core.replay import Replay, ring_bytes
 from quorate.core.state import Execution, Frozen
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError, NotReady
+from quorate.messages.leaves import LazyLeaves
 from quorate.messages.members import Transition, decode_members
 from quorate.messages.tree import NodeKind, Path
 from quorate.runtime.method_output import logging_as_in_a_replica
 from quorate.runtime.moving import keeps_service, tell_settings
 from quorate.runtime.service_exits import WithoutExits
-from quorate.services.emptying import emptied
+from quorate.services.emptying import emptied, move_into
 from quorate.services.loading import load_service
 from quorate.services.store import tree_of
 from quorate.store.tree import Tree
@@ -45,7 +46,7 @@ class State(NamedTuple):
     sequence_number: int
     tables: TablesSnapshot
     service_digest: bytes
-    leaves: dict[Path, bytes]
+    leaves: MutableMapping[Path, bytes]
     tree: Tree | None = None
     """The store that has the leaves instead, if the service has one."""
 
@@ -53,7 +54,7 @@ class State(NamedTuple):
 def load_state(service: Service, state: State) -> Service:
     """Move a state into a new service, and return that."""
     if state.tree is None:
-        emptied(service).install(state.sequence_number, state.leaves)
+        move_into(emptied(service), state.sequence_number, state.leaves)
         state.leaves.clear()  # the service needs the memory now
     elif (tree := tree_of(service)) is not None and tree is not state.tree:
         tree.open(state.tree.nodes.engine, state.sequence_number, state.service_digest)
@@ -200,7 +201,7 @@ class Executor:
         return f"bring {what} from a replica's machine"
 
     def state(self) -> State:
-        """The state as it is now."""
+        """The current state. Its leaves are read from the service, so no further batch may be executed."""
         core, frozen = self._core, self._core.last_executed + 1  # the service may hold the last number already
         state = State(core.last_executed, core.tables.snapshot(), digest_of(core.service, frozen), {})
         return self._with_contents(state, frozen)
@@ -210,4 +211,7 @@ class Executor:
         if self._has_store:
             return state._replace(tree=tree_of(self.service))
         nodes = nodes_of(self._core.service, frozen, state.service_digest)
-        return state._replace(leaves={node.path: node.data for node in nodes if node.kind is NodeKind.LEAF})
+        leaves = LazyLeaves({})
+        paths = (node.path for node in nodes if node.kind is NodeKind.LEAF)
+        leaves.read_from(partial(self._core.service.fetch, frozen), paths)
+        return state._replace(leaves=leaves)

@@ -8,6 +8,7 @@ signatures and keys are valid, is dropped.
 
 from __future__ import annotations
 
+import gc
 import secrets
 import shlex
 import shutil
@@ -58,6 +59,7 @@ from quorate.messages.records import CheckpointRecord, Record, StableRecord
 from quorate.messages.tree import Path
 from quorate.runtime.disk.durability import STORAGE_FOLDER, find, make_place, owner_of, storage_of
 from quorate.runtime.lifetime import MARKER_FILE, forget_start, hold_folder
+from quorate.runtime.memory import drop_state
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService
 from quorate.storage.state import StateLog
@@ -421,6 +423,7 @@ def write_storage(replica: ReplicaFolder, number: int, state: State, records: li
 
 def read_back(replica: ReplicaFolder, number: int, digest: bytes) -> None:
     """Load a replica from its storage. Raises BackupRefused unless it holds exactly this checkpoint."""
+    gc.collect()  # the service that executed the batches is in a reference cycle
     found = find(replica)
     try:
         rules = Replica(
@@ -436,6 +439,7 @@ def read_back(replica: ReplicaFolder, number: int, digest: bytes) -> None:
     finally:
         if found.keeper is not None:
             found.keeper.close()
+        drop_state(found.service)
 
 
 def _list_clients(tables: TablesSnapshot) -> tuple[tuple[ClientEntry, ...], list[str]]:

@@ -1,10 +1,14 @@
-"""Prepares a new service for a whole stored state."""
+"""Moves a stored or fetched state into a service."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, MutableMapping
 from contextlib import suppress
 
+from quorate.contract.hooks import hooks_of
 from quorate.core.ports import Service
+from quorate.messages.leaves import LazyLeaves
+from quorate.messages.tree import Path
 
 
 def emptied(service: Service) -> Service:
@@ -16,3 +20,14 @@ def emptied(service: Service) -> Service:
     with suppress(LookupError, TypeError, ValueError):  # a hand-written `install` may know only its own leaves
         service.install(0, {(): b""})
     return service
+
+
+def move_into(
+    service: Service,
+    sequence_number: int,
+    leaves: MutableMapping[Path, bytes],
+    between_pieces: Callable[[], object] = tuple,
+) -> None:
+    """Install *leaves*, which the caller gives up. A service made of tables frees them piece by piece."""
+    has_tables = hooks_of(service).record_changes is not None
+    service.install(sequence_number, LazyLeaves(leaves, between_pieces) if has_tables else dict(leaves))

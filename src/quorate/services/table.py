@@ -18,11 +18,13 @@ Two methods have to be written: `execute` and `only_reads`. Others may be: `runs
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from functools import partial
 from typing import Any, Final, Self
 
 from quorate.contract.headroom import Headroom, new_headroom
 from quorate.contract.tracking import Tracker, has_own_state
 from quorate.core.ports import Context
+from quorate.messages.leaves import pieces_of
 from quorate.messages.tree import Path
 from quorate.state import HASHED_A_CALL, ImmutableCodec, Shape, Table
 
@@ -149,11 +151,11 @@ class TableService:
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Replace the contents with those of another replica's checkpoint."""
-        self.table.install(sequence_number, leaves)
+        for piece in pieces_of(leaves, partial(self.table.fetch, sequence_number)):
+            self.table.install(sequence_number, piece)
 
     def record_changes(self, into: dict[Path, bytes]) -> None:
-        """From now on put the contents of every leaf that changes into *into*, from where they are written to the
-        disk."""
+        """From now on put what changes into *into*, for the state log. See `Table.record_changes`."""
         self.table.record_changes(into)
 
 

@@ -6,9 +6,11 @@ from __future__ import annotations
 import sys
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from quorate.errors import require
+from quorate.messages.leaves import pieces_of
 from quorate.messages.tree import EMPTY, Path, inner_digest
 from quorate.state.table import Table
 from quorate.state.tree import Shape
@@ -82,6 +84,10 @@ class Forest:
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Replace the contents of the given leaves (or empty subtrees), keep the others, forget all checkpoints and
         hold the result as the checkpoint *sequence_number*."""
+        for piece in pieces_of(leaves, partial(self.fetch, sequence_number)):
+            self._install_piece(sequence_number, piece)
+
+    def _install_piece(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         shares: defaultdict[int, dict[Path, bytes]] = defaultdict(dict)
         for path, data in leaves.items():
             if path:

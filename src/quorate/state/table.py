@@ -25,8 +25,9 @@ import msgspec
 from quorate.contract.call_log import CallLog
 from quorate.contract.tracking import EVERYTHING, KEY_SET, Tracker
 from quorate.errors import require
+from quorate.messages.rows import RowChanges
 from quorate.messages.tree import EMPTY, Path, leaf_digest
-from quorate.state.changes import Changes, Index
+from quorate.state.changes import Changes, Index, Keys
 from quorate.state.codec import Codec, Value
 from quorate.state.compaction import compact
 from quorate.state.tree import HashTree, Shape
@@ -79,6 +80,8 @@ class Table(Generic[Value]):
         """What released checkpoints held, while it is being freed: so many values take some time."""
         self._dirty: list[int] = []
         """The leaves of the newest checkpoint that are not hashed yet."""
+        self._changed_keys: Mapping[int, Keys] = {}
+        """The changed keys of each dirty leaf. Empty after an `install`, whose leaves are recorded whole."""
         self._hashed: dict[int, bytes] = {}
         self._update: Generator[None, None, HashTree] | None = None
         """The way to the tree of the newest checkpoint, once all its leaves are hashed."""
@@ -267,13 +270,14 @@ class Table(Generic[Value]):
         self._take_apart(effort)
         if self._sealed is not None:
             if self._sealed.group_some(self._index, effort):
-                self._dirty = list(self._sealed.by_leaf(self._index))
+                changed = self._sealed.by_leaf(self._index)
+                self._dirty, self._changed_keys = list(changed), changed if len(self._held) > 1 else {}
                 self._sealed = None
             return False
         if self._update is None:
             self._hash_leaves(effort)
             if not self._dirty:
-                self._update = self._tree.updating(self._hashed)
+                self._update, self._changed_keys = self._tree.updating(self._hashed), {}
             return False
         try:
             for _ in range(0, effort, _KEYS_A_NODE):
@@ -292,8 +296,10 @@ class Table(Generic[Value]):
             values -= 1
 
     def record_changes(self, into: dict[Path, bytes]) -> None:
-        """From now on put the contents of every changed leaf into *into* when it is hashed; b"" if the leaf is gone.
-        The caller takes them out."""
+        """From now on put each changed leaf into *into* when it is hashed; b"" if it is gone. The caller removes them.
+
+        A `RowChanges` gets only the changed rows if they are at most half of the leaf, and it has no entry for it yet.
+        """
         self._record = into
 
     def digest(self, sequence_number: int) -> bytes:
@@ -429,12 +435,24 @@ class Table(Generic[Value]):
             path = path_of(leaf)
             try:
                 contents = self._encoded(keys, values)
+                hashed[leaf] = digest = leaf_digest(path, contents)
+                if record is not None and digest != self._tree.leaf_digest(leaf):
+                    self._record_leaf(record, leaf, path, contents)
             except BaseException:
                 dirty.append(leaf)  # whoever asks for the digest again must not get one without this leaf
                 raise
-            hashed[leaf] = digest = leaf_digest(path, contents)
-            if record is not None and digest != self._tree.leaf_digest(leaf):
-                record[path] = contents
+
+    def _record_leaf(self, record: dict[Path, bytes], leaf: int, path: Path, contents: bytes) -> None:
+        """Record the changed rows of a leaf if possible, or else its *contents*."""
+        keys = self._changed_keys.get(leaf, ())
+        is_partial = 0 < len(keys) < len(self._index.keys(leaf)) and self._tree.leaf_digest(leaf) != EMPTY
+        if is_partial and isinstance(record, RowChanges) and path not in record:
+            frozen = [(key, self._changes.before.get(key, self._values.get(key))) for key in sorted(keys)]
+            rows = self._encode([(key,) if value is None else (key, value) for key, value in frozen])
+            if 2 * len(rows) <= len(contents):
+                record[path] = (rows, len(contents))
+                return
+        record[path] = contents
 
     def _encoded(self, keys: Sequence[bytes], values: list[Value | None]) -> bytes:
         """The canonical contents of a leaf. A key whose value is None is absent."""

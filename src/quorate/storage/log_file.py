@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import secrets
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from struct import Struct
 from threading import Lock
@@ -14,11 +15,13 @@ from zlib import crc32
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.host import system
 from quorate.host.folder_sync import sync_folder
-from quorate.storage.sectors import SECTOR, decode_sectors, encode_group
+from quorate.storage.sectors import SECTOR, Extent, body_of, decode_sectors, encode_group, locate_groups, read_sectors
 from quorate.storage.segments import decode_segments
 
 FORMAT: Final = 3
 """The version of the files. The magic, the version and the checksum stay where they are in all versions."""
+STATE_LOG_FORMAT: Final = 4
+"""The version of `state-N.log`, which adds entries for changed rows to version 3."""
 _OLDEST_FORMAT: Final = 2
 """The oldest readable format. Its vote log is append-only, without `storage.segments`.
 
@@ -124,30 +127,80 @@ def read_log_file(path: Path, kind: Kind, owner: Owner, place: int = 0) -> tuple
     """
     try:
         data = path.read_bytes()
-    except FileNotFoundError:
-        raise
-    except PermissionError as error:
-        raise ConfigurationError(f"{path} cannot be read: {error.strerror}; give it to the user that runs it") from None
     except OSError as error:
-        return [], f"it cannot be read: {error.strerror}"
-    header, rest = data[:SECTOR], data[SECTOR : kind.sector]
-    number, damage = check_header(header, rest)
+        return [], _unreadable(path, error)
+    number, damage = check_header(data[:SECTOR], data[SECTOR : kind.sector])
     if damage is not None:
         return [], damage
-    _, _, version, *identity, _ = _HEADER.unpack_from(header)
-    if not _OLDEST_FORMAT <= version <= FORMAT:
-        remedy = _OLDER_REMEDY if version < FORMAT else "use a newer version"
-        raise ConfigurationError(
-            f"{path} has format {version}; this version of Quorate reads formats {_OLDEST_FORMAT} and {FORMAT}: "
-            f"{remedy}"
-        )
-    wanted = [kind.name.encode().ljust(8, b"\0"), *owner, place]
-    if identity != wanted:
-        raise ConfigurationError(f"{path} is not this replica's: {_difference(identity, wanted)}; {_FOREIGN_REMEDY}")
+    version = _check_identity(path, data, kind, owner, place)
     data = data[kind.sector :]
     is_in_segments = kind == VOTES and version > _OLDEST_FORMAT
     contents = decode_segments(number, data) if is_in_segments else decode_sectors(number, data, kind.sector)
     return [group for _, group in contents.groups], contents.damage
+
+
+class LogReader:
+    """Reads an append-only file of any size, one group at a time. Raises what `read_log_file` raises."""
+
+    def __init__(self, path: Path, kind: Kind, owner: Owner, place: int) -> None:
+        self.path: Final = path
+        self._sector = kind.sector
+        self.extents: list[Extent] = []
+        """The complete groups. Without damage, no committed group is missing."""
+        try:
+            with path.open("rb", buffering=16 * kind.sector) as file:
+                header = file.read(kind.sector)
+                self._number, self.damage = check_header(header[:SECTOR], header[SECTOR:])
+                if self.damage is None:
+                    _check_identity(path, header, kind, owner, place)
+                    sectors = iter(partial(file.read, kind.sector), b"")
+                    self.extents, self.damage = locate_groups(self._number, sectors, kind.sector)
+        except OSError as error:
+            self.damage = _unreadable(path, error)
+
+    def read(self, extent: Extent) -> bytes | None:
+        """Return a group's data. If it has become unreadable, set `damage` and return None."""
+        try:
+            with self.path.open("rb") as file:
+                file.seek((1 + extent.start) * self._sector)
+                data = file.read((extent.end - extent.start) * self._sector)
+        except OSError as error:
+            self.damage = _unreadable(self.path, error)
+            return None
+        sectors = list(filter(None, read_sectors(self._number, data, self._sector)[0]))
+        if len(sectors) < extent.end - extent.start:
+            self.damage = f"group {extent.group} changed while it was read"
+            return None
+        return body_of(sectors)
+
+
+def _unreadable(path: Path, error: OSError) -> str:
+    """Describe a read error as damage, or raise if it is not damage."""
+    if isinstance(error, FileNotFoundError):
+        raise error
+    if isinstance(error, PermissionError):
+        raise ConfigurationError(f"{path} cannot be read: {error.strerror}; give it to the user that runs it") from None
+    return f"it cannot be read: {error.strerror}"
+
+
+def _format_of(kind: str) -> int:
+    return STATE_LOG_FORMAT if kind == STATE.name else FORMAT
+
+
+def _check_identity(path: Path, header: bytes, kind: Kind, owner: Owner, place: int) -> int:
+    """Return the version in an intact header. Raises ConfigurationError for another version, kind or owner."""
+    _, _, version, *identity, _ = _HEADER.unpack_from(header)
+    newest = _format_of(kind.name)
+    if not _OLDEST_FORMAT <= version <= newest:
+        remedy = _OLDER_REMEDY if version < newest else "use a newer version"
+        older = ", ".join(map(str, range(_OLDEST_FORMAT, newest)))
+        raise ConfigurationError(
+            f"{path} has format {version}; this version of Quorate reads formats {older} and {newest}: {remedy}"
+        )
+    wanted = [kind.name.encode().ljust(8, b"\0"), *owner, place]
+    if identity != wanted:
+        raise ConfigurationError(f"{path} is not this replica's: {_difference(identity, wanted)}; {_FOREIGN_REMEDY}")
+    return int(version)
 
 
 def rename_durably(new: Path, path: Path) -> None:
@@ -168,7 +221,7 @@ _FIELDS: Final = ("its kind", "its cluster", "its incarnation", "its replica", "
 
 def encode_header(kind: str, owner: Owner, place: int, number: int) -> bytes:
     """The first sector of a file."""
-    fields = (_MAGIC, 0, FORMAT, kind.encode(), *owner, place, number)
+    fields = (_MAGIC, 0, _format_of(kind), kind.encode(), *owner, place, number)
     header = bytearray(_HEADER.pack(*fields).ljust(SECTOR, b"\0"))
     header[_CHECKSUM] = crc32(header).to_bytes(4, "big")
     return bytes(header)

@@ -58,6 +58,14 @@ class Contents(NamedTuple):
     """A description of the damage, or None if no committed data is missing."""
 
 
+class Extent(NamedTuple):
+    """The position of a complete group, in sectors after the file's header."""
+
+    group: int
+    start: int
+    end: int
+
+
 def encode_group(file: int, group: int, known: int, data: bytes, size: int = SECTOR) -> bytes:
     """The sectors of a group, each of *size* bytes."""
     body = len(data).to_bytes(_LENGTH_BYTES, "big") + data
@@ -78,14 +86,17 @@ def group_size(size: int) -> int:
 
 def read_sectors(file: int, data: bytes, size: int = SECTOR) -> tuple[list[Sector | None], str | None]:
     """The sectors in *data*, with None for those that are zero or rotten; and which are rotten."""
+    return _read((data[start : start + size] for start in range(0, len(data), size)), file, size, with_data=True)
+
+
+def _read(raws: Iterable[bytes], file: int, size: int, with_data: bool) -> tuple[list[Sector | None], str | None]:
     sectors: list[Sector | None] = []
     rotten: list[int] = []
     zeros = bytes(size)
-    for start in range(0, len(data), size):
-        raw = data[start : start + size]
-        sector = None if raw == zeros else decode_sector(file, raw, size)
+    for raw in raws:
+        sector = None if raw == zeros else decode_sector(file, raw, size, with_data)
         if sector is None and raw != zeros:
-            rotten.append(start // size)
+            rotten.append(len(sectors))
         sectors.append(sector)
     return sectors, f"{len(rotten)} rotten sectors, the first is number {rotten[0] + 1}" if rotten else None
 
@@ -93,22 +104,32 @@ def read_sectors(file: int, data: bytes, size: int = SECTOR) -> tuple[list[Secto
 def decode_sectors(file: int, data: bytes, size: int = SECTOR) -> Contents:
     """The groups in *data*, which are the sectors of a file from its first group on."""
     sectors, damage = read_sectors(file, data, size)
-    groups = list(_whole_groups(sectors))
-    damage = damage or _what_is_missing(sectors, [number for number, _ in groups])
-    if damage is None and (len(data) % size or not data or sectors[-1] is not None):
+    extents, damage = _committed(sectors, damage)
+    return Contents([(group, body_of(filter(None, sectors[start:end]))) for group, start, end in extents], damage)
+
+
+def locate_groups(file: int, raws: Iterable[bytes], size: int) -> tuple[list[Extent], str | None]:
+    """`decode_sectors` for a stream of sectors. It returns the positions of the groups, without their data."""
+    return _committed(*_read(raws, file, size, with_data=False))
+
+
+def _committed(sectors: list[Sector | None], damage: str | None) -> tuple[list[Extent], str | None]:
+    extents = list(_whole_groups(sectors))
+    damage = damage or _what_is_missing(sectors, [extent.group for extent in extents])
+    if damage is None and (not sectors or sectors[-1] is not None):
         damage = CUT_OFF
     if damage is None:
         # Unsynced groups may survive after a missing one. They depend on it, so drop them.
-        groups = [(number, group) for place, (number, group) in enumerate(groups, 1) if number == place]
-    return Contents(groups, damage)
+        extents = [extent for place, extent in enumerate(extents, 1) if extent.group == place]
+    return extents, damage
 
 
-def decode_sector(file: int, raw: bytes, size: int) -> Sector | None:
+def decode_sector(file: int, raw: bytes, size: int, with_data: bool = True) -> Sector | None:
     """A sector of the file as it was written. None: it is rotten, or of another file."""
     if len(raw) < size or crc32(raw[_CHECKSUM_BYTES:]) != int.from_bytes(raw[:_CHECKSUM_BYTES], "big"):
         return None
     _, own, group, known, place, left = _HEADER.unpack_from(raw)
-    return Sector(group, known, place, left, raw[_HEADER.size :]) if own == file else None
+    return Sector(group, known, place, left, raw[_HEADER.size :] if with_data else b"") if own == file else None
 
 
 def group_numbers(file: int, data: bytes, size: int) -> list[int | None]:
@@ -129,7 +150,7 @@ def body_of(group: Iterable[Sector]) -> bytes:
     return body[_LENGTH_BYTES : _LENGTH_BYTES + length]
 
 
-def _whole_groups(sectors: list[Sector | None]) -> Iterator[tuple[int, bytes]]:
+def _whole_groups(sectors: list[Sector | None]) -> Iterator[Extent]:
     """The groups of which all sectors are there, in their places."""
     for start, first in enumerate(sectors):
         if first is None or first.place > 0:
@@ -137,7 +158,7 @@ def _whole_groups(sectors: list[Sector | None]) -> Iterator[tuple[int, bytes]]:
         row = sectors[start : start + first.left + 1]
         places = [(sector.group, sector.place, sector.left) for sector in row if sector is not None]
         if places == [(first.group, place, first.left - place) for place in range(first.left + 1)]:
-            yield first.group, body_of(filter(None, row))
+            yield Extent(first.group, start, start + len(row))
 
 
 def _what_is_missing(sectors: list[Sector | None], whole: list[int]) -> str | None:

@@ -1,9 +1,10 @@
-"""The service's state at its checkpoints, on disk. Each checkpoint adds the leaves that changed.
+"""The service's state at its checkpoints, on disk. Each checkpoint appends the rows or leaves that changed.
 
-The files are `state-1.log`, `state-2.log` and so on, called segments, and read in this order. Leaves that were
-written again later are garbage. When more than half is garbage, the leaves in the oldest segment that still count
-are written once more with the next checkpoint. The segment is removed once that checkpoint is stable. So a
-checkpoint costs what changed, and the files grow with the state only. All calls come from one thread.
+The files are `state-1.log`, `state-2.log` and so on, called segments, and read in this order. A leaf consists of its
+last whole copy and the rows logged since. When the files have outgrown the state, compaction writes the leaves with the
+oldest copies whole again, some with each checkpoint. A segment is removed once the stable checkpoint needs no copy in
+it or before it. So a checkpoint costs what changed, and the files grow only with the state. All calls come from one
+thread.
 """
 
 from __future__ import annotations
@@ -14,53 +15,37 @@ from pathlib import Path as FilePath
 from typing import Final, NamedTuple
 
 import msgspec
-from msgspec import Struct
 
+from quorate.messages.rows import Change
 from quorate.messages.tree import Path
-from quorate.storage.log_file import ROOM_BYTES, STATE, LogFile, Owner, read_log_file, rename_durably
+from quorate.storage.log_file import ROOM_BYTES, STATE, LogFile, LogReader, Owner, rename_durably
 from quorate.storage.patrol import Damage, Patrol
+from quorate.storage.sectors import Extent
+from quorate.storage.state_entries import Entry, History, Leaf, Replay, Rewind, Rows, Version, decode_entries
 
 SEGMENT_BYTES: Final = 16 << 20
 """Segment size above which the next checkpoint starts a new segment."""
 GARBAGE_BYTES: Final = 16 << 20
 """Extra garbage tolerated before compaction starts."""
 COPY_BYTES: Final = 1 << 20
-"""Bytes copied from the oldest segment per checkpoint, or the checkpoint's own size if that is larger."""
+"""Minimum number of bytes that compaction may copy per checkpoint."""
+COPY_FACTOR: Final = 4
+"""Bytes that compaction may copy for each byte of changes."""
 REPAIR_BYTES: Final = 8 << 20
 """Bytes copied per checkpoint while a damaged segment is being repaired."""
 PEAK_FACTOR: Final = 3
-"""Compaction begins when the files have twice the state's size, and may have to copy all of the state once."""
+"""Maximum size of the files, as a multiple of the state."""
+COMPACTION_FACTOR: Final = PEAK_FACTOR - 1 - 1 / COPY_FACTOR
+"""The multiple at which compaction starts. It may copy the whole state, while changes arrive, to free a file."""
+PARTIAL: Final = -1
+"""The sequence number of a partly installed state. Later versions build on it, but it never becomes stable."""
 _GROUP_BYTES: Final = 256 << 10
 _NOWHERE: Final = (0, 0)
 _NEW_FILE: Final = "state.new"
 _NAME: Final = re.compile(r"state-([0-9]+)\.log")
 
 Leaves = dict[Path, bytes]
-
-
-class Leaf(Struct, frozen=True, array_like=True, tag=1, gc=False):
-    """The contents of a leaf from the next version on. Empty: it is gone."""
-
-    path: Path
-    contents: bytes
-
-
-class Version(Struct, frozen=True, array_like=True, tag=2):
-    """Marks the leaves so far as the state at `sequence_number`. `oldest` is the oldest segment that it needs."""
-
-    sequence_number: int
-    oldest: int
-
-
-class Rewind(Struct, frozen=True, array_like=True, tag=3):
-    """Discards earlier entries that are newer than this version. Later entries build on it."""
-
-    sequence_number: int
-
-
-Entry = Leaf | Version | Rewind
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(list[Entry]).decode
 
 
 class Loaded(NamedTuple):
@@ -93,7 +78,9 @@ class StateLog:
         self._used: dict[int, int] = {}
         """The size of each segment."""
         self._places: dict[Path, tuple[int, int]] = {}
-        """The segment and size of each leaf's current contents, oldest segment first."""
+        """For each leaf the segment of its last whole copy, and its current size. Oldest segment first."""
+        self._wanted: list[Path] = []
+        """The leaves that the last write asked for."""
         self._live_bytes = 0
         self._patrol = Patrol(STATE)
         self._damaged: set[int] = set()
@@ -120,38 +107,41 @@ class StateLog:
         """The state at a version that was stable. Raises what `read_log_file` raises, except FileNotFoundError."""
         numbers = sorted(self._numbers())
         self._newest = max(numbers, default=0)
-        history = _History()
-        damages: list[str] = []
-        for number in numbers:
-            groups, damage = read_log_file(self._path(number), STATE, self._owner, number)
-            self._used[number] = self._path(number).stat().st_size
-            damage = history.read(number, groups) or damage
-            if damage is not None:
-                damages.append(f"{self._path(number)}: {damage}")
-        leaves, homes, oldest = history.at(sequence_number)
+        readers = {number: LogReader(self._path(number), STATE, self._owner, number) for number in numbers}
+        history, replay = History(), Replay()
+        for number, reader in readers.items():
+            self._used[number] = reader.path.stat().st_size
+            for extent in reader.extents:
+                history.add((number, extent), _entries(reader, extent) if extent.end == extent.start + 1 else [])
+        version = history.rewind(sequence_number)
+        oldest = 1 if version is None else version.oldest
+        for number, extent in history.groups(oldest):
+            replay.apply(number, _entries(readers[number], extent))
+        leaves, homes = replay.finish(), replay.homes
+        damages = [f"{reader.path}: {reader.damage}" for reader in readers.values() if reader.damage is not None]
         damages += [
-            f"{self._path(number)}: is missing" for number in range(oldest, self._newest) if number not in numbers
+            f"{self._path(number)}: is missing" for number in range(oldest, self._newest) if number not in readers
         ]
-        if sequence_number and sequence_number not in history.versions:
+        if sequence_number and version is None:
             damages.append(f"{self._folder}: holds no state for sequence number {sequence_number}")
         self._places = {path: (homes[path], len(leaves[path])) for path in sorted(leaves, key=homes.__getitem__)}
         self._live_bytes = sum(map(len, leaves.values()))
         self._version = self._stable = sequence_number
         return Loaded(leaves, damages[0] if damages else None)
 
-    def write(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> list[Path]:
+    def write(self, sequence_number: int, leaves: Mapping[Path, Change]) -> list[Path]:
         """Durably append a version, given the *leaves* that changed since the previous one.
 
-        Returns the paths that the next write must include, changed or not, so that their segment can be removed. That
-        write may repeat the same version. After an OSError, repeat the call: it starts a new segment.
+        Returns the paths that the next write must include whole, changed or not, so that their segment can be removed.
+        That write may repeat the same version. After an OSError, repeat the call: it starts a new segment.
         """
         try:
             if self._file is None or self._file.used > self._segment_bytes:
                 self._begin_segment()
             assert self._file is not None
-            for group in _groups(leaves):
+            start = self._file.used
+            for group in self._groups(leaves):
                 self._file.append(_encode(group))
-            self._settle_in(leaves)
             oldest, _ = next(iter(self._places.values()), (self._newest, 0))
             self._file.append(_encode([Version(sequence_number, oldest)]))
             self._file.sync()
@@ -160,10 +150,14 @@ class StateLog:
             raise
         self._used[self._newest] = self._file.used
         self._version = sequence_number
+        if sequence_number == PARTIAL:
+            return []
         self._freed = {number: self._freed.get(number, sequence_number) for number in self._used if number < oldest}
         if self._damaged and sequence_number == self._stable:
             self.stabilise(sequence_number)
-        return self._to_be_copied(oldest, sum(map(len, leaves.values())))
+        copied = sum(self._places.get(path, _NOWHERE)[1] for path in self._wanted if path in leaves)
+        self._wanted = self._to_be_copied(oldest, COPY_FACTOR * (self._file.used - start - copied))
+        return self._wanted.copy()
 
     def stabilise(self, sequence_number: int) -> None:
         """Mark a version as stable, and delete the oldest segments that it does not need."""
@@ -217,22 +211,40 @@ class StateLog:
         self._newest = number
         self._used[number] = self._file.used
 
-    def _settle_in(self, leaves: Mapping[Path, bytes]) -> None:
-        """Record that these leaves are now in the newest segment."""
-        places, newest, grown = self._places, self._newest, 0
-        for path, contents in leaves.items():
-            size = len(contents)
-            grown += size - places.pop(path, _NOWHERE)[1]
+    def _groups(self, leaves: Mapping[Path, Change]) -> Iterator[list[Entry]]:
+        """Yield the entries for these changes in groups, and record each leaf's new place and size."""
+        places, newest = self._places, self._newest
+        group: list[Entry] = []
+        room = _GROUP_BYTES
+        for path, change in leaves.items():
+            if isinstance(change, tuple):
+                data, size = change
+                home, before = places.get(path) or (newest, 0)
+                group.append(Rows(path, data))
+            else:
+                data, size = change, len(change)
+                home, before = newest, places.pop(path, _NOWHERE)[1]
+                group.append(Leaf(path, data))
             if size:
-                places[path] = (newest, size)
-        self._live_bytes += grown
+                places[path] = (home, size)
+            self._live_bytes += size - before
+            room -= len(data)
+            if room <= 0:
+                yield group
+                group, room = [], _GROUP_BYTES
+        if group:
+            yield group
 
-    def _to_be_copied(self, oldest: int, written: int) -> list[Path]:
-        if lost := self._first(max(self._damaged, default=0), max(REPAIR_BYTES, written)):
+    def _to_be_copied(self, oldest: int, room: int) -> list[Path]:
+        """Choose leaves that need a damaged segment, or else one of the oldest segments that make the log too large."""
+        if lost := self._first(max(self._damaged, default=0), max(REPAIR_BYTES, room)):
             return lost
-        if oldest == self._newest or sum(self._used.values()) <= 2 * self._live_bytes + self._garbage_bytes:
-            return []
-        return self._first(oldest, max(COPY_BYTES, written))
+        allowed = COMPACTION_FACTOR * self._live_bytes + self._garbage_bytes - self._used[self._newest]
+        for number in reversed(range(oldest, self._newest)):
+            allowed -= self._used.get(number, 0)
+            if allowed < 0:
+                return self._first(number, max(COPY_BYTES, room))
+        return []
 
     def _first(self, last_segment: int, room: int) -> list[Path]:
         """The oldest leaves up to a segment: as many as there is room for, and one more."""
@@ -245,70 +257,11 @@ class StateLog:
         return chosen
 
 
-class _History:
-    """Reconstructs the state's versions from segment entries."""
-
-    def __init__(self) -> None:
-        self._changes: list[tuple[int, int, dict[Path, tuple[bytes, int]]]] = []
-        self._pending: dict[Path, tuple[bytes, int]] = {}
-
-    @property
-    def versions(self) -> set[int]:
-        return {number for number, _, _ in self._changes}
-
-    def read(self, segment: int, groups: list[bytes]) -> str | None:
-        """Read the groups of the next segment. Returns what is wrong with them."""
-        damage = None
-        for group in groups:
-            try:
-                entries = _decode(group)
-            except msgspec.DecodeError as error:
-                damage = f"holds something else than state: {error}"
-                continue
-            for entry in entries:
-                self._take(segment, entry)
-        return damage
-
-    def _take(self, segment: int, entry: Entry) -> None:
-        match entry:
-            case Leaf(path, contents):
-                self._pending[path] = (contents, segment)
-            case Version(sequence_number, oldest):
-                self._changes.append((sequence_number, oldest, self._pending))
-                self._pending = {}
-            case Rewind(sequence_number):
-                del self._changes[self._end_of(sequence_number) :]
-                self._pending = {}
-
-    def _end_of(self, sequence_number: int) -> int:
-        """Where the version ends that was written last under this number. A fetched version may be written behind a
-        later one for which nobody vouched."""
-        ends = (end for end in range(len(self._changes), 0, -1) if self._changes[end - 1][0] == sequence_number)
-        return next(ends, 0)
-
-    def at(self, sequence_number: int) -> tuple[Leaves, dict[Path, int], int]:
-        """The leaves at a version, the place of each, and the oldest segment that it needs."""
-        leaves: Leaves = {}
-        homes: dict[Path, int] = {}
-        first = 1
-        for _, oldest, changed in self._changes[: self._end_of(sequence_number)]:
-            first = oldest
-            for path, (contents, segment) in changed.items():
-                if contents:
-                    leaves[path], homes[path] = contents, segment
-                else:
-                    leaves.pop(path, None)
-        return leaves, homes, first
-
-
-def _groups(leaves: Mapping[Path, bytes]) -> Iterator[list[Leaf]]:
-    group: list[Leaf] = []
-    size = 0
-    for path, contents in leaves.items():
-        group.append(Leaf(path, contents))
-        size += len(contents)
-        if size >= _GROUP_BYTES:
-            yield group
-            group, size = [], 0
-    if group:
-        yield group
+def _entries(reader: LogReader, extent: Extent) -> list[Entry]:
+    """Read the entries of a group. If that fails, return none and leave the reason in `reader.damage`."""
+    data = reader.read(extent)
+    try:
+        return [] if data is None else decode_entries(data)
+    except msgspec.DecodeError as error:
+        reader.damage = f"holds something else than state: {error}"
+        return []

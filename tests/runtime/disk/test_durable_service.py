@@ -168,6 +168,24 @@ def test_a_fetched_state_is_kept(tmp_path: FilePath) -> None:
     assert run(again, 10, b"DBSIZE") == b":1\r\n"
 
 
+def test_large_values_and_deadlines_survive_an_install_in_pieces(
+    tmp_path: FilePath, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A large value's key and its pages arrive in different pieces."""
+    monkeypatch.setattr("quorate.messages.leaves.PIECE_BYTES", 5000)
+    other = RedisService()
+    run(other, 1, b"RPUSH", b"list", *(b"%20d" % number for number in range(2000)))
+    run(other, 1, b"SET", b"brief", b"x", b"EX", b"100")
+    wanted = digest_of(other, 9)
+    fetching, _ = begin(tmp_path, 0)
+
+    fetching.install(9, leaves_of(other, 9, wanted))
+
+    for service in (fetching, begin(tmp_path, 9)[0]):
+        assert (service.digest(9), service.next_deadline()) == (wanted, other.next_deadline())
+        assert run(service, 10, b"LINDEX", b"list", b"1500") == bulk(b"%20d" % 1500)
+
+
 def test_compiled_rules_find_what_notes_an_operation(tmp_path: FilePath) -> None:
     """Otherwise nobody knows which operation a process on disk died of (GUARD-4)."""
     watched = WatchedService(RedisService(), Telemetry(0, lambda: 0, dict))

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from quorate.contract.hooks import Hooks
 from quorate.contract.tracking import UNTRACKED
 from quorate.lab.sim.disk import Leaves
+from quorate.messages.rows import RowChanges, apply_rows
 
 
 class ChangeReports:
@@ -18,8 +19,9 @@ class ChangeReports:
         self._answers: dict[bytes, tuple[bytes, tuple[int, ...]]] = {}
         """The last answer to each query, and its dependencies."""
         self._recorded: Leaves = {}
+        self._changes = RowChanges()
         if hooks.record_changes is not None:
-            hooks.record_changes(self._recorded)
+            hooks.record_changes(self._changes)
 
     def query(self, operation: bytes, run: Callable[[], bytes | None]) -> bytes | None:
         """Run a query as a watch would (RO-9). Its answer may change only after one of its dependencies has."""
@@ -44,6 +46,9 @@ class ChangeReports:
 
     def check_leaves(self, sequence_number: int, leaves: Leaves) -> None:
         """Check that the recorded changes add up to the leaves of this checkpoint."""
+        while self._changes:
+            path, change = self._changes.popitem()
+            self._recorded[path] = apply_rows(self._recorded[path], change[:1]) if isinstance(change, tuple) else change
         recorded = {path: data for path, data in self._recorded.items() if data}
         if self._hooks.record_changes is not None and recorded != leaves:
             self._accuse("reported changes", f"the state log would not hold checkpoint {sequence_number}")

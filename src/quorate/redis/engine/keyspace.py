@@ -360,11 +360,11 @@ class Database:
         for key in self.table.revert():
             self._learn_deadline(key, self._get(key))
 
-    def learn(self, unchanged: dict[int, Paged]) -> None:
-        """Read all deadlines and large values again, after a table was installed. The *unchanged* values can stay."""
+    def learn(self, keys: Iterable[bytes], unchanged: dict[int, Paged]) -> None:
+        """Read the deadlines and large values of all *keys* of an installed table. The *unchanged* values can stay."""
         self.deadlines.clear()
         self.large.values.clear()
-        for key in self.table:
+        for key in keys:
             entry = self.table.get(key)
             if entry is not None and entry.deadline:
                 self.deadlines[key] = entry.deadline
@@ -535,7 +535,7 @@ class Keyspace:
         """Read all deadlines again, and the large values of which a part has one of the *changed* numbers."""
         unchanged = self._unchanged_values(changed)
         for database in self._tables:
-            database.learn(unchanged)
+            database.learn(self._forest.keys_below(_KEYS_SHAPE, [(database.number,)], database.number), unchanged)
         self.deadlines.watch(self._tables)
 
     def _learn_whole(self) -> None:

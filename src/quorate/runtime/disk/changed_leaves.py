@@ -8,6 +8,7 @@ from typing import Protocol
 from quorate.contract.hooks import hooks_of
 from quorate.core.ports import Service
 from quorate.errors import require
+from quorate.messages.rows import Change, RowChanges
 from quorate.messages.tree import EMPTY, NodeKind, Path, child_digests, kind_of_node
 
 Leaves = dict[Path, bytes]
@@ -22,15 +23,15 @@ class ChangedLeaves(Protocol):
     def search(self, sequence_number: int, root: bytes) -> Iterator[None]:
         """Look for what changed up to the checkpoint with this digest, in steps of one node."""
 
-    def take(self) -> Leaves:
+    def take(self) -> Mapping[Path, Change]:
         """Return and clear the changed leaves. The caller must write them."""
 
 
 def changed_leaves_of(service: Service) -> ChangedLeaves:
     """Return a change tracker for *service*.
 
-    It uses the `record_changes` hook if there is one, as in `quorate.state.Table` and `Forest`, which record leaves
-    while hashing them. Otherwise it searches the tree.
+    It uses the `record_changes` hook if there is one, as in `quorate.state.Table` and `Forest`, which record the
+    changed rows while hashing. Otherwise it searches the tree.
     """
     record = hooks_of(service).record_changes
     return SearchedLeaves(service) if record is None else RecordedLeaves(record)
@@ -40,7 +41,7 @@ class RecordedLeaves:
     """Change tracker for a service with a `record_changes` hook."""
 
     def __init__(self, record: Callable[[Leaves], None]) -> None:
-        self._changed: Leaves = {}
+        self._changed = RowChanges()
         record(self._changed)
 
     def begin(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
@@ -51,7 +52,7 @@ class RecordedLeaves:
         """There is nothing to search."""
         return iter(())
 
-    def take(self) -> Leaves:
+    def take(self) -> Mapping[Path, Change]:
         """Return and clear the changed leaves."""
         taken = dict(self._changed)
         self._changed.clear()

@@ -10,6 +10,7 @@ from concurrent.futures import Future
 from typing import Any
 
 from quorate.messages.records import Record
+from quorate.messages.rows import Change
 from quorate.messages.tree import Path
 from quorate.runtime.disk.disk_writer import VOTES, Keeper, States
 from quorate.storage.compiled_votes import CompiledJournal
@@ -41,7 +42,7 @@ class CompiledKeeper(Keeper):
             self.is_listening = True
             asyncio.get_running_loop().add_reader(self.writer.fileno(), self._hear)
 
-    def keep_state(self, sequence_number: int, leaves: Mapping[Any, bytes]) -> Future[list[Path]]:
+    def keep_state(self, sequence_number: int, leaves: Mapping[Any, Change]) -> Future[list[Path]]:
         """Write a state. Records that name one wait for it."""
         self.writer.announce_state()
         state = super().keep_state(sequence_number, leaves)

@@ -21,6 +21,7 @@ from threading import Event
 from typing import Any, Final, Protocol, TypeVar
 
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
+from quorate.messages.rows import Change
 from quorate.messages.tree import Path as TreePath
 from quorate.storage.patrol import Damage
 from quorate.storage.votes import FileJournal
@@ -77,7 +78,7 @@ class States(Protocol):
     def lacks_leaves(self) -> bool:
         """Whether `write` needs leaves to be supplied again to repair those files. Thread-safe."""
 
-    def write(self, sequence_number: int, changes: Mapping[Any, bytes], /) -> list[TreePath]:
+    def write(self, sequence_number: int, changes: Mapping[Any, Any], /) -> list[TreePath]:
         """Write what changed. Returns the leaves that have to be written once more."""
 
     def stabilise(self, sequence_number: int) -> None:
@@ -132,7 +133,7 @@ class Keeper:
         Records that name a state are written after that state. The calls come in the order of the commits."""
         raise NotImplementedError
 
-    def keep_state(self, sequence_number: int, leaves: Mapping[Any, bytes]) -> Future[list[TreePath]]:
+    def keep_state(self, sequence_number: int, leaves: Mapping[Any, Change]) -> Future[list[TreePath]]:
         """Write what changed up to a checkpoint. Returns what `StateLog.write` returns, once it is on disk."""
         loop = asyncio.get_running_loop()
         self._newest_state = self._submit(self._writers[STATE], self._write_state, sequence_number, leaves, loop)
@@ -204,7 +205,7 @@ class Keeper:
     # ---------------------------------------------------------------------------------------- in the threads
 
     def _write_state(
-        self, sequence_number: int, leaves: Mapping[TreePath, bytes], loop: asyncio.AbstractEventLoop
+        self, sequence_number: int, leaves: Mapping[TreePath, Change], loop: asyncio.AbstractEventLoop
     ) -> list[TreePath]:
         wanted: list[TreePath] = []
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -168,7 +168,7 @@ def _with_state(found: Found, folder: ReplicaFolder, journal: FileJournal) -> Fo
     return Found(kept, records, lost, loaded.damage if stable or lost is None else None, keeper, found.conditions)
 
 
-def _begin_with(kept: KeptService, stable: int, leaves: Mapping[TreePath, bytes], keeper: Keeper) -> None:
+def _begin_with(kept: KeptService, stable: int, leaves: dict[TreePath, bytes], keeper: Keeper) -> None:
     """Give the service its stored state. `changed_settings` cannot tell whether a user's class can read it."""
     try:
         kept.begin(stable, leaves)

@@ -4,21 +4,25 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator, Mapping
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from itertools import islice
 from typing import Final
 
 from quorate.contract.hooks import ServiceWrapper
 from quorate.core.ports import Service
 from quorate.errors import require
+from quorate.messages.rows import Change
 from quorate.messages.tree import DIGEST_SIZE, EMPTY, NodeKind, Path, kind_of_node
 from quorate.runtime.disk.changed_leaves import changed_leaves_of
-from quorate.services.emptying import emptied
+from quorate.services.emptying import emptied, move_into
+from quorate.storage.state import PARTIAL
 
 NODES_A_CALL: Final = 32
 """Maximum number of tree nodes visited per call of `digest`: about a millisecond's work."""
+PIECE_WAIT_SECONDS: Final = 1.0
+"""Maximum wait for the disk to take a piece of a fetched state. On a slower disk the pieces queue up in memory."""
 
-KeepState = Callable[[int, Mapping[Path, bytes]], Future[list[Path]]]
+KeepState = Callable[[int, Mapping[Path, Change]], Future[list[Path]]]
 
 
 class KeptService(ServiceWrapper):
@@ -48,10 +52,12 @@ class KeptService(ServiceWrapper):
         self._writing: Future[list[Path]] | None = None
         self._frozen = 0
         self._writes = 0
+        self._pieces: list[Future[list[Path]]] = []
+        """The writes of a partly installed state, since the last complete version."""
 
-    def begin(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """Fill the inner service, which is new, with *leaves*. They are on disk as this version."""
-        emptied(self.inner).install(sequence_number, leaves)
+    def begin(self, sequence_number: int, leaves: dict[Path, bytes]) -> None:
+        """Move *leaves* into the inner service, which is new. They are on disk as this version."""
+        move_into(emptied(self.inner), sequence_number, leaves, self._changed.take)
         self._version = self._frozen = sequence_number
         self._changed.begin(sequence_number, leaves)
 
@@ -80,12 +86,12 @@ class KeptService(ServiceWrapper):
         return digest
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """Take over a fetched state. It is given to the disk at once, and records that name it are written after it."""
-        self.inner.install(sequence_number, leaves)
+        """Take over a fetched state, consuming *leaves*. Records that name it are written after it."""
+        self._wanted, self._copies = [], {}
+        move_into(self.inner, sequence_number, leaves if isinstance(leaves, dict) else dict(leaves), self._write_piece)
         digest = self.inner.digest(sequence_number)
         while digest is None:
             digest = self.inner.digest(sequence_number)
-        self._wanted = []
         for _ in self._find_changes(sequence_number, digest):
             pass
         self._hand_over(sequence_number)
@@ -94,7 +100,7 @@ class KeptService(ServiceWrapper):
     async def write_again(self, is_needed: Callable[[], bool]) -> None:
         """Rewrite the leaves of damaged state files from the newest checkpoint. Stops if a new checkpoint starts."""
         number, writes, copies = self._version, self._writes, dict[Path, bytes]()
-        while is_needed() and (self._frozen, self._writes) == (number, writes):
+        while is_needed() and not self._pieces and (self._frozen, self._writes) == (number, writes):
             # Shielded, since records wait for every state that was announced.
             wanted, copies = await asyncio.shield(asyncio.wrap_future(self._keep(number, copies))), {}
             for start in range(0, len(wanted), NODES_A_CALL):
@@ -103,10 +109,17 @@ class KeptService(ServiceWrapper):
                 copies |= {path: self._leaf(number, path, root) for path in wanted[start : start + NODES_A_CALL]}
                 await asyncio.sleep(0)
 
+    def _write_piece(self) -> None:
+        """Write the piece that was just installed, and wait for the one before unless the disk has fallen behind."""
+        self._writes += 1
+        self._pieces.append(self._keep(PARTIAL, self._changed.take()))
+        if all(write.done() for write in self._pieces[-3:-2]):
+            wait(self._pieces[-2:-1], PIECE_WAIT_SECONDS)
+
     def _hand_over(self, sequence_number: int) -> Future[list[Path]]:
         self._writes += 1
-        copies, self._copies = self._copies, {}
-        return self._keep(sequence_number, {**copies, **self._changed.take()})
+        copies, self._copies, self._pieces = self._copies, {}, []
+        return self._keep(sequence_number, {**self._changed.take(), **copies})
 
     def _find_changes(self, sequence_number: int, root: bytes) -> Iterator[None]:
         """Find what changed, and what has to be written once more. One step is one node."""
@@ -116,7 +129,7 @@ class KeptService(ServiceWrapper):
             yield
 
     def _leaf(self, sequence_number: int, path: Path, root: bytes) -> bytes:
-        """A leaf that is written again though it has not changed, so that its old place on disk can be reused."""
+        """Fetch and verify a leaf that is written whole again, so that its old segment can be removed."""
         digest = root
         if path:
             start = path[-1] * DIGEST_SIZE

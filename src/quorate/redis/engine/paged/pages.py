@@ -142,7 +142,7 @@ class Pages:
         changed.
         """
         self._last_number = self.table.get(_LAST_NUMBER) or 0
-        own = (_decode_leaf(leaf) for path, leaf in leaves.items() if leaf and path[:1] == (prefix,))
+        own = (_decode_leaf(leaf) for path in leaves if path[:1] == (prefix,) and (leaf := leaves[path]))
         return {int.from_bytes(_decode_key(key)[:_NUMBER_BYTES]) for leaf in own for key in leaf[::2]}
 
     def row(self, number: int, page: int | None = None) -> Any:

@@ -1,0 +1,45 @@
+"""Row-level changes to the leaves of a table, as tables record them and the state log replays them.
+
+A table's leaf is a msgpack array of alternating keys and values, sorted by key. Its changed rows are a msgpack array
+with `[key, value]` for each row that was set, and `[key]` for each that was deleted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import chain
+from typing import Any, Final
+
+from msgspec import Raw, Struct, msgpack
+
+from quorate.messages.tree import Path
+
+Change = bytes | tuple[bytes, int]
+"""A leaf's whole contents, empty if it is gone; or its changed rows and its new size in bytes."""
+
+
+class RowChanges(dict[Path, Any]):
+    """An argument for `record_changes` that accepts any `Change`. A plain dictionary gets only whole leaves."""
+
+
+class _Row(Struct, array_like=True, gc=False):
+    key: bytes
+    value: Raw = Raw()
+
+
+_decode_rows: Final = msgpack.Decoder(list[_Row]).decode
+_decode_leaf: Final = msgpack.Decoder(list[Raw]).decode
+_decode_key: Final = msgpack.Decoder(bytes).decode
+
+
+def apply_rows(leaf: bytes, changes: Iterable[bytes]) -> bytes:
+    """Return a table's non-empty *leaf* after *changes*, oldest first. Values are copied without being decoded."""
+    parts = _decode_leaf(leaf)
+    rows = dict(zip(map(_decode_key, parts[::2]), parts[1::2], strict=True))
+    for row in chain.from_iterable(map(_decode_rows, changes)):
+        if row.value:
+            rows[row.key] = row.value
+        else:
+            rows.pop(row.key, None)
+    # The copy drops the spare capacity of the encoder's buffer.
+    return bytes(memoryview(msgpack.encode(list(chain.from_iterable(sorted(rows.items())))))) if rows else b""

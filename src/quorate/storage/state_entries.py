@@ -1,0 +1,121 @@
+"""The entries of the state log, and their replay into the leaves of one version.
+
+Replay takes two passes, each with one group in memory at a time. `History` finds the groups that belong to the version,
+and `Replay` applies them in order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+from msgspec import Struct
+
+from quorate.messages.rows import apply_rows
+from quorate.messages.tree import Path
+from quorate.storage.sectors import Extent
+
+_LEAF_TO_PENDING_RATIO: Final = 4
+"""A leaf is rebuilt once its pending rows reach this fraction of it. That bounds both memory and time per row."""
+
+
+class Leaf(Struct, frozen=True, array_like=True, tag=1, gc=False):
+    """The contents of a leaf from the next version on. Empty: it is gone."""
+
+    path: Path
+    contents: bytes
+
+
+class Version(Struct, frozen=True, array_like=True, tag=2):
+    """Marks the entries so far as the state at `sequence_number`. `oldest` is the oldest segment that it needs."""
+
+    sequence_number: int
+    oldest: int
+
+
+class Rewind(Struct, frozen=True, array_like=True, tag=3):
+    """Discards earlier entries that are newer than this version. Later entries build on it."""
+
+    sequence_number: int
+
+
+class Rows(Struct, frozen=True, array_like=True, tag=4, gc=False):
+    """The changed rows of a leaf (`messages.rows`), from the next version on."""
+
+    path: Path
+    rows: bytes
+
+
+Entry = Leaf | Version | Rewind | Rows
+"""A `Version` or `Rewind` is always alone in its group, which has one sector."""
+decode_entries: Final = msgspec.msgpack.Decoder(list[Entry]).decode
+Group = tuple[int, Extent]
+"""The number of a segment, and a group's position in it."""
+
+
+class History:
+    """Assigns the groups of the log to versions."""
+
+    def __init__(self) -> None:
+        self._versions: list[tuple[Version, list[Group]]] = []
+        self._pending: list[Group] = []
+
+    def add(self, group: Group, entries: list[Entry]) -> None:
+        """Take the next group. Its *entries* are needed only if it has one sector."""
+        match entries:
+            case [Version() as version]:
+                self._versions.append((version, self._pending))
+                self._pending = []
+            case [Rewind(sequence_number)]:
+                self.rewind(sequence_number)
+            case _:
+                self._pending.append(group)
+
+    def rewind(self, sequence_number: int) -> Version | None:
+        """Drop everything after the last version with this number, and return that version if there is one.
+
+        Numbers can repeat or fall: a fetched version may be written after a later one for which nobody vouched.
+        """
+        self._pending = []
+        while self._versions and self._versions[-1][0].sequence_number != sequence_number:
+            self._versions.pop()
+        return self._versions[-1][0] if self._versions else None
+
+    def groups(self, oldest: int) -> list[Group]:
+        """The groups of all versions in order, from the segment *oldest* on."""
+        return [group for _, groups in self._versions for group in groups if group[0] >= oldest]
+
+
+class Replay:
+    """Applies entries to one copy of the leaves."""
+
+    def __init__(self) -> None:
+        self.homes: dict[Path, int] = {}
+        """The segment in which each leaf was last written whole."""
+        self._leaves: dict[Path, bytes] = {}
+        self._pending: dict[Path, tuple[list[bytes], int]] = {}
+        """For each leaf the rows that are not applied yet, and their total size."""
+
+    def apply(self, segment: int, entries: Iterable[Entry]) -> None:
+        """Apply a group. Rows of a missing leaf are skipped: compaction has written that leaf whole further on."""
+        leaves, pending = self._leaves, self._pending
+        for entry in entries:
+            if isinstance(entry, Leaf):
+                leaves[entry.path], self.homes[entry.path] = entry.contents, segment
+                pending.pop(entry.path, None)
+            elif isinstance(entry, Rows) and (leaf := leaves.get(entry.path)):
+                rows, size = pending.pop(entry.path, ([], 0))
+                rows.append(entry.rows)
+                size += len(entry.rows)
+                if size * _LEAF_TO_PENDING_RATIO < len(leaf):
+                    pending[entry.path] = (rows, size)
+                else:
+                    leaves[entry.path] = apply_rows(leaf, rows)
+
+    def finish(self) -> dict[Path, bytes]:
+        """Apply the remaining rows, and return the non-empty leaves."""
+        while self._pending:
+            path, (rows, _) = self._pending.popitem()
+            self._leaves[path] = apply_rows(self._leaves[path], rows)
+        return {path: contents for path, contents in self._leaves.items() if contents}
