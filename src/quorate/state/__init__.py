@@ -17,7 +17,6 @@ else:
     document(Table)
 
 HASHED_A_CALL: Final = 4000 if native.is_used else 1000
-"""A service hashes so many keys with each call of `digest`. That takes less than a millisecond for most tables, so
-operations need not wait long."""
+"""Number of keys hashed per call of `digest`: under a millisecond for most tables, so operations wait little."""
 
 __all__ = ["HASHED_A_CALL", "Codec", "Forest", "ImmutableCodec", "PlainCodec", "Shape", "Table"]

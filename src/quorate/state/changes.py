@@ -1,4 +1,4 @@
-"""What changed in a table between two checkpoints: behind dirty leaves, old checkpoints and the index."""
+"""A table's key index, and its undo log between two checkpoints."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ Keys = tuple[bytes, ...]
 
 
 class Index:
-    """Which keys each leaf holds, in order. It may name keys that are gone: whoever reads it looks the key up.
+    """The sorted keys of each leaf. It may list deleted keys, so readers must look each key up.
 
-    Keys get in when changes are grouped and out when their leaf is hashed, so that `put` pays nothing for it. They are
-    in tuples: those of bytes alone are not looked at by the garbage collector, whose pauses would grow with the table.
+    Keys are added when changes are grouped, and removed when their leaf is hashed, which keeps `put` cheap. They are
+    stored in tuples of bytes, which the garbage collector skips; otherwise its pauses would grow with the table.
     """
 
     __slots__ = ("_bits", "_groups", "hidden", "shape")
@@ -27,9 +27,9 @@ class Index:
         self.shape = shape
         self._bits = shape.bits
         self._groups: list[dict[int, Keys]] = [{} for _ in range(shape.leaves >> shape.bits)]
-        """By their parent, so that the leaves that exist are found in order without a walk over all."""
+        """Leaves grouped by parent, so that existing ones can be listed in order without visiting all."""
         self.hidden: dict[int, Keys] = {}
-        """Leaves whose keys are all gone, and which are not hashed yet. Else each walk would pass them again."""
+        """Emptied leaves that are not hashed yet. They are set aside so that scans skip them."""
 
     def keys(self, leaf: int) -> Keys:
         """The keys of a leaf in ascending order."""
@@ -40,7 +40,7 @@ class Index:
         self.hidden[leaf] = self._groups[self._group_of(leaf)].pop(leaf)
 
     def show(self, leaf: int) -> None:
-        """One of its keys may be back."""
+        """Undo `hide`, because one of the leaf's keys may exist again."""
         if leaf in self.hidden:
             self._groups[self._group_of(leaf)][leaf] = self.hidden.pop(leaf)
 
@@ -68,7 +68,7 @@ class Index:
         return chain.from_iterable(group[leaf] for group in self._groups if group for leaf in sorted(group))
 
     def leaves_from(self, leaf: int) -> list[int]:
-        """Existing leaves in order from number *leaf* on: at least one, if there is one, but not all of them."""
+        """Return the next few existing leaves in order, starting at *leaf*. Empty only if none is left."""
         for group in islice(self._groups, min(self._group_of(leaf), len(self._groups)), None):
             if group and (leaves := sorted(number for number in group if number >= leaf)):
                 return leaves
@@ -85,14 +85,14 @@ class Changes(Generic[Value]):
 
     def __init__(self) -> None:
         self.before: dict[bytes, Value | None] = {}
-        """Only grows, and each key is written once: the first change in the interval."""
+        """Append-only: each key is added at its first change in the interval."""
         self._leaves: dict[int, Keys] = {}
         self._seen = 0
         self._pending: list[bytes] = []
-        """Keys that are seen but not yet sorted by leaf: whatever their number, the next ones are at hand."""
+        """Keys taken from `before` that are not yet grouped by leaf."""
 
     def group_some(self, index: Index, keys: int) -> bool:
-        """Sort up to so many keys by leaf, new ones into *index* too; say whether all are sorted now."""
+        """Group up to *keys* changed keys by leaf, and add new ones to *index*. Return whether all are grouped."""
         before, leaves, pending = self.before, self._leaves, self._pending
         if self._seen < len(before):
             pending += islice(reversed(before), len(before) - self._seen)
@@ -107,7 +107,7 @@ class Changes(Generic[Value]):
         return not pending
 
     def sorted_of(self, leaf: int) -> Keys:
-        """The keys of a leaf among those that are sorted already."""
+        """The changed keys of a leaf that have been grouped so far."""
         return self._leaves.get(leaf, ())
 
     def by_leaf(self, index: Index) -> dict[int, Keys]:

@@ -1,4 +1,4 @@
-"""How a table copies the values of a service and writes them down."""
+"""Codecs, which copy and serialise the values of a table."""
 
 from __future__ import annotations
 
@@ -10,10 +10,9 @@ Value = TypeVar("Value")
 
 SMALLEST: Final = -(2**63)
 LARGEST: Final = 2**64 - 1
-"""Integers between these two can be stored: 64 bits."""
+"""The range of integers that fit into msgpack's 64 bits."""
 NESTING_MAX: Final = 200
-"""Tuples, lists and dictionaries may be nested so deep. Deeper ones could be written at one replica and not at
-another, whose Python has more calls in progress at that moment."""
+"""Maximum nesting depth of containers. Whether a deeper value encodes would depend on each replica's stack depth."""
 
 
 class Codec(Protocol[Value]):
@@ -45,11 +44,11 @@ class PlainCodec:
         raise TypeError(f"a table of plain values cannot hold a {type(part).__name__}; give it a codec")
 
     def restore(self, data: Any) -> Any:
-        """The data is the value."""
+        """Return *data* unchanged."""
         return data
 
     def copy(self, value: Any) -> Any:
-        """Immutable: the value itself."""
+        """Return *value* itself, as it is immutable."""
         return value
 
     def check(self, key: bytes, value: Any) -> None:
@@ -76,7 +75,7 @@ class ImmutableCodec(PlainCodec):
     `put`, and it comes back from the disk or from another replica exactly as it was."""
 
     def restore(self, data: Any) -> Any:
-        """The value that was written: msgpack's lists were tuples."""
+        """Return the stored value, with msgpack's lists turned back into tuples."""
         return tuple(map(self.restore, data)) if isinstance(data, list) else data
 
     def check(self, key: bytes, value: Any) -> None:
@@ -110,7 +109,7 @@ def _is_flat(value: Any, depth: int) -> bool:
 
 
 def _foreign_part(value: Any) -> Any:
-    """The value, or the part of it, that cannot be stored; None: everything can."""
+    """Return the first part of *value* that cannot be stored, or None."""
     if type(value) is tuple:
         return next((found for part in value if (found := _foreign_part(part)) is not None), None)
     return None if value is None or type(value) in (bytes, str, int, float, bool) else value

@@ -1,5 +1,4 @@
-"""Several tables under one root, for a service that has more than one: together they have one checkpoint and one
-digest."""
+"""Combines several tables under one root, with a common checkpoint and digest."""
 
 from __future__ import annotations
 
@@ -17,22 +16,23 @@ from quorate.state.tree import Shape
 
 
 class Forest:
-    """The tree whose children are *tables*. Table number i has the path (i,), and was made with that prefix.
+    """A tree whose children are *tables*. Table i must have been created with the prefix (i,).
 
-    The last *later* tables count only while there is something in them. So the digest is that of replicas of an older
-    version, which do not know these tables, as long as they are not used."""
+    The last *later* tables are left out of the root while they are empty. Until they are used, the digest therefore
+    matches that of older releases, which lack them.
+    """
 
     def __init__(self, tables: Sequence[Table[Any]], later: int = 0) -> None:
         self._tables = tables
         self._always = len(tables) - later
-        """So many tables are always there."""
+        """Number of tables that are always part of the root."""
         self._roots: dict[int, bytes] = {}
-        """For each held checkpoint that is hashed the bytes of the root: the digests of the tables."""
+        """The root node (the concatenated table digests) of each hashed checkpoint."""
         self._frozen = -1
         """The newest checkpoint."""
 
     def freeze(self, sequence_number: int) -> None:
-        """Hold the present contents of all tables as a checkpoint. That takes a moment. Hashing comes later."""
+        """Take a checkpoint of all tables without hashing it."""
         for table in self._tables:
             table.freeze(sequence_number)
         self._frozen = sequence_number
@@ -50,8 +50,7 @@ class Forest:
         return inner_digest((), self._roots[sequence_number])
 
     def record_changes(self, into: dict[Path, bytes]) -> None:
-        """From now on put the contents of every changed leaf into *into* when it is hashed; b"" if the leaf is gone.
-        The caller takes them out."""
+        """Call `Table.record_changes` on every table."""
         for table in self._tables:
             table.record_changes(into)
 
@@ -112,7 +111,7 @@ class Forest:
                 yield from keys
 
     def _root(self, sequence_number: int) -> bytes:
-        """The digests of the tables that count."""
+        """Return the root node: the table digests, without trailing optional tables that are empty."""
         digests = [table.digest(sequence_number) for table in self._tables]
         while len(digests) > self._always and digests[-1] == EMPTY:
             digests.pop()

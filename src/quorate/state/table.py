@@ -34,12 +34,12 @@ from quorate.state.tree import HashTree, Shape
 
 _decode_leaf = msgspec.msgpack.Decoder(list).decode
 _KEYS_A_LEAF: Final = 3
-"""Hashing a leaf is as much work as hashing so many keys, besides those that it holds."""
+"""Fixed cost of hashing a leaf, in units of one key."""
 _KEYS_A_NODE: Final = 30
-"""And hashing an inner node is as much as so many, with the default shape."""
+"""Cost of hashing an inner node of the default shape, in the same units."""
 
 _KEYS_SORTED_AS_FAST: Final = 8
-"""Sorting one key by its leaf takes as long as passing over so many that are sorted."""
+"""Cost of sorting one key by leaf, relative to iterating over one sorted key."""
 
 
 def _size_of(key: bytes, encoded: bytes) -> int:
@@ -75,22 +75,21 @@ class Table(Generic[Value]):
         self._tree = HashTree(self._shape, prefix)
         self._held: list[_Checkpoint[Value]] = []
         self._sealed: Changes[Value] | None = None
-        """What changed up to the newest checkpoint, until it is sorted by leaf."""
+        """The changes up to the newest checkpoint, until they are grouped by leaf."""
         self._dropped: list[dict[bytes, Value | None]] = []
-        """What released checkpoints held, while it is being freed: so many values take some time."""
+        """Old values of released checkpoints. They are freed incrementally, to avoid a pause."""
         self._dirty: list[int] = []
         """The leaves of the newest checkpoint that are not hashed yet."""
         self._changed_keys: Mapping[int, Keys] = {}
         """The changed keys of each dirty leaf. Empty after an `install`, whose leaves are recorded whole."""
         self._hashed: dict[int, bytes] = {}
         self._update: Generator[None, None, HashTree] | None = None
-        """The way to the tree of the newest checkpoint, once all its leaves are hashed."""
+        """The incremental update of the inner nodes, which starts once all dirty leaves are hashed."""
         self._record: dict[Path, bytes] | None = None
-        """Where the contents of changed leaves are put."""
+        """The argument of `record_changes`."""
         self._headroom: array[int] | None = None
         self.is_asked = False
-        """Whether a service answers a query. Then nothing can be changed: a change outside the order would make this
-        replica's state differ from the others'."""
+        """Whether a query is running. Writes are then refused, as an unordered change would make replicas diverge."""
         self.tracker = Tracker()
         self.call_log: CallLog | None = None
 
@@ -196,7 +195,7 @@ class Table(Generic[Value]):
         self._learn_new_keys()
         keys = list(self._index.all_keys())
         if len(keys) > 2 * len(self._values):
-            return iter(self.scan(0, sys.maxsize)[1])  # that hides what is gone
+            return iter(self.scan(0, sys.maxsize)[1])  # `scan` hides emptied leaves
         return iter(keys) if len(keys) == len(self._values) else filter(self._values.__contains__, keys)
 
     def select(self, is_wanted: Callable[[bytes], object]) -> list[bytes]:
@@ -242,9 +241,9 @@ class Table(Generic[Value]):
     # Checkpoints
 
     def freeze(self, sequence_number: int) -> None:
-        """Hold the present contents as a checkpoint. That takes a moment, however much changed. Hashing comes later."""
+        """Take a checkpoint of the current contents without hashing it."""
         self._hash_rest()
-        del self._dropped[:-1]  # the last is taken apart while this one is hashed
+        del self._dropped[:-1]  # the last is freed incrementally during hashing
         self._sealed = self._changes
         self._changes = Changes()
         self._held.append(_Checkpoint(sequence_number, self._changes))
@@ -257,7 +256,7 @@ class Table(Generic[Value]):
 
     @property
     def unhashed(self) -> int:
-        """How many keys or leaves of the newest checkpoint are not looked at yet; 0: it is hashed."""
+        """Number of keys or leaves of the newest checkpoint still to be processed; 0 once it is hashed."""
         if self._sealed is not None:
             return len(self._sealed.before)
         return len(self._dirty) or int(self._update is not None)
@@ -339,7 +338,7 @@ class Table(Generic[Value]):
             elif not kept and held.after is not self._sealed:
                 self._dropped.append(held.after.before)
             elif kept:
-                # The older checkpoint goes on from here: what it had, it now has until the next one that is kept.
+                # Merge this undo log into that of the previous kept checkpoint, whose older values win.
                 for key, value in held.after.before.items():
                     kept[-1].after.before.setdefault(key, value)
         self._held = kept
@@ -371,7 +370,7 @@ class Table(Generic[Value]):
                     self.delete(key)
                 if not keys and self._tree.leaf_digest(leaf) != EMPTY:
                     bare[leaf] = EMPTY
-        # Nothing changes in these, so nobody would hash them: their digest was damaged.
+        # These empty leaves have a corrupt digest. No key in them changes, so hashing would not correct it.
         self._tree = self._tree.updated(bare)
         for _, parts in contents:
             for key, value in zip(parts[::2], parts[1::2], strict=True):
@@ -379,28 +378,27 @@ class Table(Generic[Value]):
         self._held.clear()
         self.checkpoint(sequence_number)
 
-    # For tests of what finds damage: memory that changes and tells nobody
+    # Silent memory corruption, for tests of the scrubber
 
     def damage_value(self, key: bytes, value: Value | None) -> None:
-        """Change the value of a key. None: the key is gone."""
+        """Corrupt a key's value without recording the change. None removes the key."""
         if value is None:
             del self._values[key]
         else:
             self._values[key] = value
 
     def damage_digest(self, path: Path) -> bool:
-        """Change the digest that a node's parent has of it. Returns whether there is a parent."""
+        """Corrupt a node's digest in its parent. Return whether the parent exists."""
         return self._tree.damage(path)
 
-    # How it is done
+    # Internals
 
     def _refuse_if_asked(self, key: bytes) -> None:
         if self.is_asked:
             raise RuntimeError(f"`only_reads` says that this operation changes nothing, but it changes {key!r}")
 
     def _learn_new_keys(self) -> None:
-        """Add all keys to the index, also those of the newest checkpoint, which may not be hashed yet. How far
-        hashing has got differs between replicas."""
+        """Index all new keys, so that results do not depend on how far this replica's hashing has progressed."""
         if self._sealed is not None:
             self._sealed.by_leaf(self._index)
         self._changes.by_leaf(self._index)
@@ -439,7 +437,7 @@ class Table(Generic[Value]):
                 if record is not None and digest != self._tree.leaf_digest(leaf):
                     self._record_leaf(record, leaf, path, contents)
             except BaseException:
-                dirty.append(leaf)  # whoever asks for the digest again must not get one without this leaf
+                dirty.append(leaf)  # a retry must hash this leaf again
                 raise
 
     def _record_leaf(self, record: dict[Path, bytes], leaf: int, path: Path, contents: bytes) -> None:
@@ -469,7 +467,7 @@ class Table(Generic[Value]):
         keys = set(self._index.keys(leaf))
         for change in changes:
             if change is self._changes or change is self._sealed:
-                # A key that these changed and that was there before is in the index still.
+                # Keys that existed before these changes are still in the index.
                 keys.update(change.sorted_of(leaf))
             else:
                 keys.update(change.by_leaf(self._index).get(leaf, ()))

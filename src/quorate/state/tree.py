@@ -16,10 +16,10 @@ _put_digest = Struct(f"{DIGEST_SIZE}s").pack_into
 
 
 class Shape:
-    """How many partitions a table has: `levels` levels of inner nodes with 2**bits children each.
+    """The shape of a table's tree: `levels` levels of inner nodes with 2**bits children each.
 
-    The default of 256 x 256 is measured, from a thousand to a million entries of 100 bytes: with fewer leaves each
-    changed one of a large table is dearer to hash, with more a change shares less of the way to the root.
+    The default of 256 x 256 was tuned for a thousand to a million entries of 100 bytes. Fewer leaves make each changed
+    leaf costlier to hash, and more leaves add inner nodes to hash.
     """
 
     __slots__ = ("_shifts", "bits", "fanout", "leaves", "levels")
@@ -50,7 +50,7 @@ class Shape:
         return self.paths_below(())(leaf)
 
     def paths_below(self, prefix: Path) -> Callable[[int], Path]:
-        """What gives the path to a leaf of a tree whose root is at *prefix*: made once for many leaves."""
+        """Return a function from a leaf's number to its path, in a tree whose root is at *prefix*."""
         mask, bits, shifts = self.fanout - 1, self.bits, self._shifts
         if self.levels == 2:
             return lambda leaf: (*prefix, leaf >> bits, leaf & mask)
@@ -91,7 +91,7 @@ class HashTree:
         return self._levels[len(path)].get(number, b"") if number is not None else b""
 
     def damage(self, path: Path) -> bool:
-        """Change a bit in the digest that a node's parent has of it. Returns whether there is a parent."""
+        """For tests: flip a bit of a node's digest in its parent. Return whether the parent exists."""
         nodes, number = self._levels[len(path) - 1], self.shape.number_of(path[:-1])
         if number not in nodes:
             return False
@@ -131,7 +131,7 @@ class HashTree:
     def _updating_level(
         self, level: int, children: Mapping[int, bytes]
     ) -> Generator[None, None, tuple[dict[int, bytes], dict[int, bytes]]]:
-        """The nodes of a level once its children have new digests, and the new digests of those nodes."""
+        """Apply the new digests of *children* to a level. Return its nodes, and the digests of those that changed."""
         bits, fanout, put = self.shape.bits, self.shape.fanout, _put_digest
         mask = fanout - 1
         by_parent: defaultdict[int, list[int]] = defaultdict(list)
