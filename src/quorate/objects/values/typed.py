@@ -285,7 +285,7 @@ def _flat_form(cls: type, atoms: frozenset[type]) -> _Converter:
         except AssertionError:  # how `UUID` refuses text
             raise _Unsupported from None
 
-    return _Converter(atoms, lower, lift, is_immutable=True)
+    return _Converter(atoms, lower, lift, is_immutable=cls is not UUID)  # its slots can be set
 
 
 def _decimal(atoms: frozenset[type]) -> _Converter:
