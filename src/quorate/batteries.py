@@ -71,8 +71,8 @@ class Dict(Generic[K, V]):
         return is_there
 
     def _compare_and_set(self, key: K, expected: V | None, value: V) -> Steps[bool]:
-        """A client converts a value that was stored before its class changed, and replicas cannot. So if they see a
-        difference, the client looks whether it would see one too."""
+        """Run `compare_and_set` from the client. Only clients can convert a value stored before its class changed, so
+        after a mismatch at the replicas the client compares again."""
         is_set = yield quorate.call(self.compare_and_set, key, expected, value)
         if is_set or expected is None or type(expected) in (int, str, bytes):
             return bool(is_set)
@@ -102,7 +102,7 @@ class Dict(Generic[K, V]):
 
     @of_client
     def keys(self) -> list[K]:
-        """All keys. `dict(d)` makes a call for each: `dict(d.items())` is atomic."""
+        """Return all keys. To copy atomically, use `dict(d.items())`: `dict(d)` makes one call per key."""
         return list(iter(self))
 
     def __reversed__(self) -> Iterator[K]:
@@ -238,14 +238,14 @@ class Grant:
 
 
 def _is_from_before_a_restore(token: int) -> bool:
-    """Then somebody else may have had a later token, in the history that was lost."""
+    """Whether *token* predates a restore, so that the lost history may have granted a later one."""
     return token < quorate.next_token(0)
 
 
 def _moved(
     timer: int, when: datetime | None, method: Callable[[], None], set_timer: Callable[..., int] = call_at_expiry
 ) -> int:
-    """The timer that replaces *timer*; 0: none."""
+    """Cancel *timer*, and set a new one for *when*. Return its number, or 0 if *when* is None."""
     if timer:
         quorate.cancel_call(timer)
     return 0 if when is None else set_timer(when, method)
@@ -478,7 +478,7 @@ class Queue(Delivering, Generic[T]):
     numbers: Token = 0
     waiting: quorate.Map[int, tuple[T, int]] = quorate.Map()
     hidden: quorate.Map[int, Taken[T]] = quorate.Map()
-    """By the number of the delivery, as `timers`. The other maps are by the id of the item."""
+    """Unacknowledged deliveries, keyed by delivery number like `timers`. The other maps are keyed by item id."""
     timers: quorate.Map[int, int] = quorate.Map()
     aside: quorate.Map[int, T] = quorate.Map()
     retried: quorate.Map[int, bool] = quorate.Map()
@@ -565,7 +565,7 @@ class Queue(Delivering, Generic[T]):
         return self.hidden.pop(number)
 
     def _bring_back(self, number: int) -> None:
-        """The visibility timeout of a delivery has expired."""
+        """Requeue a delivery whose visibility timeout has expired, or make it a dead letter."""
         taken = self._end_delivery(number)
         self.returned += 1
         if taken.tries < self.tries_max:
@@ -577,7 +577,7 @@ class Queue(Delivering, Generic[T]):
         return [] if self.returns is None else [one for one in self.hidden.values() if one.until <= quorate.now()]
 
     def _catch_up(self) -> None:
-        """Give timers to what formats 1 and 2 have hidden, once. And let the oldest delivery not wait for its timer."""
+        """Add missing timers to deliveries from formats 1 and 2, and expire the oldest delivery if it is overdue."""
         if self.returns is not None:
             for number, taken in self.hidden.items():
                 self.timers[number] = quorate.call_at(taken.until, self._bring_back, number)

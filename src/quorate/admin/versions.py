@@ -56,7 +56,7 @@ def _classes_on_disk(client: AsyncClient, module: str) -> dict[str, Kind]:
 
 
 async def preview(client: AsyncClient, module: str, timeout: float) -> Plan:
-    """What `switch` would change. Raises RequestFailed if it is known that replicas would refuse."""
+    """Return the changes that `switch` would make. Raises RequestFailed if the replicas are known to refuse them."""
     kinds = _classes_on_disk(client, module)
     plan = await _plan(client, kinds, version_of(whole_source(path_of(module))), timeout)
     if plan is None:

@@ -80,10 +80,11 @@ def _decided(records: Sequence[Record]) -> dict[int, bytes]:
 
 
 def _prepared(records: Sequence[Record]) -> dict[int, bytes]:
-    """By sequence number what prepared in the highest view.
+    """Return the digest prepared in the highest view, by sequence number.
 
-    A claim is left out if the newest view in which anything prepared began without it. No quorum had prepared it then,
-    and it could overwrite what its client wrote later."""
+    A claim is dropped if the newest view in which anything prepared began without it. No quorum had prepared it then,
+    and it could overwrite what its client wrote later.
+    """
     claims = sorted(of_kind(PreparedRecord, records), key=lambda claim: claim.view)
     begun = _new_view(claims[-1].view, records) if claims else None
     if begun is not None:

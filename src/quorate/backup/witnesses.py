@@ -1,7 +1,7 @@
-"""Which folders of stopped replicas count for a backup, and whether they are enough. Pure.
+"""Decides which stopped replicas count towards a backup, and whether they suffice. Pure.
 
-A *witness* is a replica that has voted for nothing which the backup lacks. If every quorum includes a witness, the
-backup has all that was acknowledged. The simulator's judge makes its backups with these rules too.
+A *witness* is a replica whose votes are all covered by the backup. If every quorum includes a witness, the backup has
+every acknowledged write. The simulator's judge uses the same rules.
 """
 
 from __future__ import annotations
@@ -28,19 +28,19 @@ class Log:
         self.is_recovering = RecoveryRecord(False) in self.records
 
     def is_covered_by(self, checkpoint: int, last: int) -> bool:
-        """Whether a backup from *checkpoint* to *last* has all that is missing in these records: the votes up to the
+        """Whether a backup from *checkpoint* to *last* covers the votes that this log has discarded: those up to its
         stable checkpoint, and those of earlier configurations."""
         return self.stable <= checkpoint and self.configuration.border <= last
 
 
 def latest_joined(logs: Sequence[Log]) -> int:
-    """The number of the latest configuration of which a folder has the state; or else of the earliest one."""
+    """Return the latest configuration number whose initial state some log has, or else the earliest number."""
     joined = [log.configuration.number for log in logs if log.stable >= log.configuration.border]
     return max(joined, default=min(log.configuration.number for log in logs))
 
 
 def has_missed(public_key: bytes, own: ClusterConfiguration, latest: ClusterConfiguration) -> bool:
-    """Whether a replica is a member of *latest*, while its folder has a configuration that leads there."""
+    """Whether a replica is a member of *latest*, but its folder still has a predecessor of that configuration."""
     is_earlier = own.domain() == latest.domain() and own.number < latest.number
     return (
         is_earlier and public_key in latest.member_keys() and follow(own, latest.chain).identity() == latest.identity()

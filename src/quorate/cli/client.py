@@ -120,7 +120,7 @@ def add(
     as_json: bool,
     timeout: float,
 ) -> None:
-    """Add the client NAME: make its folder, with a new key pair, and submit the public key.
+    """Add the client NAME. This makes its folder, with a new key pair, and submits the public key.
 
     The private key is made here and never leaves the folder. After a timeout, repeating the command submits the key
     that is in the folder. With --key the client has made its own, by `quorate client prepare`.
@@ -201,7 +201,7 @@ def _need_name(name: str) -> None:
 @json_option
 @passphrase_option
 def prepare(folder: Path, name: str | None, encrypt_keys: bool, as_json: bool) -> None:
-    """Make FOLDER for a new client or administrator, on the machine where it will be used.
+    """Make FOLDER for a new client or administrator. Run this on the machine where it will be used.
 
     Give the public FOLDER/client.toml to an administrator, for `quorate client add --key`, or to whoever runs
     `quorate found`. Then install the cluster.toml with `quorate join`.
@@ -272,7 +272,7 @@ def _present(folder: Path, wanted: ClientEntry) -> ClientEntry:
 @timeout_option
 @passphrase_option
 def list_clients(directory: Path, as_json: bool, timeout: float) -> None:
-    """List the clients that may use the cluster, and those that were revoked.
+    """List the cluster's clients, including revoked ones.
 
     \b
     Example:  quorate client list quorate-data
@@ -295,7 +295,7 @@ def list_clients(directory: Path, as_json: bool, timeout: float) -> None:
 @timeout_option
 @passphrase_option
 def revoke(directory: Path, name_or_key: str, as_json: bool, timeout: float) -> None:
-    """Revoke a client permanently: by its name, or by the first digits of its public key.
+    """Revoke a client permanently. Give its name, or the first digits of its public key.
 
     From one sequence number on, every replica refuses its requests, closes its sessions and its links. The key cannot
     be added again, but the name can be reused.

@@ -127,7 +127,7 @@ def list_evidence(directory: Path, timeout: float, as_json: bool) -> None:
 @json_option
 @passphrase_option
 def export(directory: Path, folder: Path, timeout: float, as_json: bool) -> None:
-    """Write each piece of evidence to a file in FOLDER, for `quorate evidence verify`.
+    """Write each piece of evidence to a file in FOLDER. Check the files with `quorate evidence verify`.
 
     The files have the replicas' addresses and settings, and no operations or results.
 

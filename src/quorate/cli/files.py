@@ -140,7 +140,7 @@ def ls(volume: Volume, path: bytes, is_long: bool, as_json: bool) -> None:
 @click.argument("remote", nargs=-1, required=True, type=_Name())
 @click.argument("local", type=_Name())
 def get(volume: Volume, remote: tuple[bytes, ...], local: bytes, as_json: bool) -> None:
-    """Copy files and trees from the cluster, with modes, times and symbolic links.
+    """Copy files and trees from the cluster. Modes, times and symbolic links are preserved.
 
     If LOCAL is a directory, the copies go into it; otherwise the copy gets this name. `tree/.` copies what is in
     `tree`. An existing file is replaced atomically, once the copy is complete.
@@ -163,7 +163,7 @@ def get(volume: Volume, remote: tuple[bytes, ...], local: bytes, as_json: bool) 
 @click.argument("local", nargs=-1, required=True, type=_Name())
 @click.argument("remote", type=_Name())
 def put(volume: Volume, local: tuple[bytes, ...], remote: bytes, as_json: bool) -> None:
-    """Copy files and trees to the cluster, with modes, times and symbolic links.
+    """Copy files and trees to the cluster. Modes, times and symbolic links are preserved.
 
     If REMOTE is a directory, the copies go into it; otherwise the copy gets this name. `tree/.` copies what is in
     `tree`. An existing file is replaced atomically, once the copy is complete.

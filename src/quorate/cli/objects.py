@@ -59,7 +59,7 @@ def objects() -> None:
 def list_objects(
     directory: Path, kind: str | None, after: str | None, limit: int, timeout: float, as_json: bool
 ) -> None:
-    """List the classes and their methods, or the objects of CLASS, oldest first.
+    """List the classes and their methods, or the objects of CLASS. The oldest objects come first.
 
     \b
     Example:  quorate objects list shop Event

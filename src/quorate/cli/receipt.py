@@ -36,7 +36,7 @@ def receipt() -> None:
 @trust_options
 @json_option
 def verify(file: Path, keys: Path | None, fingerprint: str | None, as_json: bool) -> None:
-    """Check the receipt in FILE, and show the call, its result and what the proof assumes.
+    """Check the receipt in FILE. Shows the call, its result and what the proof assumes.
 
     It needs no cluster, no private key and none of the service's code. Use --keys or --fingerprint to say whose
     signatures you trust. The keys may be from before or after any change of members.

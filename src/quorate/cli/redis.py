@@ -76,7 +76,7 @@ def _options(command: Callable[..., None]) -> Callable[..., None]:
 @click.argument("source")
 @_options
 def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_json: bool, **tls: Path | None) -> None:
-    """Copy all keys and functions from SOURCE into the cluster in DIRECTORY, and compare them.
+    """Copy all keys and functions from SOURCE, and compare them. The target is the cluster in DIRECTORY.
 
     SOURCE is an RDB file, or the address of a running server: redis://USER:PASSWORD@HOST:PORT, rediss:// for TLS. The
     password may also be in the environment, as REDISCLI_AUTH. DIRECTORY is the cluster's folder or a client's.
@@ -115,7 +115,7 @@ def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_
 @click.argument("target")
 @_options
 def export(target: str, directory: Path, may_replace: bool, may_skip: bool, as_json: bool, **tls: Path | None) -> None:
-    """Copy all keys and functions of the cluster in DIRECTORY to TARGET, and compare them.
+    """Copy all keys and functions to TARGET, and compare them. The source is the cluster in DIRECTORY.
 
     TARGET is a new RDB file, which redis-server 7.0 and later load, or the address of a running server, as `quorate
     redis import` takes it. DIRECTORY is the cluster's folder or a client's.

@@ -48,7 +48,7 @@ def _options(what: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
 @click.command(cls=ClusterCommand)
 @_options("scripts or functions")
 def scripts(**options: Any) -> None:
-    """Deny Lua scripts to a client of the cluster, or allow them again, and list who may run them.
+    """Deny or allow Lua scripts for a client. Lists who may run them.
 
     DIRECTORY is the folder of an administrator, or a whole cluster's folder. A new client may run scripts.
 
@@ -63,7 +63,7 @@ def scripts(**options: Any) -> None:
 @click.command(cls=ClusterCommand)
 @_options("these commands")
 def erasing(**options: Any) -> None:
-    """Deny a client the commands that empty a database, or allow them again, and list who may run them.
+    """Deny or allow a client the commands that empty a database. Lists who may run them.
 
     These are FLUSHALL, FLUSHDB, SWAPDB, and CONFIG SET of maxmemory or its policy. The replicas refuse them, also in
     scripts and transactions. DIRECTORY is the folder of an administrator, or a whole cluster's folder. A new client

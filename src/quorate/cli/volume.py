@@ -95,7 +95,7 @@ def _connect(directory: Path, timeout: float) -> Iterator[Connection]:
 @volume.command("list", cls=ClusterCommand)
 @_connected
 def list_volumes(cluster: Connection, as_json: bool) -> None:
-    """List the volumes that this client may use, and how full they are.
+    """List the volumes that this client may use, and their usage.
 
     \b
     Example:  quorate volume list quorate-data
@@ -168,7 +168,7 @@ def resize(cluster: Connection, name: str, size: int | None, files: int | None, 
 def quota(
     cluster: Connection, name: str, uid: int, size: int | str | None, files: int | str | None, as_json: bool
 ) -> None:
-    """Show a user's quota in a volume, or set it with --size, --files or both.
+    """Show or set a user's quota in a volume. Set it with --size, --files or both.
 
     Where the user has no limit, that of the volume is shown.
 
@@ -229,7 +229,7 @@ def remove(cluster: Connection, name: str, yes: bool, as_json: bool) -> None:
 @click.argument("name")
 @click.option("--on/--off", "is_enabled", default=None, help="Turn delegations on or off. [default: unchanged]")
 def delegations(cluster: Connection, name: str, is_enabled: bool | None, as_json: bool) -> None:
-    """Show or set whether mounts may cache a volume while nobody else writes to it.
+    """Show or set whether mounts may cache a volume. They do so only while nobody else writes to it.
 
     Delegations are on for new volumes. Turn them off where clients of Quorate 0.3 write.
 
@@ -254,7 +254,7 @@ def delegations(cluster: Connection, name: str, is_enabled: bool | None, as_json
 @volume.command(cls=ClusterCommand)
 @_common_options
 def holders(directory: Path, timeout: float, as_json: bool) -> None:
-    """Show which clients hold leases, delegations, open files and locks.
+    """Show who holds leases, delegations, open files and locks.
 
     Each FUSE mount has one lease, unless its key is read-only. `find FOLDER -inum INODE` gives the path of a file.
     The holder of a delegation does not report all its open files, and its locks may show as one on the whole file.

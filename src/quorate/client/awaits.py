@@ -62,7 +62,8 @@ class _Room:
         """How many callers wait for the next poll."""
 
     async def is_found(self) -> bool:
-        """Return True once a quorum supports many AWAITs, or False at the next poll, which all callers share."""
+        """Wait until a quorum reports room for many AWAITs, and return True. Return False if the next poll, which all
+        callers share, is due first."""
         if self._is_enough.is_set():
             return True
         for replica in range(self.quorums.replica_count):

@@ -1,6 +1,6 @@
-"""Plans a change of members or settings: the steps that lead to it, and whether the cluster would survive them. Pure.
+"""Plans the steps of a reconfiguration, and checks that the cluster would survive them. Pure.
 
-The replicas check what they all know alike (MEMBER-3). Which of them work is known only to whoever asks them.
+Replicas validate only against replicated state (MEMBER-3), so the client has to check which of them are healthy.
 """
 
 from __future__ import annotations
@@ -44,7 +44,8 @@ be unable to order the change that undoes it, or to send the chunks of a large R
 The client checks this, and only for the settings that it changes. Replicas could not agree on which those are: before
 the first change, each has the settings of its own `cluster.toml`."""
 KEY_REFRESH_MIN_MS: Final = 2000
-"""A refresh discards unfinished votes (KEY-3), so keys have to outlive an agreement over long links."""
+"""Minimum key refresh interval. A refresh discards unfinished votes (KEY-3), so keys have to outlive an agreement over
+long links."""
 
 
 class DesiredChange(Struct, frozen=True):
@@ -194,7 +195,7 @@ def refuse_extremes(present: Settings, wanted: dict[str, bool | int | str], repl
 
 
 def _short_periods(settings: Settings, replica_count: int) -> dict[str, tuple[int, int]]:
-    """The periods that are on and too short, each with its value and its minimum."""
+    """Return the enabled intervals that are too short, each with its value and its minimum."""
     periods = {
         "key_refresh_ms": (settings.key_refresh_ms, KEY_REFRESH_MIN_MS),
         "recovery_interval_ms": (settings.recovery_interval_ms, recovery_interval_min_ms(settings, replica_count)),
@@ -238,7 +239,7 @@ def preview(configuration: ClusterConfiguration, membership: Membership) -> Clus
 def all_steps(
     configuration: ClusterConfiguration, settings: Settings, wish: DesiredChange, working: Sequence[str]
 ) -> list[Membership]:
-    """The configurations on the way, if all newcomers work. Raises what `next_step` raises for any of them."""
+    """Return the membership after each step, assuming that all new replicas work. Raises as `next_step` does."""
     steps: list[Membership] = []
     while (step := next_step(configuration, settings, wish, working)) is not None:
         steps.append(step)

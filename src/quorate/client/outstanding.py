@@ -12,11 +12,11 @@ from quorate.core.quorum import Quorums, designated_of
 from quorate.messages.protocol import Reply, Request
 
 FRUITLESS_ROUNDS_MAX: Final = 12
-"""Twice as many repetitions as it can take until every replica has had its turn to send the results (DIG-5)."""
+"""Maximum retransmission rounds that yield only digests: twice what gives every replica a turn to reply (DIG-5)."""
 
 
 class Step(Enum):
-    """What kind of request it is."""
+    """The kind of a request."""
 
     OPENING = auto()
     REQUEST = auto()
@@ -54,7 +54,7 @@ class Outstanding:
         """When to send the request to all replicas if there is no answer."""
         self.interval = interval
         self.designated = designated_of(request.client, request.session, request.timestamp, quorums.replica_count)
-        """The replica that sends the results whole, if they are large (DIG-1)."""
+        """The designated replier, which sends large results in full (DIG-1)."""
         self.whole_due: int | None = None
         """Deadline for the full results, set once enough replicas agree on their digest."""
         self.was_asked_whole = False
@@ -66,7 +66,7 @@ class Outstanding:
         self.progress: Sequence[int] = ()
         """Each link's progress counter at the last check (LINK-8). Empty if progress is not tracked."""
         self.digest_senders: set[int] = set()
-        """Who has sent a digest since the request was last repeated."""
+        """The replicas that have sent a digest since the last retransmission."""
         self.fruitless_rounds = 0
 
     def take(self, reply: Reply) -> None:
@@ -76,16 +76,19 @@ class Outstanding:
             self.digest_senders.add(reply.replica)
 
     def end_round(self, quorum: int) -> bool:
-        """DIG-6: the request is about to be repeated. Returns whether its results are lost: again and again a quorum
-        has sent only their digest. Rounds in which fewer answer do not count, as the network may be down."""
+        """DIG-6: end a retransmission round, and return whether the results are considered lost.
+
+        They are lost after `FRUITLESS_ROUNDS_MAX` rounds in which a quorum sent only their digest. Rounds with fewer
+        replies do not count, as the network may be down.
+        """
         if len(self.digest_senders) >= quorum and self.votes.agreed() is not None:
             self.fruitless_rounds += 1
         self.digest_senders.clear()
         return self.fruitless_rounds >= FRUITLESS_ROUNDS_MAX
 
     def lacks_results(self, now: int) -> bool:
-        """Whether enough replicas agree on a digest, and nobody has sent the results. The replica that has to send
-        them gets as much time again as the others took."""
+        """Whether the full results are overdue, although enough replicas agree on their digest. The designated replier
+        gets twice as long as the others took."""
         if self.was_asked_whole or self.votes.agreed() is None:
             return False
         if self.whole_due is None:
@@ -93,8 +96,10 @@ class Outstanding:
         return True
 
     def is_on_its_way(self, pacing: FixedPacing, now: int, sender: int | None = None) -> bool:
-        """LINK-8: whether the request or its results have moved since the last look, on the link to *sender* or on any.
-        To ask again would only add more copies. A frame that has just ended counts too, as its answer needs time."""
+        """LINK-8: whether the request or its results are still in transit, on the link to *sender* or on any link.
+
+        Retransmitting would then only add copies. A frame that has just ended counts too, as its answer needs time.
+        """
         patience = pacing.results_time(now, of_any_size=self.sent_to_all is not None)
         is_over = self.has_lost_primary or now >= (self.sent_to_all or self.began) + patience
         if is_over or not self.progress:

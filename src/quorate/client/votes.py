@@ -68,8 +68,8 @@ class Votes:
         return len({vote.said for vote in self._votes.values()}) <= 1
 
     def outvoted(self) -> set[int]:
-        """The replicas that contradict what is agreed. A tentative reply may be undone, so it counts only if a correct
-        replica has prepared the agreed one in the same view."""
+        """Return the replicas whose replies contradict the agreed result. A tentative reply may be rolled back, so it
+        counts only if a correct replica has prepared the agreed one in the same view."""
         if (agreed := self.agreed()) is None:
             return set()
         views = [vote.view for vote in self._votes.values() if vote.said == agreed and vote.is_tentative]
@@ -110,7 +110,8 @@ class Votes:
         return next((vote.ballot for vote in votes if vote.said == said and vote.ballot), None)
 
     def agreed(self) -> Ballot | bytes | None:
-        """What enough replicas agree on. Tentative replies count together only if they are of one view (TENT-4)."""
+        """Return the ballot or digest that enough replicas agree on, or None. Tentative replies must be from the same
+        view (TENT-4)."""
         if len(self._votes) < self.replies_needed():
             return None
         votes = self._votes.values()

@@ -133,7 +133,7 @@ def is_coming(core: Core, digest: bytes) -> bool:
 
 
 def time_for_requests(core: Core, slot: Slot) -> int:
-    """How long a backup waits for the requests of a proposal (SEP-3). Nobody is still sending those of an old one."""
+    """Return how long a backup waits for a proposal's requests (SEP-3). An old proposal gets no transfer time."""
     size = 0 if unequal_primary.is_past(core, slot) else core.settings.request_bytes_max
     return core.patience + core.network.carrying(size)
 

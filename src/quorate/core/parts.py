@@ -51,7 +51,7 @@ class PartedNode:
 
     @property
     def outstanding(self) -> int:
-        """How many parts are not here, as far as that is known."""
+        """The number of missing parts, or 1 while the list of parts is unknown."""
         return len(self._wanted) if self._followed else 1
 
     def has_list_of(self, source: int) -> bool:

@@ -1,5 +1,5 @@
-"""Which replicas answer a client. A connection alone does not tell: it stays open behind a proxy, and to a process that
-is frozen."""
+"""Tracks which replicas respond to a client. An open connection proves nothing: it may end at a proxy, or at a frozen
+process."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Answering:
         self._client = client
         self.silent: Final[set[int]] = set()
         self.hindered: Final[Counter[int]] = Counter()
-        """By replica, how many answers in a row have said that it cannot vote."""
+        """Number of consecutive reports in which each replica was unable to vote."""
 
     @property
     def heard(self) -> set[int]:
@@ -105,7 +105,7 @@ async def _answers(client: AsyncClient, replica_id: int, known: Answering) -> bo
 
 
 def can_vote(answer: Report, configuration: ClusterConfiguration) -> bool:
-    """Whether a replica votes, and hears a quorum. An older one does not say whom it hears."""
+    """Whether a replica votes and receives messages from a quorum. Older releases do not report their peers."""
     if why_not_voting(answer) is not None:
         return False
     if (peers := answer.peers) is None:

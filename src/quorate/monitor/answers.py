@@ -1,4 +1,4 @@
-"""What a client knows of each replica after asking for its report."""
+"""The replicas' status reports, as a client receives them."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Answer(Report, frozen=True, kw_only=True):
 
 
 class NoAnswer(NamedTuple):
-    """A replica has not answered."""
+    """The outcome of a status request that a replica did not answer."""
 
     reason: str
     code: Code = Code.OTHER

@@ -22,7 +22,7 @@ _KEPT: Final = {
     "status": r"normal|view-change|recovering|lost-votes|learning|joining",
     "peer": r"replica \d{1,3}",
 }
-"""The fields that are kept, if they look like this. Others may quote an operation or an exception."""
+"""The log fields to keep, each with the pattern that its value must match. Others may quote client data."""
 
 
 def events_in(path: Path) -> list[dict[str, str]]:

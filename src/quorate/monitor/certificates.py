@@ -1,4 +1,4 @@
-"""Which certificates are not accepted, whose they are, and what to do. Without side effects."""
+"""Diagnoses rejected TLS certificates. Pure."""
 
 from __future__ import annotations
 

@@ -18,12 +18,12 @@ from quorate.monitor.answers import Replica
 from quorate.runtime.health.agreement import describe_cause, describe_disagreement, find_disagreement, name_replicas
 
 PATIENCE_SECONDS: Final = 1.0
-"""How long something may wait while nothing is executed, in addition to two view-change time-outs."""
+"""Time without progress before a stall is reported, in addition to two view-change timeouts."""
 CHANGES_MAX: Final = 5
 """Maximum view changes per minute that a few crashes could explain."""
 CLOCKS_APART: Final = 1_000_000
 AHEAD: Final = 2_000_000
-"""How many microseconds clocks may differ, and the agreed time may be ahead of them, before it is reported."""
+"""Tolerated clock skew in microseconds, between replicas and against the agreed time."""
 DAY: Final = 24 * 3600
 EXPIRY_DAYS: Final = 30
 """How many days before its end a certificate should be renewed."""
@@ -47,7 +47,7 @@ class Terms(NamedTuple):
 
 
 def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
-    """Compare what the replicas say, and the settings that each one reports."""
+    """Derive problems and notes from the replicas' reports and settings."""
     problems = [*stalled(replicas, terms), *restless(replicas, terms.quorums), *disagreeing(replicas, terms)]
     notes: list[str] = []
     for name, text in differing_settings(replicas):
@@ -74,7 +74,7 @@ def stalled_seconds(replicas: Sequence[Replica], terms: Terms) -> int | None:
 
 
 def stalled(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
-    """A problem if nothing is executed."""
+    """Report a problem if execution has stalled."""
     seconds = stalled_seconds(replicas, terms)
     if seconds is not None:
         yield f"nothing was executed for {seconds} seconds, though requests wait"
@@ -92,7 +92,7 @@ def restless(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
 
 
 def disagreeing(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
-    """A problem if replicas signed different states."""
+    """Report a problem if replicas signed different checkpoint digests."""
     signed = {
         replica.id: {int(number): digest for number, digest in replica.checkpoints.items()}
         for replica in replicas
@@ -128,7 +128,7 @@ def differing_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator
 
 
 def differing_settings(replicas: Sequence[Replica]) -> Iterator[tuple[str, str]]:
-    """The names of the settings that differ, and how they do."""
+    """Report the settings that differ between replicas, with their values."""
     told = {replica.id: replica.settings for replica in replicas}
     if all(each == replicas[0].settings for each in told.values()):
         return
@@ -141,7 +141,7 @@ def differing_settings(replicas: Sequence[Replica]) -> Iterator[tuple[str, str]]
 
 
 def group_by_value(values: Mapping[int, Any]) -> list[tuple[Any, list[int]]]:
-    """Which replicas have which value. The most frequent value comes first."""
+    """Group replica ids by value, the most frequent value first."""
     groups: dict[Any, list[int]] = {}
     for replica, value in sorted(values.items()):
         groups.setdefault(value, []).append(replica)
@@ -153,7 +153,7 @@ def _show(value: object) -> str:
 
 
 def clocks(replicas: Sequence[Replica]) -> Iterator[tuple[int, str]]:
-    """Which replicas have clocks that differ from the middle one, and by how much."""
+    """Report the replicas whose clocks deviate from the median, and by how much."""
     told = {replica.id: replica.clock_ahead_us for replica in replicas if replica.clock_ahead_us is not None}
     if not told:
         return
@@ -174,7 +174,7 @@ def agreed_time_ahead(replicas: Sequence[Replica], quorums: Quorums) -> int:
 
 
 def agreed_time(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[tuple[bool, str]]:
-    """If the agreed time is ahead of the clocks: whether an administrator has to act, and the finding."""
+    """Report an agreed time that is ahead of the clocks, as (whether it needs a reset, message)."""
     if (ahead := agreed_time_ahead(replicas, quorums)) > AHEAD:
         needs_reset = ahead > AHEAD_MAX
         remedy = "correct the clocks, then run `quorate reset-time DIR`" if needs_reset else "they will catch up soon"
@@ -200,7 +200,7 @@ def certificates(replicas: Sequence[Replica]) -> Iterator[str]:
 
 
 def _versions(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
-    """Replicas with different versions, or a newer format of the state that all of them know."""
+    """Report mixed software versions, or a newer state format that all replicas support."""
     reached = [replica for replica in replicas if replica.reachable]
     groups = group_by_value({replica.id: replica.version or "older" for replica in reached})
     if len(groups) > 1:
@@ -214,8 +214,7 @@ def _versions(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
 
 
 def _newest_format(replica: Replica) -> int:
-    """The newest format of the replicated state that a replica knows. 0: it cannot be asked. A version that does not
-    say it knows only format 1."""
+    """Return the newest state format that a replica supports: 0 if it is unreachable, and 1 if it reports none."""
     return (replica.newest_state_format or 1) if replica.reachable else 0
 
 
@@ -227,8 +226,7 @@ def format_in_use(replicas: Sequence[Replica], quorums: Quorums) -> int | None:
 
 
 def who_lacks_format(replicas: Sequence[Replica], state_format: int) -> Iterator[str]:
-    """The replicas that cannot take part in a cluster with this format of the state, as far as is known, and what to do
-    about each."""
+    """Report each replica that is not known to support this state format, with a remedy."""
     for replica in replicas:
         if not replica.reachable:
             yield f"replica {replica.id} cannot be asked what it knows: start it, with this version of Quorate"

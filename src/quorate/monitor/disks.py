@@ -1,4 +1,4 @@
-"""What the replicas' measurements say about their disks. Without side effects."""
+"""Diagnoses full, slow and hanging disks from the replicas' reports. Pure."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def is_nearly_full(free: int, size: int) -> bool:
 
 
 def is_full(replica: Replica) -> bool:
-    """Whether its disk has no room. It may still vote, until it needs more than the files that it has."""
+    """Whether a replica's disk is full. It may still vote until its files have to grow."""
     disk = replica.disk
     return disk is not None and bool(disk.size_bytes) and (disk.free_bytes or 0) < _FULL_BYTES
 
@@ -73,7 +73,7 @@ def _usable_bytes(disk: Disk) -> int:
 
 
 def disk_alarm(replicas: Sequence[Replica]) -> Iterator[str]:
-    """A problem if f + 1 replicas say that the cluster refuses growth."""
+    """Report a problem if f + 1 replicas have the disk alarm on."""
     if sum(replica.disk_alarm for replica in replicas) >= quorums_of(len(replicas)).weak:
         yield (
             "the disks are nearly full, so writes that add data are refused: delete data, or enlarge the disks; "

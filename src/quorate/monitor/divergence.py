@@ -39,13 +39,13 @@ class Divergence(NamedTuple):
     call: str = "a call"
     effect: str = "stored or returned different values"
     values: Mapping[int, list[str]] = {}
-    """By replica what it says that it has stored and returned."""
+    """The stored and returned values that each replica reports."""
     is_follow_up: bool = False
     """Whether an earlier call differs too. Deterministic code then differs if it uses that call's values."""
 
     @property
     def is_in_replay(self) -> bool:
-        """Whether the replicas agreed with each other, as they do if a library stores the time in whole seconds."""
+        """Whether only the replay after a restart differed, as when a library stores the time in whole seconds."""
         return len(self.groups) == 1
 
     def describe(self) -> str:
@@ -80,7 +80,8 @@ def _deviating(groups: Sequence[list[int]]) -> int:
 
 
 def differing_batches(checksums: Mapping[int, Mapping[str, str]], faults: int, after: int = 0) -> list[Divergence]:
-    """The first batches above *after* whose checksums differ. Those that a liar could cause hide no others."""
+    """Find the first batches above *after* whose checksums differ. Differences that faulty replicas could cause do not
+    crowd out the others."""
     pairs = set(chain.from_iterable(own.items() for own in checksums.values()))
     if len(pairs) == len(dict(pairs)):  # the usual case: one checksum for each batch
         return []
@@ -95,8 +96,11 @@ def differing_batches(checksums: Mapping[int, Mapping[str, str]], faults: int, a
 
 
 def name_call(found: Divergence, reports: Mapping[int, BatchReport], faults: int) -> Divergence | None:
-    """Add the first call of the batch that differs, as far as the *reports* show it. None: all calls have ended alike
-    everywhere. The checksums also cover a value that a call has overwritten itself."""
+    """Add the first diverging call to *found*, if the *reports* identify it.
+
+    Returns None if every call had the same outcome everywhere. That can happen because checksums also cover values that
+    a call overwrites itself.
+    """
     if not found.is_in_replay and len(reports) >= sum(map(len, found.groups)) and _are_alike(list(reports.values())):
         return None
     tolerated = faults if found.is_split else 0
@@ -166,7 +170,8 @@ def distinct(found: Iterable[Divergence | None]) -> list[Divergence]:
 
 
 def compare_answers(answers: Sequence[Answer | NoAnswer], after: int = 0) -> list[Divergence]:
-    """`differing_batches` for the answers of all replicas, and the batch whose replay has stopped more than f."""
+    """Find divergent batches in the replicas' reports: those whose checksums differ, and one whose replay has stopped
+    more than f replicas."""
     faults = quorums_of(len(answers)).faults
     answered = {replica: one for replica, one in enumerate(answers) if isinstance(one, Answer)}
     found = differing_batches({replica: one.batch_checksums for replica, one in answered.items()}, faults, after)
@@ -178,7 +183,7 @@ def compare_answers(answers: Sequence[Answer | NoAnswer], after: int = 0) -> lis
 
 
 async def name_calls(client: AsyncClient, batches: Sequence[Divergence], timeout: float) -> list[Divergence]:
-    """Ask the replicas what these batches did."""
+    """Fetch the replicas' reports on these batches, and identify the diverging calls."""
     reports: dict[int, dict[int, BatchReport]] = {one.sequence_number: {} for one in batches}
 
     async def ask(replica: int) -> None:

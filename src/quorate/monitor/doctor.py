@@ -1,4 +1,4 @@
-"""The questions of `quorate doctor`, answered from what was gathered. Without side effects."""
+"""The checks of `quorate doctor`, evaluated on the collected data. Pure."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class HangingDisk(Finding):
 
 
 class Check(NamedTuple):
-    """A question with its answer."""
+    """The result of one check."""
 
     name: str
     question: str
@@ -67,7 +67,7 @@ class Evidence(NamedTuple):
     """The outcome of ordering a no-op."""
     backup: Trial
     folders: Mapping[int, list[Finding]]
-    """What the folders on this machine show of the replicas that do not answer."""
+    """Findings from the local folders of unreachable replicas."""
     own_certificate: list[str]
     diverged_calls: Sequence[str] = ()
     stuck_calls: Sequence[str] = ()
@@ -76,7 +76,7 @@ class Evidence(NamedTuple):
 
 
 class _Case:
-    """The evidence, and what `quorate status` makes of it."""
+    """The input of each check: the collected data, and the health that `quorate status` derives from it."""
 
     def __init__(self, evidence: Evidence) -> None:
         self.evidence = evidence
@@ -95,7 +95,7 @@ class _Case:
 
 
 def examine(evidence: Evidence) -> list[Check]:
-    """The answers to all questions."""
+    """Run all checks of `quorate doctor`, and return their results."""
     case = _Case(evidence)
     return [_check(name, question, ask(case)) for name, (question, ask) in QUESTIONS.items()]
 

@@ -1,5 +1,4 @@
-"""What the folder of a replica that does not answer shows. Nothing is written, and no lock is taken: the replica may
-be starting."""
+"""Inspects the folder of an unreachable replica. It neither writes nor locks, as the replica may be starting."""
 
 from __future__ import annotations
 

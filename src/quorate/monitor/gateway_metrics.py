@@ -16,7 +16,7 @@ from quorate.monitor.pulse import Pulse
 from quorate.runtime.queued_output import dropped_lines
 
 _DIGITS: Final = range(4, 26)
-"""The buckets of latency end at 2 to the power of these, in microseconds: from 16 microseconds to 34 seconds."""
+"""Base-2 exponents of the latency buckets' upper bounds, in microseconds: 16 microseconds to 34 seconds."""
 
 
 class CertificateFacts(NamedTuple):
@@ -25,7 +25,7 @@ class CertificateFacts(NamedTuple):
     purpose: str
     """`cluster`: towards the replicas. `listener`: towards its own clients."""
     expires: int
-    """When the first one ends, in seconds since 1970."""
+    """The earliest expiry, in seconds since 1970."""
     is_refused: bool
 
 

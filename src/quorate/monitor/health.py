@@ -1,4 +1,4 @@
-"""What the answers of the replicas say about the cluster. Without side effects."""
+"""Derives the cluster's health from the replicas' reports. Pure."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ _NOT_ADMITTED: Final = (
     Code.TOO_MANY_CONNECTIONS,
     Code.TOO_MANY_FILES,
 )
-"""Why a working replica refuses a client. If the client refuses the replica's certificate, the replica is at fault."""
+"""Reason codes with which a healthy replica rejects a client. A rejected replica certificate is the replica's fault."""
 
 
 class Health(NamedTuple):
@@ -124,7 +124,7 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
 
 
 def _status_intervals(replicas: Sequence[Replica], usual: int) -> dict[int, int]:
-    """The status interval of each replica that has to be heard. It is a local setting."""
+    """Return the status interval, a local setting, of each replica that is expected to send messages."""
     told = {each.id: each.settings.get("status_interval_ms") for each in filter(may_vote, replicas)}
     return {replica_id: interval if isinstance(interval, int) else usual for replica_id, interval in told.items()}
 
@@ -144,7 +144,7 @@ def describe_lag(replicas: Sequence[Replica]) -> Iterator[str]:
 
 
 def _faults_left(voting: Sequence[Replica], dead: Collection[Pair], quorums: Quorums) -> int:
-    """How many may fail, whichever they are. It is below zero only if the cluster cannot go on as it is."""
+    """Return how many more arbitrary replicas may fail. It is negative only if the cluster cannot make progress."""
     reliable = [replica.id for replica in voting if not lags(replica) and not is_full(replica)]
     spare = len(fully_linked(reliable, dead)) - quorums.quorum
     everyone = [replica.id for replica in voting]

@@ -1,7 +1,6 @@
-"""Which links between replicas work, by what both ends say, and what that leaves of the margin. Without side effects.
+"""Diagnoses broken links between replicas, and their effect on fault tolerance. Pure.
 
-A link is down if either end says so. A liar can thereby discredit only its own links, which costs one replica of the
-margin: itself.
+A link is down if either end says so. A faulty replica can thus discredit only its own links, which counts as one fault.
 """
 
 from __future__ import annotations
@@ -24,8 +23,11 @@ _REASON_LETTERS_MAX: Final = 200
 
 
 def dead_links(replicas: Sequence[Replica], intervals: Mapping[int, int]) -> dict[Pair, Reason]:
-    """The links between replicas that answer which are down, and why. *intervals* has the status interval of each
-    replica that has to be heard. The others, such as one with a full disk, are silent for a reason of their own."""
+    """Return the broken links between reachable replicas, each with its reason.
+
+    *intervals* has the status interval of each replica that is expected to send messages. The silence of others, such
+    as one with a full disk, does not indicate a broken link.
+    """
     found: dict[Pair, Reason] = {}
     answering = [replica for replica in reversed(replicas) if replica.reachable]  # the end that connects knows why
     for one, other in permutations(answering, 2):
@@ -58,14 +60,14 @@ def culprits(dead: Collection[Pair]) -> Iterator[tuple[int, list[Pair]]]:
 
 
 def fully_linked(group: Collection[int], dead: Collection[Pair]) -> set[int]:
-    """Replicas of the group that all hear each other."""
+    """Return a subset of *group* with no broken link between its members."""
     within = [pair for pair in dead if pair[0] in group and pair[1] in group]
     return set(group) - {replica for replica, _ in culprits(within)}
 
 
 def can_form_quorums(group: Collection[int], dead: Collection[Pair], quorum: int) -> bool:
-    """Whether some replicas of the group each hear a quorum of these. They need not all hear the same one: with the
-    links 0-1 and 2-3 down, four replicas still go on."""
+    """Whether *group* has a subset in which each replica is linked to a quorum. The quorums may differ: with the links
+    0-1 and 2-3 down, four replicas still make progress."""
     left = set(group)
     while lacking := {
         own for own in left if sum((min(own, peer), max(own, peer)) not in dead for peer in left) < quorum
@@ -98,18 +100,18 @@ def _explain(code: Code) -> tuple[str, str]:
 
 
 def _silences(replica: Replica, replicas: Sequence[Replica], interval: int) -> list[bool]:
-    """For each replica that is connected to this one, whether it has heard nothing of it lately."""
+    """Return, for each peer connected to *replica*, whether that peer reports it as silent."""
     told = (heard for other in replicas if (heard := (other.peers or {}).get(str(replica.id))))
     return [is_silent(heard.silent_seconds, interval) for heard in told]
 
 
 def says_nothing(replica: Replica, replicas: Sequence[Replica], weak: int, interval: int) -> bool:
-    """Whether a replica that does not answer here is connected to f + 1 others, and silent to them too."""
+    """Whether an unreachable replica is also silent to f + 1 peers that are connected to it."""
     return not replica.reachable and sum(_silences(replica, replicas, interval)) >= weak
 
 
 def seen_by_others(replicas: Sequence[Replica], weak: int, interval: int) -> Iterator[str]:
-    """What f + 1 replicas know of one that does not answer here."""
+    """Report how f + 1 peers see each replica that this client cannot reach."""
     for replica in replicas:
         if replica.reachable:
             continue

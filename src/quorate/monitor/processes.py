@@ -1,7 +1,6 @@
-"""Why a process on this machine does not answer, by what Linux tells of its threads.
+"""Diagnoses an unresponsive local process from the state of its threads in Linux.
 
-A replica cannot always say itself that its disk hangs: under load its event loop writes to mapped files, and is stuck
-with them.
+A replica cannot always report a hanging disk itself: under load its event loop blocks on writes to mapped files.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Lets other threads see whether a process's event loop still turns, and ask it questions."""
+"""A heartbeat of the event loop, through which other threads check its liveness and query it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ LIVE_SECONDS: Final = 10.0
 ANSWER_SECONDS: Final = 2.0
 """Timeout for the event loop's answer. Well below a scrape's default of ten seconds, so that scrapes succeed."""
 FRESH_SECONDS: Final = 0.1
-"""The event loop is asked at most this often, however many ask."""
+"""Minimum interval between queries to the event loop, for all callers together."""
 _Facts = TypeVar("_Facts")
 
 
@@ -47,7 +47,7 @@ class Pulse(Generic[_Facts]):
 
     @property
     def standstill(self) -> float:
-        """By how many seconds the event loop is late."""
+        """The event loop's delay, in seconds."""
         return 0.0 if self._beat_at is None else max(0.0, self._clock() - self._beat_at - BEAT_SECONDS)
 
     @property

@@ -23,8 +23,8 @@ _AGAIN_SECONDS: Final = 0.05
 
 
 async def ask_all(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
-    """What every replica answers to INSPECT, or why it has not answered in time. They are those of
-    `client.configuration` when this returns: if the client learns of a later one meanwhile, it asks anew."""
+    """Send INSPECT to every replica, and return each one's report or failure. It starts over after a reconfiguration,
+    so the result matches `client.configuration`."""
     return await _in_one_configuration(client, lambda: _ask_each(client, timeout))
 
 

@@ -47,7 +47,7 @@ class Observation(NamedTuple):
 
 
 def read_local_evidence(directory: Path, configuration: ClusterConfiguration) -> dict[str, Evidence]:
-    """By name the evidence in the replicas' folders on this machine."""
+    """Read the evidence in the local replica folders, keyed by name."""
     found: dict[str, Evidence] = {}
     for store in (EvidenceStore(folder, configuration) for folder in replica_folders(directory)):
         for name in store.names():
@@ -59,7 +59,7 @@ def read_local_evidence(directory: Path, configuration: ClusterConfiguration) ->
 async def gather(
     client: AsyncClient, directory: Path, answers: Sequence[Answer | NoAnswer], timeout: float
 ) -> Gathered:
-    """The evidence in *directory*, and what the replicas have named in their *answers*."""
+    """Collect the evidence in *directory*, and fetch the evidence that the replicas list in their *answers*."""
     found = read_local_evidence(directory, client.configuration)
     claims = {replica_id: answer.evidence for replica_id, answer in enumerate(answers) if isinstance(answer, Answer)}
 
@@ -115,8 +115,10 @@ def refused(replicas: Sequence[Replica]) -> Iterator[Observation]:
 
 
 def outvoted(replicas: Sequence[Replica], own_key: str) -> Iterator[Observation]:
-    """The replicas whose answers clients outvote. f + 1 replicas have to have heard a client say so. Any other client
-    than the reader may lie, and one liar may have several keys."""
+    """Report the replicas whose replies clients have outvoted, if f + 1 replicas received such a complaint.
+
+    Other clients than this one may lie, and one liar may have several keys.
+    """
     weak = quorums_of(len(replicas)).weak
     for accused in range(len(replicas)):
         heard = Counter(key for one in replicas for key in observations.complainants(one, accused))

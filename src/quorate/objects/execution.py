@@ -77,7 +77,7 @@ class _Used(msgspec.Struct):
     as_it_was: bytes | None
     """Its row before the call, or None if it is stored unconditionally."""
     is_unassigned: bool = False
-    """It is new, a method has opened it, and none of its fields was assigned to."""
+    """Whether the object is new, was opened by a method, and has had no field assigned."""
 
 
 def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClass, Method]:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from random import Random
 
 FILES: Final = "quorate.files"
-"""The name of the file service. Clusters of a user's own `files.py` are older than it, and have the short name."""
+"""The name of the file service. It is qualified because older clusters may use `files` for a user's `files.py`."""
 BUILT_IN: Final = {
     "redis": "quorate.redis",
     "counter": "quorate.services.counter",
@@ -39,13 +39,13 @@ class Gateway(NamedTuple):
     """A server that lets the clients of another protocol use a service."""
 
     protocol: str
-    """The protocol's name, for people."""
+    """The protocol's display name."""
     command: str
     """The click command behind `quorate gateway NAME`, as `module:name`. It takes a client's folder, `--listen`,
     `--metrics` and `--log-level`, and for `chaos` also `--timeout` and `--wait`. It prints one line when it listens.
     `quorate up` passes on whatever else it prints."""
     port: int
-    """Where `quorate up` lets it listen by default."""
+    """The default port in `quorate up`."""
     option: str = "--gateway"
     """The option of `quorate up` that error messages name for its address."""
     examples: Callable[[str, int, str], Sequence[str]] = lambda host, port, invoke: ()
@@ -111,7 +111,7 @@ def descriptions() -> dict[str, Description]:
 
 
 def gateway_name(service: str) -> str:
-    """What follows `quorate gateway` for a service that has one."""
+    """Return the name of a service's subcommand of `quorate gateway`."""
     gateway = describe(service).gateway
     return service if gateway is None or gateway.name is None else gateway.name
 

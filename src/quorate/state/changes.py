@@ -55,7 +55,7 @@ class Index:
             group[leaf] = (*keys[:position], key, *keys[position:])
 
     def replace(self, leaf: int, keys: Keys) -> None:
-        """Note that *leaf* holds just *keys*, which are in ascending order."""
+        """Set the keys of *leaf*. They must be in ascending order."""
         self.hidden.pop(leaf, None)
         group = self._groups[self._group_of(leaf)]
         if keys:

@@ -27,17 +27,17 @@ class Codec(Protocol[Value]):
     stored. Without it, such a value is noticed at the next checkpoint only, when it is too late for an answer."""
 
     def simplify(self, part: Any) -> Any:
-        """Plain data for a value, or a part of one, that is not plain. Never a set, as its order is not canonical."""
+        """Convert a value, or a part of one, to plain data. Never return a set, as its order is not canonical."""
 
     def restore(self, data: Any) -> Value:
-        """The value that was written as *data*: lists, bytes, integers and so on."""
+        """Rebuild a value from its plain *data*: lists, bytes, integers and so on."""
 
     def copy(self, value: Value) -> Value:
         """A copy that can be changed without changing *value*; or *value* itself if it is immutable."""
 
 
 class PlainCodec:
-    """For tables of bytes, integers or strings."""
+    """A codec for tables of bytes, integers or strings."""
 
     def simplify(self, part: Any) -> Any:
         """Refuse a value that is not plain: it needs a codec that knows it."""
@@ -71,15 +71,15 @@ class PlainCodec:
 
 
 class ImmutableCodec(PlainCodec):
-    """For tables of bytes, text, numbers, True and False, and tuples of these. Such a value cannot change without
-    `put`, and it comes back from the disk or from another replica exactly as it was."""
+    """A codec for bytes, text, numbers, booleans, and tuples of these. Such values change only through `put`, and
+    survive storage and state transfer exactly."""
 
     def restore(self, data: Any) -> Any:
         """Return the stored value, with msgpack's lists turned back into tuples."""
         return tuple(map(self.restore, data)) if isinstance(data, list) else data
 
     def check(self, key: bytes, value: Any) -> None:
-        """Raise TypeError or ValueError, which name the key, for anything else."""
+        """Raise TypeError or ValueError, naming the key, unless *value* is a supported immutable value."""
         super().check(key, value)
         if value is None:
             _refuse(key, "None means that the key is absent; use `delete`", TypeError)

@@ -10,7 +10,7 @@ import sys
 from typing import Any, Final
 
 _BYTES_A_KEY_MAX: Final = 400
-"""About four times what a dictionary needs just after it has grown."""
+"""Bytes per key above which a dictionary is rebuilt: about four times what it needs just after growing."""
 _BYTES_MIN: Final = 4096
 
 

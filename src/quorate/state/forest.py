@@ -29,7 +29,7 @@ class Forest:
         self._roots: dict[int, bytes] = {}
         """The root node (the concatenated table digests) of each hashed checkpoint."""
         self._frozen = -1
-        """The newest checkpoint."""
+        """The sequence number of the newest checkpoint."""
 
     def freeze(self, sequence_number: int) -> None:
         """Take a checkpoint of all tables without hashing it."""

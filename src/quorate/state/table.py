@@ -96,7 +96,7 @@ class Table(Generic[Value]):
     # Contents
 
     def get(self, key: bytes) -> Value | None:
-        """The value of a key, to look at. Use `modify` for one that may be changed."""
+        """Return the value of *key*, or None if it is absent. Do not change it in place: use `modify` for that."""
         if self.tracker.reads:
             self.tracker.read_key(key)
         return self._values.get(key)
@@ -199,8 +199,8 @@ class Table(Generic[Value]):
         return iter(keys) if len(keys) == len(self._values) else filter(self._values.__contains__, keys)
 
     def select(self, is_wanted: Callable[[bytes], object]) -> list[bytes]:
-        """The wanted keys, in the table's order. It is five times quicker than looking at each key in that order, as
-        neighbours in the order are far apart in memory."""
+        """Return the keys for which *is_wanted* is true, in the table's order. This is faster than filtering an
+        iteration, because it reads the keys in memory order."""
         self.tracker.read(KEY_SET)
         compact(self._values)
         found = list(filter(is_wanted, self._values))
@@ -209,11 +209,11 @@ class Table(Generic[Value]):
         return list(filter(set(found).__contains__, self))
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """At least *count* keys from *cursor* on, as whole leaves, and the cursor for the next call. 0 begins and
-        ends.
+        """Return the next cursor and a page of keys, like Redis SCAN. Start with cursor 0, and stop when 0 is returned.
 
-        A key that is there from the first call to the last is returned exactly once, whatever changes in between.
-        Keys and cursors follow from the contents alone."""
+        A page consists of whole leaves, and has at least *count* keys unless it is the last. A key that exists
+        throughout the scan is returned exactly once. Keys and cursors depend only on the contents.
+        """
         self.tracker.read(KEY_SET)
         self._learn_new_keys()
         keys: list[bytes] = []
@@ -231,7 +231,8 @@ class Table(Generic[Value]):
         return 0, keys
 
     def sample(self, place: int, count: int) -> list[bytes]:
-        """Up to *count* keys, or a few more, that follow *place*, which is any number. The order is a ring here."""
+        """Return about *count* consecutive keys from position *place*, which may be any integer. It wraps at the
+        end."""
         place %= self._shape.leaves
         cursor, keys = self.scan(place, count)
         if cursor == 0 and len(keys) < count:
@@ -478,7 +479,7 @@ class Table(Generic[Value]):
         return self._encoded(present, [values[key] for key in present])
 
     def _checked_leaf(self, path: Path, data: bytes) -> list[Any]:
-        """The keys and values of a leaf to be installed."""
+        """Decode and validate a leaf before it is installed. Return its keys and values."""
         number = self._shape.number_of(path)
         require(number is not None, f"a table is installed at paths of its tree, not at {path}")
         if not data:

@@ -41,7 +41,7 @@ class Shape:
         return self.leaves_of((key,))[0]
 
     def leaves_of(self, keys: Iterable[bytes]) -> list[int]:
-        """`leaf_of` each key."""
+        """Return the leaf number of each key."""
         count = self.leaves
         return [_first_number(sha256(key).digest())[0] % count for key in keys]
 
@@ -86,7 +86,7 @@ class HashTree:
         self.digest = inner_digest(prefix, self._levels[0].get(0, b""))
 
     def node(self, path: Path) -> bytes:
-        """The bytes of the inner node at *path* (within this tree); none when nothing is below it."""
+        """Return the bytes of the inner node at *path* within this tree, or b"" if its subtree is empty."""
         number = self.shape.number_of(path)
         return self._levels[len(path)].get(number, b"") if number is not None else b""
 
@@ -109,7 +109,7 @@ class HashTree:
         return node[start : start + DIGEST_SIZE]
 
     def updated(self, leaves: Mapping[int, bytes]) -> HashTree:
-        """The tree in which the leaves with the given numbers have the given digests."""
+        """Return a new tree with the given digests, keyed by leaf number."""
         update = self.updating(leaves)
         while True:
             try:
@@ -119,7 +119,7 @@ class HashTree:
                 return tree
 
     def updating(self, leaves: Mapping[int, bytes]) -> Generator[None, None, HashTree]:
-        """`updated` in steps, of one inner node each."""
+        """A generator version of `updated`, which yields after each inner node."""
         if not leaves:
             return self
         levels = list(self._levels)

@@ -66,7 +66,7 @@ class CompiledJournal:
         return self.writer.commit([_encode(record) for record in records])
 
     def records(self) -> list[Record]:
-        """What is kept, in an order in which it can be applied again."""
+        """Return the stored records, in replay order."""
         return [_decode(record) for record in self.writer.records()]
 
     def rewrite(self) -> None:

@@ -47,7 +47,7 @@ class Medium(Protocol):
 
 
 class Stretch(NamedTuple):
-    """A byte range of the file in which no sector may be older than `group`."""
+    """A written byte range of the file, for the scrubber. Its sectors must have a group number of at least `group`."""
 
     begin: int
     end: int

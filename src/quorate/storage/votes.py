@@ -95,7 +95,7 @@ class FileJournal:
             raise
 
     def records(self) -> list[Record]:
-        """What is kept, in an order in which it can be applied again."""
+        """Return the stored records, in replay order."""
         return self._kept.records()
 
     def rewrite(self) -> None:

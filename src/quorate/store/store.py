@@ -88,7 +88,7 @@ class Store:
         return block
 
     def block_digest(self, number: int) -> bytes:
-        """The same as `digest_of(number, read_block(number))`, but the block is not read."""
+        """Return the digest of block *number* without reading it. It equals `digest_of(number, read_block(number))`."""
         _check_number(number)
         self._note_read(_BLOCK % number, b"")
         return self.tree.digest_of_leaf(layout.path_of_block(number))

@@ -1,4 +1,4 @@
-"""`quorate chaos`: hits a cluster of ordinary processes with faults that are drawn from a seed, and judges."""
+"""`quorate chaos`: inject seeded faults into a cluster of real processes, and check the results."""
 
 from __future__ import annotations
 
@@ -51,18 +51,18 @@ _START_SECONDS: Final = 120.0
 
 
 class Terms(NamedTuple):
-    """The conditions for a run."""
+    """The options of a chaos run."""
 
     seconds: float
     seed: int
     replicas: int
     service: str
     in_python: int
-    """So many replicas run without the compiled parts."""
+    """Number of replicas that run without the native extension."""
     has_default_settings: bool
     why_no_partitions: str | None
     links: str | None = None
-    """The shape of the links that a relay makes; None: there is no relay."""
+    """The link profile that a relay emulates, or None for no relay."""
     has_changes: bool = True
     entries: int = 0
     entry_bytes: int = ENTRY_BYTES
@@ -84,7 +84,7 @@ class Terms(NamedTuple):
         return quorums_of(self.replicas)
 
     def plan(self) -> list[Step | Change]:
-        """The faults and changes. A relay has links only for the first members."""
+        """Generate the schedule of faults and reconfigurations. A relay has links only for the initial members."""
         kinds = [] if self.links else [ChangeKind.REPLACE, ChangeKind.RESIZE]
         kinds += [] if self.has_default_settings else [ChangeKind.SETTINGS]
         kinds += [ChangeKind.UPGRADE] if upgradable_module(self.service) else []
@@ -213,7 +213,7 @@ def chaos(
 
 
 def _enter_namespaces(terms: Terms, output: Path | None, as_json: bool) -> None:
-    """Continue as the same process in a namespace in which it may change the network."""
+    """Re-execute this process in a namespace where it may configure the network."""
     arguments = [*terms.arguments(), "--inside-namespaces"]
     arguments += ["--output", str(output)] if output is not None else []
     arguments += ["--json"] if as_json else []
@@ -264,7 +264,7 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
 
 
 def _callers(terms: Terms, clients: Sequence[AsyncClient], gateways: Sequence[tuple[str, int]]) -> Work:
-    """The service's own callers; or else callers of registers, in its dialect; or else those of replicated classes."""
+    """Create the workload: the service's own if it has one, else registers in its dialect, else replicated classes."""
     description = describe(terms.service)
     if description.callers:
         return cast(Work, description.callers(clients, gateways, terms.seed))
@@ -283,7 +283,7 @@ async def _fill(terms: Terms, client: AsyncClient, progress: _Progress) -> Large
 
 @asynccontextmanager
 async def _cluster(folder: Path, terms: Terms, gateways: Sequence[tuple[str, int]]) -> AsyncIterator[LocalMachines]:
-    """A running cluster with clients, which ends with the block."""
+    """Run a cluster and its clients for the duration of the block."""
     if terms.why_no_partitions is None and terms.links is None:
         namespaces.set_up(terms.replicas + SPARE_MACHINES)
         addresses = [(namespaces.address_of(replica), NAMESPACE_PORT) for replica in range(terms.replicas)]

@@ -69,7 +69,7 @@ class OpenFile:
     pages: CachedPages = field(default_factory=CachedPages)
     write_calls: WriteCalls = field(default_factory=WriteCalls)
     latest_write: asyncio.Event | None = None
-    """It is set once the latest `write` of a program is answered."""
+    """An event that is set once the latest `write` is answered."""
 
     @property
     def has_writers(self) -> bool:

@@ -1,4 +1,4 @@
-"""Files as the registers of `quorate attack` and `quorate chaos`. A `swap` writes only if the ctime is as it was."""
+"""Files as the registers of `quorate attack` and `quorate chaos`. A `swap` writes only if the ctime is unchanged."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class FilesAsRegisters:
         return DONE if verb == b"write" else _value(result)
 
     def encode(self, operation: bytes) -> bytes:
-        """One call. An append ends with a read, which tells the new value."""
+        """Encode an operation as one call. An append ends with a read, which returns the new value."""
         match operation.split(b" "):
             case [b"read", name]:
                 return encode_call(Call(op.Read(FOUND), after=(op.Lookup(ROOT, name),)))
@@ -61,7 +61,7 @@ def _replacing(create: op.Create, value: bytes, if_ctime: int | None = None) -> 
 
 
 def _result(answer: bytes) -> Result | None:
-    """None: the file is not there, or not as the call expected."""
+    """Decode an answer. Returns None if the file is missing, or a precondition failed."""
     try:
         return decode_answer(answer)
     except Refused as refusal:

@@ -37,7 +37,7 @@ class Export:
     volume: bytes = DEFAULT_VOLUME
     write_bytes_max: int = TRANSFER_BYTES_MAX
     write_verifier: bytes = field(default_factory=lambda: secrets.token_bytes(VERIFIER_BYTES))
-    """It changes when the gateway restarts, and only then. A client that sees it change writes again."""
+    """The NFS write verifier. It changes only when the gateway restarts, which makes clients resend their writes."""
     is_read_only: bool | None = None
     """Whether the gateway's key may only read. None: not known yet. A key's permissions never change."""
 

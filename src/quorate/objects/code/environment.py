@@ -44,7 +44,7 @@ def set_portable(is_portable: bool) -> None:
 
 @contextmanager
 def environment(*, is_portable: bool) -> Iterator[None]:
-    """`set_portable` for one block."""
+    """Apply `set_portable` for the duration of a `with` block."""
     was_portable = _machine_locale is not None
     set_portable(is_portable)
     try:

@@ -1,4 +1,5 @@
-"""The files of one version of a service, and how they are told from libraries. `objects.code.modules` imports them."""
+"""The source files of one service version, and the rules that distinguish them from libraries. `objects.code.modules`
+imports them."""
 
 from __future__ import annotations
 
@@ -36,7 +37,7 @@ class KeptFiles:
         """The file of each module, by module name."""
         self.sources: Final = dict(files.values())
         self.digested: Final = {one: text for one, (_, text) in files.items() if is_sealed or one == name}
-        """By module the sources that the version's digest covers, which are therefore equal at all replicas."""
+        """The sources that the version's digest covers, by module. They are equal at all replicas."""
         self.folders: Final = {one for file in self.sources for one in file.parents if one.is_relative_to(root)}
         self._first: Final = path.relative_to(root).as_posix()
         is_complete = len(others) < FILES_MAX
@@ -54,7 +55,7 @@ class KeptFiles:
         return {one.stem for one in (*self.sources, *self.folders) if one.parent == folder} - {"__init__"}
 
     def hides(self, name: str, origin: str) -> bool:
-        """Whether the version must not find a module of the user's that it has not kept."""
+        """Whether importing a user module that is missing from this version must fail."""
         return self._is_sealed or (name in self._named and self._is_at(name, origin))
 
     def named_and_imported(self) -> list[str]:
@@ -62,7 +63,7 @@ class KeptFiles:
         return [name for name in sys.modules.keys() & self._named if self._is_users_module(name, file_of(name))]
 
     def is_users(self, origin: str) -> bool:
-        """Whether a file is the user's source, and no library's, not even of an environment in the user's folder."""
+        """Whether a file is user code. Libraries are not, even in a virtual environment inside the user's folder."""
         if not origin.endswith(".py") or not (file := Path(origin)).is_relative_to(self.root):
             return False
         libraries = (folder for folder in _SEARCHED_AT_START if self.root in folder.parents)

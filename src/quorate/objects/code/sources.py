@@ -77,7 +77,7 @@ def syntax_errors(files: dict[str, bytes]) -> dict[str, SyntaxError]:
 
 
 def imported_by_name(files: dict[str, bytes]) -> set[str]:
-    """Those of a version's files that an `import` statement names. Others may be kept only because a string does."""
+    """Return the files that an `import` statement names, as opposed to those only mentioned in a string."""
     names = {name for path, source in files.items() for name in imports_of(path, source)}
     return {path for path in files if module_in(path) in names}
 
@@ -125,8 +125,7 @@ def imports_dynamically(sources: Iterable[bytes]) -> bool:
 
 
 def is_whole(source: bytes) -> bool:
-    """Whether a version lists the modules that it imports. One that imports none does not, nor one of an older
-    Quorate."""
+    """Whether a version bundles its imported modules. False if it imports none, or an older Quorate stored it."""
     return split(source)[0] != source
 
 
@@ -151,7 +150,8 @@ def root_of(module: Path) -> Path:
 
 
 def is_users(path: str, root: Path, first: str) -> bool:
-    """Whether a file below the root is the user's. Among libraries only the package of the service, *first*, is."""
+    """Whether a file below *root* is user code. In a library folder, only the package of the service file *first*
+    is."""
     top = module_in(path).partition(".")[0]
     return top != "quorate" and (root.name not in _LIBRARIES or top == module_in(first).partition(".")[0])
 

@@ -112,7 +112,7 @@ class Versions:
         return kinds
 
     def sources(self, version: str) -> dict[str, bytes]:
-        """By module the sources of a loaded version that are equal at all replicas."""
+        """Return the sources that a loaded version's digest covers, by module."""
         return self._known[version][0].files.digested
 
     def load_again(self) -> None:

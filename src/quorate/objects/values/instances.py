@@ -75,8 +75,10 @@ def module_of(cls: type) -> str:
 
 
 def generic_origin_of(cls: type) -> type | None:
-    """`RootModel` for `RootModel[int]`. Pydantic makes such a class once in a process, and may give it to whichever
-    module asks first. So where it is says in which order this replica has loaded its versions."""
+    """Return the generic class behind a parametrised pydantic model: `RootModel` for `RootModel[int]`.
+
+    Pydantic creates the latter once per process, in whichever module asks first, so its module depends on load order.
+    """
     origin: type | None = vars(cls).get("__pydantic_generic_metadata__", {}).get("origin")
     return origin
 

@@ -376,7 +376,7 @@ def _list(item: _Converter) -> _Converter:
 
 
 def _form(cls: type, leading: list[_Converter], *repeated: _Converter) -> _Converter:
-    """For a `Form` whose parts are the *leading* ones, followed by any number of groups of the *repeated* ones."""
+    """Build a converter for a `Form` with the *leading* parts, followed by any number of groups of *repeated* ones."""
     form, start = FORMS[cls], len(leading)
     tag = TAGS[form.tag]
     columns = [(slice(index, index + 1), one) for index, one in enumerate(leading)]
@@ -410,7 +410,7 @@ def _form(cls: type, leading: list[_Converter], *repeated: _Converter) -> _Conve
 
 
 def _set(cls: type, element: _Converter) -> _Converter:
-    """For a set or a frozenset. It leaves floats to the general codec, which normalises every NaN in a set."""
+    """Build a converter for a set or frozenset. Floats are left to the general codec, which normalises NaNs in sets."""
     return _form(cls, [], msgspec.structs.replace(element, atoms=element.atoms - {float}))
 
 
@@ -444,8 +444,8 @@ def _dictionary(key: _Converter, item: _Converter) -> _Converter:
 
 
 def _fields(fields: dict[str, _Converter], *, has_schema: bool = False, is_mutable: bool = False) -> _Converter:
-    """For a dictionary with exactly these keys, in this order. Set *is_mutable* for a `TypedDict`, which the user
-    can share between values."""
+    """Build a converter for a dictionary with exactly these keys, in this order. Set *is_mutable* for a `TypedDict`,
+    which the user can share between values."""
     if _NOTHING in fields.values():
         return _NOTHING
     names = tuple(fields)
@@ -475,7 +475,7 @@ def _fields(fields: dict[str, _Converter], *, has_schema: bool = False, is_mutab
 
 
 def _instance(layout: Layout, attributes: _Converter, *base: _Converter) -> _Converter:
-    """For a record with slots, or for a named tuple, whose items are its *base*."""
+    """Build a converter for a record with slots, or for a named tuple, whose items are its *base*."""
     head = [TAGS[INSTANCE], layout.name, layout.module, layout.is_mutable]
 
     def lower(value: Any, mutables: _Mutables) -> Any:
@@ -533,7 +533,7 @@ def _plain_record(layout: Layout, fields: dict[str, _Converter]) -> _Converter:
 
 
 def _json(depth: int) -> _Converter:
-    """For atoms, and for lists and dictionaries that are nested up to *depth* deep."""
+    """Build a converter for atoms, and for lists and dictionaries nested up to *depth* deep."""
     atom = _Converter(ATOMS)
     return _union([atom, _list(item := _json(depth - 1)), _dictionary(atom, item)]) if depth else atom
 

@@ -41,7 +41,7 @@ from quorate.state.compaction import compact
 Kind = TypeVar("Kind")
 
 _A_REMEMBERED_KEY: Final = 1500
-"""The work of remembering a key of a database that a script or transaction empties."""
+"""Work charged per key for the undo log, when a script or transaction empties a database."""
 _PAGES: Final = DATABASES + 3
 """The number of the table that holds the pages of large values."""
 _KEYS_SHAPE: Final = Shape()
@@ -49,11 +49,11 @@ _copy: Final = EntryCodec().copy
 
 
 class Database:
-    """One database. Once the deadline of a key has passed, no command sees the key, whether it is removed or not.
+    """One Redis database. Expired keys are invisible to commands, even before they are removed.
 
-    *number* is that of its table. After SWAPDB clients know it by another one.
+    *number* identifies its table, and differs from the index that clients use after SWAPDB.
 
-    `read` gives a value to look at. `change` gives one that may be changed in place, and gives the key a new version.
+    `read` returns a value that must not be modified. `change` returns a mutable one, and gives the key a new version.
     """
 
     def __init__(
@@ -69,8 +69,7 @@ class Database:
         self.number = number
         self.table: Table[Entry] = Table(EntryCodec(), _KEYS_SHAPE, prefix=(number,))
         self.deadlines: dict[bytes, int] = {}
-        """The deadlines of all keys that have one. They follow from the table, and are kept here so that nobody has to
-        search for them."""
+        """The expiry time of each key that has one: an index derived from the table."""
         self.large = LargeKeys(pages)
         self._clock = clock
         self._schedule = deadlines
@@ -81,7 +80,7 @@ class Database:
         self._get = self.table.get
 
     def find(self, key: bytes) -> Entry | None:
-        """The entry of a key, to look at. None: there is no such key."""
+        """Return a key's entry for reading, or None if the key is absent."""
         entry = self._get(key)
         if entry is None:
             return None
@@ -97,14 +96,13 @@ class Database:
         return None
 
     def cost_of_look(self, key: bytes) -> int:
-        """The work of `find`."""
+        """Return the work that `find` charges for this key."""
         entry = self._get(key)
         size = len(entry.value) if entry is not None and type(entry.value) is bytes else 0
         return size if size > LONG_STRING else 0
 
     def version(self, key: bytes) -> int:
-        """The version that WATCH compares. It is another one after every change of the key, also if the key came and
-        went."""
+        """Return the version that WATCH compares. Every write changes it, even creating and then deleting the key."""
         entry = self.find(key)
         if self._clock.state_format < features.WATCH_SEES_REMOVALS:
             return 0 if entry is None else entry.version
@@ -112,8 +110,7 @@ class Database:
         return max(version, self._removals.exchange(self.number))
 
     def read(self, key: bytes, kind: type[Kind]) -> Kind | None:
-        """The value of a key, to look at. None: there is no such key. Raises CommandError if the value has another
-        type."""
+        """Return a key's value for reading, or None if it is absent. Raises CommandError if it has another type."""
         entry = self.find(key)
         if entry is None:
             return None
@@ -135,8 +132,8 @@ class Database:
         return None if entry is None else cast(Text, entry.value)
 
     def overwrite(self, key: bytes, present: Text, parts: list[tuple[int, bytes]]) -> None:
-        """Put bytes at offsets into the string that `read_text` has given, which grows by zeros where it has to. If
-        there is no such key, *present* is empty."""
+        """Write *parts* at their offsets into a string, padding it with zeros as needed. *present* is the result of
+        `read_text`, or empty if the key is absent."""
         length = max(len(present), *(offset + len(part) for offset, part in parts))
         self._work.grow(length - len(present))
         if isinstance(present, LargeString):
@@ -154,8 +151,8 @@ class Database:
             present.write(offset, part)
 
     def change(self, key: bytes, kind: type[Kind]) -> Kind | None:
-        """The value of a key, to be changed in place. Call this only if you really change it. The deadline stays. None:
-        there is no such key."""
+        """Return a key's value for modification in place, or None if it is absent. This counts as a write, so call it
+        only to make a change. The deadline is kept."""
         if self.read(key, kind) is None:
             return None
         value: Kind = self.change_existing(key)
@@ -175,10 +172,10 @@ class Database:
         return value
 
     def take(self, key: bytes) -> Entry | None:
-        """Remove a key and return its entry, for another key."""
+        """Remove a key and return its entry, to be stored under another key."""
         if self.find(key) is None:
             return None
-        # One's own copy: checkpoints may hold the value, and its next key would change it in place.
+        # Copy first: checkpoints may share the value, and its new key would change it in place.
         entry = self._own(key)
         self.delete(key)
         return entry
@@ -214,7 +211,7 @@ class Database:
         self.table.put(key, Entry(value, self._clock.version, self.deadlines.get(key, 0)))
 
     def set_deadline(self, key: bytes, deadline: int) -> None:
-        """Give an existing key another deadline. 0: it has none any more."""
+        """Set the deadline of an existing key, or clear it with 0."""
         self._own(key).deadline = deadline
         if deadline:
             self.note_deadline(key, deadline)
@@ -229,8 +226,7 @@ class Database:
         self._schedule.add(deadline, self.number, key)
 
     def delete(self, key: bytes) -> bool:
-        """Remove a key. Returns whether the table held it, even if it had expired. To tell a client, look with `find`
-        first."""
+        """Remove a key, and return whether it was stored, even if expired. Use `find` first for a client's reply."""
         if self._clock.watcher is not None and key in self.table:
             self._clock.watcher.note(self, key)
         return self._remove(key)
@@ -287,10 +283,11 @@ class Database:
         self.table.clear()
 
     def settle(self) -> None:
-        """Prepare for a command that looks at all keys. In a query, have it ordered if some keys expire.
+        """Remove expired keys before a command that reads all keys. A query raises NeedsOrder if any key has a
+        deadline.
 
-        With format 1 of the state, all expired keys are removed. That takes 1.5 seconds for 500,000 keys. So with
-        format 2 only some are removed, and `visible` and `count` ignore the others.
+        State format 1 removes all expired keys, which can take seconds. Later formats remove only some, and `visible`
+        and `count` ignore the rest.
         """
         if self.deadlines:
             if self._clock.querying:
@@ -301,7 +298,7 @@ class Database:
                 self._schedule.purge(EXPIRED_KEYS_A_LOOK)
 
     def visible(self, keys: list[bytes]) -> list[bytes]:
-        """Those of *keys* that have not expired. The table has to hold all of them."""
+        """Return the *keys* that have not expired. All must be in the table."""
         if not self._schedule.is_behind:
             return keys
         self._work.owe(A_LOOK_AT_A_DEADLINE * len(keys))
@@ -309,7 +306,7 @@ class Database:
         return [key for key in keys if deadline_of(key, now) >= now]
 
     def count(self) -> tuple[int, int]:
-        """How many keys there are, and how many of them expire later."""
+        """Return the number of live keys, and how many of them have a deadline."""
         expired = 0
         if self._schedule.is_behind:
             compact(self.deadlines)
@@ -342,7 +339,7 @@ class Database:
             level.entries[self, key] = entry and Entry(entry.value, entry.version, entry.deadline)
 
     def restore(self, key: bytes, entry: Entry | None) -> None:
-        """Give a key the entry that the journal has remembered. It gets a copy, as a checkpoint may hold the value."""
+        """Restore a key's entry from the undo log. The entry is copied, as a checkpoint may share its value."""
         if entry is None:
             self.table.delete(key)
         else:
@@ -382,8 +379,7 @@ class Database:
 
 
 class Keyspace:
-    """All databases under one checkpoint tree. Each has a table, and there is one more for what concerns all of
-    them."""
+    """All databases under one checkpoint tree: a table for each, and one for global state."""
 
     _VERSION = b"version"
     _ORDER = b"databases"
@@ -395,12 +391,12 @@ class Keyspace:
         self.clock = Clock()
         self.deadlines = Deadlines(self.clock)
         self.whole: Table[Any] = Table(PlainCodec(), Shape(bits=1, levels=1), prefix=(DATABASES,))
-        """What concerns all databases."""
+        """The table of global state, shared by all databases."""
         self.journal = Journal()
         self.work = Work()
         self.tracker = Tracker()
         self._whole = whole = self.journal.around(self.whole)
-        """Whatever a command changes in `whole`, it changes through this."""
+        """`whole` with undo logging. Commands must write through this."""
         self._removals = Removals(whole)
         self.scripts = ScriptCache(whole)
         self.denied_scripts = DeniedClients(whole)
@@ -411,9 +407,9 @@ class Keyspace:
         self.libraries = Libraries(whole)
         self.settings = SharedSettings(whole)
         self.events: frozenset[int] = frozenset()
-        """The events that clients want messages about (`notify-keyspace-events`)."""
+        """The enabled keyspace notifications (`notify-keyspace-events`)."""
         self.longest_string = LONGEST_STRING_BY_DEFAULT
-        """The most bytes of a string since format 2 of the state (`proto-max-bulk-len`)."""
+        """Maximum string length in bytes, from state format 2 on (`proto-max-bulk-len`)."""
         self._pages = Pages(Table(PageCodec(), SHAPE, prefix=(_PAGES,)), self.work, self.journal)
         self._tables = [
             Database(number, self.clock, self.deadlines, self._removals, self.journal, self._pages, self.tracker)
@@ -439,11 +435,11 @@ class Keyspace:
         return Forest([*tables, self._pages.table], later=3)
 
     def monotonic(self, microseconds: int) -> int:
-        """An agreed time as `Clock.milliseconds`."""
+        """Convert an agreed time to the monotonic scale of `Clock.milliseconds`."""
         return microseconds // 1000 + self.clock.offset
 
     def time_set_back(self, microseconds: int) -> None:
-        """Keep the monotonic time where it is. Rounding up keeps expired keys from coming back."""
+        """Offset a reset of the agreed time, so that monotonic time holds. Rounding up keeps expired keys expired."""
         self.clock.offset += -(-microseconds // 1000)
         self.whole.put(self._OFFSET, self.clock.offset)
 
@@ -459,8 +455,7 @@ class Keyspace:
             self.clock.watcher = Watcher(self)
 
     def end(self, source: bytes, seed: bytes) -> None:
-        """The operation of this source is over. Remove keys if there are too many now, and note what has changed, if
-        somebody wants to know."""
+        """Finish an operation: evict keys if memory is over the limit, and record changes for any listeners."""
         watcher = self.clock.watcher
         if watcher is None:
             return
@@ -472,11 +467,11 @@ class Keyspace:
             self.changes.add(source, None if watcher.are_all_changed else sorted(watcher.keys))
 
     def ended(self, event: bytes) -> int:
-        """How many keys have expired, or were evicted."""
+        """Return the total of expired or of evicted keys, as *event* selects."""
         return self._removals.total(event)
 
     def purge(self, most: int) -> None:
-        """Remove up to so many expired keys."""
+        """Remove up to *most* expired keys."""
         if self.deadlines:
             self.deadlines.purge(most)
 
@@ -532,14 +527,14 @@ class Keyspace:
         return {value.number: value for value in present if changed.isdisjoint(value.numbers())}
 
     def _learn_keys(self, changed: set[int]) -> None:
-        """Read all deadlines again, and the large values of which a part has one of the *changed* numbers."""
+        """Reload all deadlines, and the large values that have a part whose number is in *changed*."""
         unchanged = self._unchanged_values(changed)
         for database in self._tables:
             database.learn(self._forest.keys_below(_KEYS_SHAPE, [(database.number,)], database.number), unchanged)
         self.deadlines.watch(self._tables)
 
     def _learn_whole(self) -> None:
-        """Read again what is kept outside of the table for all databases."""
+        """Reload the fields that cache the global table."""
         self.clock.version = self.whole.get(self._VERSION) or 0
         self.clock.offset = self.whole.get(self._OFFSET) or 0
         self._learn_settings(self.whole.get(self._MEMORY))
@@ -550,7 +545,7 @@ class Keyspace:
         self._apply_settings()
 
     def atomically(self, run: Callable[..., bytes], *arguments: object) -> bytes:
-        """What *run* returns. If it raises, all that it has changed is undone."""
+        """Call *run* and return its result. If it raises, roll back its changes."""
         watcher, memory = self.clock.watcher, None
         if watcher is not None:
             memory, noted = self.memory.plain, (watcher.keys, watcher.are_all_changed, watcher.is_full)
@@ -575,7 +570,7 @@ class Keyspace:
         return result
 
     def change_settings(self, values: Mapping[bytes, bytes]) -> None:
-        """Give settings other values, which count from the next command on."""
+        """Update settings, with effect from the next command."""
         self.settings.change(values)
         self.tracker.change(EVERYTHING)
         self._apply_settings()
@@ -589,7 +584,7 @@ class Keyspace:
         self.clock.is_watching = bool(self.events or self.memory.limit)
 
     def exchange(self, one: int, other: int) -> None:
-        """Exchange the numbers of two databases. That takes a moment, however much they hold."""
+        """Swap the numbers of two databases (SWAPDB), in constant time."""
         self.tracker.change(EVERYTHING)
         databases = self.databases
         databases[one], databases[other] = databases[other], databases[one]

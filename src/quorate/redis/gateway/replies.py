@@ -135,5 +135,5 @@ def code_of(reply: bytes) -> Code:
 
 
 def last_code(result: bytes) -> Code:
-    """`code_of` the last reply, without parsing those before it. The end of a string may look like an error too."""
+    """Return the last reply's error code, without parsing earlier replies. The end of a string may match too."""
     return code_of(result[result.rfind(b"-", -_LAST_ERROR_BYTES) :])

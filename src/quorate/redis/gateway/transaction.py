@@ -27,7 +27,7 @@ SHORT_REPLIES: Final = frozenset(
     strlen time ttl type unlink xack xadd xdel xlen xtrim zadd zcard zcount zincrby zinterstore zrank zrem
     zremrangebyrank zremrangebyscore zscore zunionstore""".split()
 )
-"""These answer with a number, a status or an id, unless they have the option GET."""
+"""Commands that reply with a number, a status or an id, unless they have the option GET."""
 _SMALL_BYTES: Final = 64 << 10
 _RULES_CHANGED: Final = (
     b"NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is "

@@ -15,7 +15,7 @@ from quorate.redis.lab.waiting_callers import WaitingCallers
 
 
 def callers_of_redis(clients: Sequence[AsyncClient], gateways: Sequence[tuple[str, int]], seed: int) -> Work:
-    """A few callers for each client and each gateway, and those that block at the gateways."""
+    """Create the workload: several callers per client and gateway, plus blocking callers at the gateways."""
     doors: dict[str, Door] = {}
     for one, seconds in enumerate(PATIENCE_SECONDS):
         for index, client in enumerate(clients):
@@ -29,17 +29,17 @@ def callers_of_redis(clients: Sequence[AsyncClient], gateways: Sequence[tuple[st
 
 
 class RedisCaller:
-    """Sends the operations of the workload through a door. Satisfies `lab.chaos.workload.Caller`."""
+    """Executes workload operations as Redis commands. Implements `lab.chaos.workload.Caller`."""
 
     def __init__(self, door: Door) -> None:
         self._door = door
 
     async def execute(self, operation: str) -> Answer:
-        """Have the operation executed. Raises RequestFailed."""
+        """Execute the operation. Raises RequestFailed."""
         return await _execute(self._door, operation)
 
     async def close(self) -> None:
-        """Close the door."""
+        """Close the connection."""
         await self._door.close()
 
 
@@ -87,7 +87,7 @@ def _audited(reply: Reply) -> Answer:
 
 
 def _text(reply: Reply) -> str:
-    """The string in a reply. ABSENT: there is none."""
+    """Return the string in a reply, or ABSENT for nil."""
     if reply is None:
         return ABSENT.decode()
     if not isinstance(reply, bytes):

@@ -26,8 +26,7 @@ _PROBLEMS_MAX: Final = 6
 
 
 def wrong_with_queue(records: Sequence[OperationRecord]) -> list[str]:
-    """What is wrong with the elements of one queue: each has to reach exactly one caller, in the order in which they
-    were pushed."""
+    """Check a queue's history, and return the violations. Each element must reach exactly one caller, in push order."""
     pushed = _sent(records, "push")
     takers = _received(records, "pop")
     taken = Counter(text for texts in takers.values() for text in texts)
@@ -45,8 +44,8 @@ def wrong_with_queue(records: Sequence[OperationRecord]) -> list[str]:
 
 
 def wrong_with_messages(records: Sequence[OperationRecord]) -> list[str]:
-    """What is wrong with the messages of one channel: what a subscriber hears was published, comes once and in one
-    order for everybody, and nothing is left out."""
+    """Check a channel's history, and return the violations. Subscribers must receive only published messages, once
+    each, in one common order and without gaps."""
     published = _sent(records, "publish")
     problems = []
     audience = _received(records, "hear")
@@ -63,7 +62,7 @@ def _sent(records: Sequence[OperationRecord], verb: str) -> dict[str, OperationR
 
 
 def _received(records: Sequence[OperationRecord], verb: str) -> dict[str, list[str]]:
-    """What each caller got, in its order."""
+    """Return the values that each caller received, in order."""
     received: defaultdict[str, list[str]] = defaultdict(list)
     for record in records:
         if record.verb == verb and record.result is not None:
@@ -86,8 +85,7 @@ def _left_out(published: dict[str, OperationRecord], texts: Sequence[str]) -> li
 
 
 def _disorder(sent: dict[str, OperationRecord], received: Iterable[Sequence[str]]) -> list[str]:
-    """Whether no single order explains what everybody has sent and received. One caller sends one text after the
-    other."""
+    """Check that one total order explains all sends and receives. Each caller sends sequentially."""
     senders: defaultdict[str, list[str]] = defaultdict(list)
     for text, record in sent.items():
         if record.returned is not None:

@@ -40,7 +40,7 @@ class RedisStrings:
         return _bulk(result.partition(_END)[2] if verb == b"append" else result)
 
     def encode(self, operation: bytes) -> bytes:
-        """A pipeline. An append is followed by a command that tells the new value."""
+        """Encode an operation as a pipeline. An append is followed by a read of the new value."""
         verb, key, *words = operation.split(b" ")
         commands = {
             b"read": ([b"GET", key],),
@@ -66,7 +66,7 @@ class RedisStrings:
 
 
 def _bulk(reply: bytes) -> bytes:
-    """The string in a reply. ABSENT: there is none."""
+    """Return the string in a bulk reply, or ABSENT for nil."""
     head, _, rest = reply.partition(_END)
     if head == b"$-1":
         return ABSENT

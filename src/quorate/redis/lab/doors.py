@@ -1,4 +1,4 @@
-"""How a caller has Redis commands executed: by the client of this library, or through a gateway as any program does."""
+"""Adapters that execute Redis commands for test workloads: through Quorate's client, a gateway or Lua scripts."""
 
 from __future__ import annotations
 
@@ -26,14 +26,13 @@ _END: Final = b"\r\n"
 
 
 class Door(Protocol):
-    """A way to have Redis commands executed. It raises RequestFailed for every failure. The command may have been
-    executed or not."""
+    """A connection that executes Redis commands. Any failure raises RequestFailed, and leaves the outcome unknown."""
 
     async def run(self, command: Command) -> Reply:
-        """The reply to one command."""
+        """Execute one command, and return its reply."""
 
     async def together(self, commands: Sequence[Command]) -> list[Reply]:
-        """The replies to commands that are executed as one, with MULTI and EXEC."""
+        """Execute commands atomically, as MULTI and EXEC do, and return their replies."""
 
     async def swap(self, key: bytes, old: bytes | None, new: bytes) -> bool:
         """Set a key if its value is *old*, with WATCH, GET and SET in a transaction. Returns whether it was set."""
@@ -58,7 +57,7 @@ class DirectDoor:
         return as_list(await self._invoke(self._transaction(commands, [])))
 
     async def swap(self, key: bytes, old: bytes | None, new: bytes) -> bool:
-        """Ask for the version of the key first, as a gateway does for WATCH."""
+        """Compare and set. It first reads the key's version, as a gateway does for WATCH."""
         while True:
             [version] = decode_versions(
                 await self._client.invoke(encode_operation(Versions([(0, key)])), self._seconds)
@@ -70,7 +69,7 @@ class DirectDoor:
                 return True
 
     async def close(self) -> None:
-        """Nothing: whoever made the client closes it."""
+        """Do nothing: the client's owner closes it."""
 
     @staticmethod
     def _transaction(commands: Sequence[Command], watched: list[Watched]) -> bytes:
@@ -121,8 +120,7 @@ class GatewayDoor:
                 return True
 
     async def _patiently(self, work: Awaitable[_T]) -> _T:
-        """Run this with a time-out. After a failure nobody knows which reply comes next, so a new connection is
-        made."""
+        """Await *work* with a timeout. A failure drops the connection, since its replies may be out of step."""
         try:
             async with asyncio.timeout(self._seconds):
                 return await work
@@ -153,7 +151,7 @@ while at <= #ARGV do
 end
 return replies
 """
-"""Executes several commands. In front of each stands how many words it has."""
+"""A Lua script that executes several commands, each preceded by its word count."""
 _SWAP: Final = b"""
 if redis.call('GET', KEYS[1]) ~= (ARGV[2] or false) then return 0 end
 redis.call('SET', KEYS[1], ARGV[1])
@@ -201,7 +199,7 @@ async def read_reply(stream: asyncio.StreamReader) -> Reply:
 
 
 def as_list(reply: Reply) -> list[Reply]:
-    """The replies of a transaction that cannot have been refused."""
+    """Return a transaction's replies. Raises RequestFailed if *reply* is not a list."""
     if not isinstance(reply, list):
         raise RequestFailed(f"a transaction was answered by {reply!r}")
     return reply

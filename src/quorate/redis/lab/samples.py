@@ -17,8 +17,10 @@ _COMMANDS: Final = (
     *("PUBLISH news v", "PUBLISH news v", "SWAPDB 0 1", "CONFIG SET notify-keyspace-events KEA"),
     *("CONFIG SET maxmemory 3kb", "CONFIG SET maxmemory-policy allkeys-lru", "CONFIG SET maxmemory-policy allkeys-lfu"),
 )
-"""Commands of every type, also with expiry and chance. `v` stands for one of a few values. Those that wait take what is
-there; the gateway sends them again when something has come. With the settings, keys are removed and messages sent."""
+"""Command templates for every data type, including expiry and randomness. `v` stands for one of a few values.
+
+Blocking commands return at once, since retrying is the gateway's job. The settings trigger eviction and notifications.
+"""
 _SCRIPTS: Final = (
     "return redis.call('INCRBY', KEYS[1], ARGV[1])",
     "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0",
@@ -28,7 +30,7 @@ _SCRIPTS: Final = (
     "local sum = 0 for at, word in pairs({3, 4, a = 5, b = 6}) do sum = sum * 7 + word end return tostring(sum / 3)",
     "return redis.call('PUBLISH', 'news', ARGV[1])",
 )
-"""Scripts that change something, compare and delete as locks do, ask for the time and for chance, and fail."""
+"""Sample scripts that write, compare and delete as locks do, use the time and random numbers, or fail."""
 _QUESTIONS: Final[tuple[Question | Track, ...]] = (
     Versions([(0, b"k"), (0, b"l")]),
     Messages(None),
@@ -37,11 +39,11 @@ _QUESTIONS: Final[tuple[Question | Track, ...]] = (
     Track(),
     Changes(0),
 )
-"""What a gateway asks for its clients that watch keys, subscribe, wait for streams, and keep copies of keys."""
+"""Sample gateway queries, for WATCH, subscriptions, blocking stream reads and client-side caching."""
 
 
 def sample_operation(random: Random) -> bytes:
-    """A pipeline, a transaction, or a question of a gateway."""
+    """Return a random pipeline, transaction or gateway query."""
     kind = random.random()
     if kind < 0.1:
         return encode_operation(random.choice(_QUESTIONS))

@@ -1,5 +1,5 @@
-"""Callers that wait at the gateways: for elements of a queue with BLPOP, and for messages with SUBSCRIBE. Others push
-and publish. `deliveries` judges what has reached whom."""
+"""A workload of blocking commands at the gateways: BLPOP and SUBSCRIBE, with callers that push and publish.
+`deliveries` checks its history."""
 
 from __future__ import annotations
 
@@ -22,15 +22,15 @@ _CHANNEL: Final = "news"
 _WAIT: Final = b"1"
 """How many seconds BLPOP waits. Then the caller asks again, if it has not been told to stop."""
 _LOOK_SECONDS: Final = 0.5
-"""How often a subscriber that hears nothing looks whether it has been told to stop."""
+"""Interval at which an idle subscriber checks whether to stop."""
 _THINK_SECONDS: Final = 0.1
 
 Address = tuple[str, int]
 
 
 class WaitingCallers(BaseWorkload):
-    """At each gateway a caller that pushes, one that pops, one that publishes and one that subscribes. They serve a
-    course as `workload.Workload` does."""
+    """A workload with one pusher, popper, publisher and subscriber per gateway. It has the interface of
+    `workload.Workload`."""
 
     def __init__(self, gateways: Sequence[Address], seed: int) -> None:
         super().__init__()
@@ -42,21 +42,21 @@ class WaitingCallers(BaseWorkload):
                 self._doors[f"{role} {index}"] = GatewayDoor(*address, max(PATIENCE_SECONDS))
         self._records: list[OperationRecord] = []
         self._sent: dict[str, int] = {}
-        """For each text when somebody began to push or publish it."""
+        """The time at which each value's push or publish began."""
 
     @property
     def records(self) -> Sequence[OperationRecord]:
-        """Everything that was done."""
+        """The history of operations."""
         return self._records
 
     @property
     def problems(self) -> Sequence[str]:
-        """What is wrong with the answers."""
+        """Return the violations in the queue's and the channel's history."""
         return [*wrong_with_queue(self._records), *wrong_with_messages(self._records)]
 
     @property
     def patient(self) -> Collection[str]:
-        """All callers: each waits for a long time."""
+        """The callers with a long timeout, which here are all of them."""
         return [*self._doors, *(f"subscriber {index}" for index in range(len(self._gateways)))]
 
     def start(self) -> None:
@@ -108,7 +108,7 @@ class WaitingCallers(BaseWorkload):
                 self._note_received(caller, text)
 
     async def _subscribe(self, index: int) -> None:
-        """Hear the messages at a gateway, on a new connection whenever one has ended."""
+        """Receive messages from a gateway, and reconnect whenever the connection ends."""
         connections = 0
         while not self._callers.is_over:
             connections += 1
@@ -129,7 +129,7 @@ class WaitingCallers(BaseWorkload):
                     self._note_received(caller, text.decode())
 
     async def _next_reply(self, reader: asyncio.StreamReader) -> Reply:
-        """What comes next. None: the caller has been told to stop."""
+        """Wait for the next reply. Returns None if the workload stops first."""
         reading = asyncio.ensure_future(read_reply(reader))
         try:
             while not reading.done() and not self._callers.is_over:
@@ -139,11 +139,12 @@ class WaitingCallers(BaseWorkload):
             reading.cancel()
 
     def _note_received(self, caller: str, text: str) -> None:
-        """Whoever has received a text was served since that was sent."""
+        """Record that *caller* has made progress since *text* was sent."""
         self._callers.served[caller] = self._sent.get(text, 0)
 
     async def _perform(self, caller: str, operation: str, answer: Awaitable[str]) -> str | None:
-        """Wait for an answer, and write it down unless nothing came of it. None: the outcome stays unknown."""
+        """Await an operation's result, and record it unless it had no effect. Returns None if the outcome is
+        unknown."""
         invoked, failure = now(), "the caller stopped waiting"
         try:
             result = await answer
@@ -165,7 +166,7 @@ async def _run(door: GatewayDoor, words: Sequence[bytes]) -> str:
 
 
 async def _first(door: GatewayDoor) -> str:
-    """The first element of the queue, once there is one. Empty: none has come in time."""
+    """Pop the queue's first element with BLPOP. Returns an empty string on timeout."""
     reply = await door.run([b"BLPOP", _QUEUE.encode(), _WAIT])
     return "" if reply is None else _text(as_list(reply)[1])
 

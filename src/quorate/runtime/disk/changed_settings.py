@@ -1,7 +1,7 @@
-"""DISK-6: whether a replica can go on from its records with the `cluster.toml` that it has now.
+"""DISK-6: checks that a replica's stored records are compatible with its current `cluster.toml`. Pure.
 
-A setting is taken if nothing that is stored depends on it. Otherwise the replica does not start: it would drop votes,
-or execute acknowledged requests in another way. Without side effects.
+A changed setting is accepted if nothing stored depends on it. Otherwise the replica does not start: it would drop
+votes, or execute acknowledged requests differently.
 """
 
 from __future__ import annotations
@@ -43,12 +43,12 @@ Numbered = PrePreparedRecord | PreparedRecord | DecidedRecord | CheckpointRecord
 
 
 class Stored(NamedTuple):
-    """A replica's records, sorted by what may depend on a setting."""
+    """A summary of the stored records that may depend on a setting."""
 
     stable: int
     """The stable checkpoint; 0: there is none."""
     log: list[Numbered]
-    """The records above it. Their batches are executed again."""
+    """The records above the stable checkpoint. Their batches are replayed."""
     has_views: bool
     """Whether a VIEW-CHANGE or NEW-VIEW is kept. It is sent again to replicas that lack it, and they check it."""
     has_recoveries: bool
@@ -61,7 +61,7 @@ class Stored(NamedTuple):
 
 
 def stored_in(records: Sequence[Record]) -> Stored:
-    """Sort the records. A replica that recovers uses only its stable checkpoint."""
+    """Summarise a replica's records. A recovering replica uses only its stable checkpoint."""
     stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
     checkpoints = (record for record in records if isinstance(record, CheckpointRecord))
     has_recoveries = any(map(_has_recoveries, checkpoints))
@@ -107,9 +107,9 @@ DEPENDS_ON: Final[dict[str, Callable[[Stored], bool]]] = {
     "replicas": lambda stored: not stored.is_empty,
     "replica_id": lambda stored: not stored.is_empty,
 }
-"""For each fixed setting, and what else is fixed in a replica's files: whether stored records depend on it."""
+"""For each fixed setting or other fixed value, a predicate that tells whether stored records depend on it."""
 MAY_GROW: Final = frozenset({"batch_requests_max", "batch_bytes_max"})
-"""Limits that execution does not see. What was stored under a lower one fits a higher one."""
+"""Limits that may be raised: they do not affect execution, and stored records still fit."""
 
 
 def values_of(folder: ReplicaFolder) -> dict[str, str]:
@@ -160,8 +160,10 @@ def refuse_unsafe_changes(folder: ReplicaFolder, before: Mapping[str, str], stor
 
 
 def _state_of(shown: str) -> str | None:
-    """What kind of state a service has. Modules of replicated classes have the same, so one may be renamed. None: it is
-    a user's class, which may be derived from any other."""
+    """Return the kind of state that a service stores, or None for a user's class, which may derive from any service.
+
+    All modules of replicated classes have the same kind, so one may be renamed.
+    """
     service = shown.strip('"')
     if ":" in service:
         return None
@@ -169,7 +171,7 @@ def _state_of(shown: str) -> str | None:
 
 
 def _misfits(settings: Settings, stored: Stored) -> Iterator[tuple[str, str]]:
-    """Settings under which the records cannot have been written, and how that shows."""
+    """Find the settings that contradict the stored records, each with an explanation."""
     taken = [record.sequence_number for record in stored.log if isinstance(record, CheckpointRecord)]
     for number in (stored.stable, *taken):
         if number % settings.checkpoint_interval:

@@ -69,7 +69,7 @@ def with_period(periods: Sequence[Period], present: Period) -> tuple[Period, ...
 
 
 def probable_cause(periods: Sequence[Period], sequence_number: int) -> str:
-    """What has changed since a batch was executed first. The last period is the present one."""
+    """Describe how the environment has changed since a batch was first executed. The last period is the current one."""
     first = next((period for period in reversed(periods) if period.since <= sequence_number), None)
     changes = [] if first is None else _changes(first.environment, periods[-1].environment)
     return f"Changed since then: {'; '.join(changes[:_NAMED_MAX])}" if changes else _UNKNOWN

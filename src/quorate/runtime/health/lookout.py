@@ -65,7 +65,7 @@ class Report(Protocol):
 
     @property
     def checkpoints(self) -> dict[int, dict[int, str]]:
-        """By replica and sequence number the digests that were signed."""
+        """The signed checkpoint digests, by replica and sequence number."""
 
 
 class Sources(NamedTuple):
@@ -135,7 +135,7 @@ class HealthChecker:
 
     @property
     def stalled(self) -> int:
-        """For how many microseconds nothing was executed although something waited."""
+        """Microseconds for which work has been waiting without any execution."""
         return max(0, self._clock.now() - self._moved_at)
 
     @property

@@ -16,7 +16,7 @@ makes it unready.
 
 
 def batches_behind(report: Report, heard: Collection[Heard], quorums: Quorums) -> int:
-    """How many more batches f + 1 others have executed, one of which is correct."""
+    """Return how many batches this replica lags behind f + 1 others, one of which is correct."""
     return _lacking(report, [each.last_executed for each in heard], quorums)
 
 

@@ -49,21 +49,21 @@ class LargeGroup(Paged, Group):
     consumers: Any
 
     def pending_from(self, start: Identity = ZERO, consumer: bytes | None = None) -> Iterator[Identity]:
-        """See `Group`."""
+        """Iterate over the pending ids from *start* on, of one consumer or of all."""
         ids = self.pending.index.get(consumer)
         return iter(ids.irange(start) if ids else ())
 
     def pending_counts(self) -> dict[bytes, int]:
-        """See `Group`."""
+        """Return the number of pending entries of each consumer."""
         return {consumer: len(ids) for consumer, ids in self.pending.index.items() if consumer is not None}
 
     def newest_pending(self) -> Identity:
-        """See `Group`."""
+        """Return the highest pending id."""
         identity: Identity = self.pending.index[None][-1]
         return identity
 
     def parts(self) -> Iterator[Paged]:
-        """See `Paged`."""
+        """Iterate over the group's paged values: itself, its pending entries and its consumers."""
         return iter((self, self.pending, self.consumers))
 
     def head(self) -> Any:
@@ -71,7 +71,7 @@ class LargeGroup(Paged, Group):
         return self._last, self._read_count, self.pending.number, self.consumers.number
 
     def copy(self) -> Group:
-        """See `Paged`."""
+        """Return an unpaged copy."""
         return Group.copy(self)
 
     def _take_over(self, whole: Group) -> None:
@@ -96,7 +96,7 @@ class LargeStream(Records, Stream):
     _added: int
 
     def add(self, identity: Identity, fields: list[bytes]) -> None:
-        """See `Stream`."""
+        """Append an entry."""
         self._set(identity, fields)
         self.store.steps.append((self._count_back, self._last))
         self._last, self._added = identity, self._added + 1
@@ -105,14 +105,14 @@ class LargeStream(Records, Stream):
         self._last, self._added = last, self._added - 1
 
     def remove(self, identity: Identity) -> bool:
-        """See `Stream`."""
+        """Remove an entry, and return whether it existed."""
         is_removed = self._remove(identity)
         if is_removed:
             self.deleted = max(self.deleted, identity)
         return is_removed
 
     def remove_first(self, count: int) -> None:
-        """See `Stream`."""
+        """Remove the oldest *count* entries."""
         if self._is_quicker_to_refill(count):
             ids = self.index[count:]
             self._fill(ids, dict(zip(ids, map(self.contents.__getitem__, ids), strict=True)), SortedList(ids))
@@ -121,22 +121,22 @@ class LargeStream(Records, Stream):
                 self._remove(identity)
 
     def add_group(self, name: bytes, group: Group) -> None:
-        """See `Stream`."""
+        """Add a consumer group, and split it into pages."""
         self._note((self.groups.__delitem__, name))
         self.groups[name] = LargeGroup.split(self.store, group)
 
     def remove_group(self, name: bytes) -> None:
-        """See `Stream`."""
+        """Remove a consumer group and its pages."""
         self._note((self.groups.__setitem__, name, self.groups[name]))
         self._groups.pop(name).keep(False)
 
     def count_before(self, identity: Identity) -> int:
-        """See `Stream`."""
+        """Return the number of entries with a lower id."""
         count: int = self.index.bisect_left(identity)
         return count
 
     def parts(self) -> Iterator[Paged]:
-        """See `Paged`."""
+        """Iterate over the stream's paged values: itself, and those of each group."""
         yield self
         for group in self._groups.values():
             yield from group.parts()
@@ -147,7 +147,7 @@ class LargeStream(Records, Stream):
         return len(self), self._last, self._deleted, self._added, groups
 
     def copy(self) -> Stream:
-        """See `Paged`."""
+        """Return an unpaged copy."""
         return Stream.copy(self)
 
     def _bytes_of(self, name: Identity, contents: list[bytes]) -> int:

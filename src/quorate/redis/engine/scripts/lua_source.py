@@ -13,7 +13,7 @@ from typing import Final
 
 _TRANSLATED: Final = 256
 _KEPT_BYTES_MAX: Final = 64 << 10
-"""So many translated scripts are kept, of those that are not longer than this."""
+"""Limits of the cache of translated scripts: their number, and the size of each."""
 _BYTECODE: Final = b"\x1b"
 _NAMED_MAX: Final = 3
 """How many named parameters may stand before `...`. Lua 5.1 reserves no room for those that a caller leaves out, and
@@ -105,7 +105,7 @@ _translate_once: Final = lru_cache(_TRANSLATED)(_translate)
 
 
 def _translate_token(guard: bytes, opened: list[bytes], found: bytes) -> bytes:
-    """What takes the place of one token. *opened* says what each open bracket or parenthesis has to end with."""
+    """Return the replacement for one Lua token. *opened* is the stack of closing texts for the open brackets."""
     match found:
         case b"[":
             opened.append(b")]")

@@ -30,9 +30,9 @@ NOT_IN_SCRIPTS = frozenset(
     }
 )
 _RESERVED_REPLIES = (CommandError(REPLY_TOO_LARGE).reply, CommandError(POSTPONED).reply)
-"""These tell a gateway to resend a command, so a script that returned one would run twice."""
+"""Replies that make a gateway resend a command. A script that returned one would run twice."""
 _MOVING = frozenset({"lmove", "rpoplpush"})
-"""These change two lists, and take twice as long as other writes."""
+"""Commands that change two lists, and take twice as long as other writes."""
 _LONGEST_SUBCOMMAND = 32
 _TOO_MUCH_MEMORY = f"ERR the script needs more than {SCRIPT_MEMORY >> 20} MB of memory, and has changed nothing"
 

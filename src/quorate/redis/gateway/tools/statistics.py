@@ -67,7 +67,7 @@ class Statistics:
         """Counts by error code, such as WRONGTYPE."""
         self.commands = self.connections = self.refused_connections = 0
         self.native_commands = 0
-        """Those of `commands` that the native extension has read and answered."""
+        """Number of commands that the native extension has read and answered. `commands` includes them."""
         self._counted_at = self._clock()
         self._counted = 0
         """The value of `commands` when the rate was last computed."""
