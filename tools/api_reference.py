@@ -236,7 +236,9 @@ def signature_of(module: str, name: str, node: ast.stmt) -> str:
     if any(decorator.endswith("contextmanager") for decorator in decorators):
         returns = returns.replace("Iterator", "ContextManager")
     arguments = deepcopy(node.args)
-    arguments.args = [argument for argument in arguments.args if argument.arg != "self"]
+    receiver = "cls" if "classmethod" in decorators else "self"
+    for positional in (arguments.posonlyargs, arguments.args):
+        positional[:] = [argument for argument in positional if argument.arg != receiver]
     arguments.defaults = [value_of(module, default) for default in arguments.defaults]
     arguments.kw_defaults = [default and value_of(module, default) for default in arguments.kw_defaults]
     is_awaited = isinstance(node, ast.AsyncFunctionDef) and not returns.startswith("Async")

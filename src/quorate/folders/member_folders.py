@@ -123,7 +123,7 @@ def enter(folder: ReplicaFolder, configuration: ClusterConfiguration) -> Replica
     except OSError as error:
         raise ConfigurationError(
             f"{folder.path / CLUSTER_FILE} cannot be replaced: {error.strerror}; the cluster has a new configuration, "
-            "and a replica has to write that down: let it, or copy the file from another replica"
+            "which the replica has to store: make the folder writable, or copy the file from another replica"
         ) from error
     if load_configuration(folder.path).voting_domain() != configuration.voting_domain():
         raise ConfigurationError(f"{folder.path / CLUSTER_FILE} was changed while the replica ran: start it again")
