@@ -53,7 +53,7 @@ FOR_TESTS := $(VENV)/.tests-compiled packages-for-test
 test: $(FOR_TESTS)  ## Lint, types and the quick tests, in about six minutes; ARGS goes to pytest.
 	@$(call with_native,$(PROFILE)) $(PYTEST) --tier quick $(ARGS)
 
-test-full: $(FOR_TESTS)  ## The rest of CI: costly tests with overflow checks, other Pythons, and the manual's site.
+test-full: $(FOR_TESTS)  ## The rest of CI: clippy, costly tests with overflow checks, other Pythons, and the manual's site.
 ifeq ($(ARGS),)
 	@$(call with_native,checked) $(MAKE) --no-print-directory --jobs 2 $(PASSES)
 else
@@ -89,7 +89,7 @@ ifeq ($(ARGS),)
 endif
 
 lint: $(FOR_TESTS)  ## Lint, format and types of Python and Rust, and the rules of architecture and manual.
-	@$(call with_native,$(PROFILE)) $(PYTEST) --tier quick tests/repository
+	@$(call with_native,$(PROFILE)) $(PYTEST) -m 'not long and not processes' tests/repository
 
 site: $(VENV)/.installed-for-development  ## Build the manual as a searchable site in build/site; fails on a broken link or anchor.
 	$(BIN)/python tools/build_site.py

@@ -26,6 +26,7 @@ def test_python(command):
 
 
 @pytest.mark.slow
+@pytest.mark.full  # clippy compiles the extension a second time
 @needs_native
 def test_rust():
     if subprocess.call("cargo fmt --version && cargo clippy --version", shell=True):

@@ -33,7 +33,7 @@ def tier_of(item, costs):
         return "long"
     if item.get_closest_marker("quick"):
         return "quick"
-    if item.get_closest_marker("processes"):
+    if item.get_closest_marker("processes") or item.get_closest_marker("full"):
         return "full"
     return "quick" if item.nodeid.startswith(ALWAYS_QUICK) or function_of(item) not in costs else "full"
 
