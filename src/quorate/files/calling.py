@@ -23,7 +23,7 @@ _ROOT: Final = Caller()
 
 
 class Calls:
-    """Runs the calls of one client. They raise what `AsyncFiles.run` does."""
+    """Runs one client's file service calls, raising the same errors as `AsyncFiles.run`."""
 
     def __init__(self, files: AsyncFiles) -> None:
         self._files = files

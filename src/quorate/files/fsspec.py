@@ -47,7 +47,7 @@ _LEADS_NOWHERE: Final = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, err
 _TRIES: Final = 8
 
 _volumes: Final[dict[tuple[str, str, float | None], Volume]] = {}
-"""fsspec makes an instance for each thread. They share a connection, as replicas keep few sessions for one key."""
+"""Connections shared by fsspec's per-thread instances, because replicas keep few sessions per key."""
 
 
 class QuorateFileSystem(LiteralNames):
@@ -438,7 +438,7 @@ def _describe(place: Remote) -> Info:
         "ino": file.inode,
         "nlink": file.links,
         "mtime": file.mtime / 1e9,
-        "ctime_ns": file.ctime,  # it grows with every change, so `ukey` and `checksum` do too
+        "ctime_ns": file.ctime,  # increases on every change, so `ukey` and `checksum` change
     }
 
 

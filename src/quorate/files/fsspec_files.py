@@ -179,7 +179,7 @@ class Compressed(io.BufferedIOBase):
 
     def __exit__(self, kind: type[BaseException] | None, *details: object) -> None:
         if kind is not None:
-            with suppress(OSError, ValueError):  # the block's own exception counts
+            with suppress(OSError, ValueError):  # do not mask the block's exception
                 self._compressor.close()
             self._file.__exit__(kind, *details)
         self.close()

@@ -1,4 +1,4 @@
-"""The mapper of `quorate://`."""
+"""The key-value mapper for `quorate://`."""
 
 from __future__ import annotations
 

@@ -42,13 +42,13 @@ class LiteralNames(AbstractFileSystem):  # type: ignore[misc]
         would otherwise treat it as a pattern when it derives the targets."""
         if isinstance(source, list) and isinstance(target, list):
             return source, target
-        if isinstance(source, str) and source.endswith("/."):  # fsspec writes what is in a tree as `tree/`
+        if isinstance(source, str) and source.endswith("/."):  # fsspec spells a tree's contents `tree/`
             source = source.removesuffix(".")
         names = map(self._strip_protocol, [source] if isinstance(source, str | os.PathLike) else source)
         if not any(has_magic(name) and self.lexists(name) for name in names):
             return source, target
         sources, target = self.expand_path(source, recursive, maxdepth), stringify_path(target)
-        if not isinstance(source, str) or isinstance(target, list):  # as fsspec pairs these
+        if not isinstance(source, str) or isinstance(target, list):  # fsspec's pairing rule
             return sources, other_paths(sources, target, flatten=True)
         goes_inside = (target.endswith("/") or is_directory(target)) and not source.endswith("/")
         pairs = zip(sources, other_paths(sources, target, exists=goes_inside), strict=True)

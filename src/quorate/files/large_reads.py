@@ -48,7 +48,7 @@ class LargeReads:
         self._shunned_until: dict[int, float] = {}
 
     async def read(self, call: Call) -> Result:
-        """The result of a call that `is_large`."""
+        """Run a read for which `is_large` holds."""
         read = call.operation
         assert isinstance(read, Read)
         if not self._sources(began := monotonic()):

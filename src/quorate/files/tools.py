@@ -13,7 +13,7 @@ from quorate.files.protocol.operations import FOUND, ROOT
 
 _NAMES: Final = (b"a", b"b", b"c", b"\xff")
 _OFFSETS: Final = (0, 5, 300, 1 << 16, 1 << 22, 1 << 40)
-"""Some make a file's tree grow. All are near the start of a block, so that the state stays small."""
+"""Sample offsets. Some deepen a file's tree; all are near a block's start, to keep the state small."""
 
 
 def examples(quorate: str, client: str) -> list[str]:

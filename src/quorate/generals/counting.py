@@ -34,7 +34,7 @@ def oral_total(n: int, m: int) -> int:
 
 
 def paper_product(n: int, m: int) -> int:
-    """L82's (n-1)(n-2)...(n-m-1): what OM(m) sends in its last round if nobody keeps silent."""
+    """Return OM(m)'s last-round message count if nobody is silent: L82's (n-1)(n-2)...(n-m-1)."""
     product = 1
     for depth in range(min(m, n - 1) + 1):
         product *= n - 1 - depth

@@ -72,7 +72,7 @@ class OralRun(Run):
     utterances: tuple[Utterance, ...] = field(repr=False)
 
     def owed(self) -> Iterator[OralMessage]:
-        """Every message that the algorithm asks for, round by round, sorted by path and receiver."""
+        """Yield every message that OM(m) prescribes, by round, path and receiver."""
         commander = self.problem.commander
         for depth, level in enumerate(self.levels):
             named = permutations(self.problem.lieutenants, depth + 1)

@@ -21,9 +21,9 @@ class Question:
 
     n: int
     told: Order
-    """What the commander says."""
+    """The commander's order."""
     reports: Mapping[int, Order]
-    """What each other lieutenant says that the commander said."""
+    """The order as relayed by each other lieutenant."""
 
 
 @dataclass(frozen=True)

@@ -35,7 +35,7 @@ LEANINGS = (0.0, 0.5, 1.0)
 """The probabilities with which a traitor may say attack to a given receiver."""
 
 Slot = tuple[Path, int]
-"""A message that a traitor owes to a loyal lieutenant: its path and its receiver."""
+"""The (path, receiver) of a message due from a traitor to a loyal lieutenant."""
 
 Lies = Mapping[Slot, Order]
 
@@ -50,7 +50,7 @@ class Attempt:
 
 @dataclass(frozen=True)
 class SearchResult:
-    """A violation that was found, or else what was covered without finding any."""
+    """A violation, or else the space searched without finding one."""
 
     found: Attempt | None
     runs: int

@@ -205,7 +205,7 @@ def _addressee(message: OralMessage) -> str:
 
 
 def _heard_by_both(run: OralRun) -> tuple[str, ...]:
-    """What the commander says and what the other lieutenant says about him, as in L82's figures 1 and 2."""
+    """Return the commander's order and the other lieutenant's report of it (L82 figures 1 and 2)."""
     heard = views(run)
     return tuple(
         ", ".join(spoken(said) if len(path) == 1 else f'"he said {spoken(said)}"' for path, said in heard[lieutenant])

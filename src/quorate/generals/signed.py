@@ -19,7 +19,7 @@ from quorate.generals.signed_traitors import Letter, SignedStrategy, Vantage
 
 
 class Fate(Enum):
-    """What became of a message at its receiver."""
+    """The receiver's handling of a message."""
 
     ADDED = "added to V"
     KNOWN = "already in V"
@@ -34,7 +34,7 @@ class SignedMessage(NamedTuple):
     signed_order: SignedOrder
     fate: Fate
     reason: str
-    """Why it was dropped; empty otherwise."""
+    """Why the message was dropped, or ""."""
 
 
 @dataclass(frozen=True)

@@ -36,7 +36,7 @@ COPY_IN_WORLD: Mapping[str, Mapping[str, int]] = {
     "B": {"C": 0, "A": 1},
     "A": {"B": 0, "C": 0},
 }
-"""For each traitorous camp: which copies of the ring the two loyal camps are."""
+"""Maps each traitor camp to the ring copy played by each loyal camp."""
 
 
 @dataclass(frozen=True)
@@ -100,7 +100,7 @@ def _order_in_ring(camp_of: Mapping[int, str], path: Path, receiver: int, copy: 
 
 
 def same_views(worlds: Sequence[World]) -> dict[int, tuple[int, int]]:
-    """For each lieutenant the two worlds, counted from 1, in which he is loyal and hears the same."""
+    """Map each lieutenant to two worlds (1-based) in which he is loyal and gets identical messages."""
     heard = [views(world.run) for world in worlds]
     return {
         general: (one + 1, other + 1)

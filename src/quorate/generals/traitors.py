@@ -25,7 +25,7 @@ class Occasion(NamedTuple):
     target: int
     """The final destination. It differs from the receiver only when relayed through a graph (section 5)."""
     honest: Order
-    """What a loyal general would say in his place."""
+    """The order that a loyal general would send."""
 
 
 OralStrategy = Callable[[Problem, Occasion], Utterance]
@@ -52,7 +52,7 @@ def random(problem: Problem, occasion: Occasion) -> Utterance:
 
 
 def path_dependent(problem: Problem, occasion: Occasion) -> Utterance:
-    """Contradicts itself from path to path: the lie where path and receiver add up to an odd number."""
+    """Lies only when the ids of the path and the receiver sum to an odd number."""
     return problem.lie if (sum(occasion.path) + occasion.target) % 2 else problem.order
 
 

@@ -18,7 +18,7 @@ NODES_MAX = 10_000
 
 @dataclass(frozen=True)
 class Node:
-    """One message, drawn as its receiver. Parents stand before their children."""
+    """A message tree node, drawn as its receiver. Parents precede children."""
 
     parent: int | None
     """Index of the relayed message, or None for a child of the commander."""

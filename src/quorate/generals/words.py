@@ -134,7 +134,7 @@ def found_or_not(result: SearchResult) -> str:
 
 
 def search_lines(result: SearchResult) -> list[str]:
-    """What a search found, and what it covered."""
+    """Format a search's result and coverage."""
     if result.found:
         return [f"Broken in run {result.runs:,}, by {result.found.plan}.", f"Search space: {result.space}."]
     extent = "and there are no others" if result.is_exhaustive else "which is no proof"

@@ -44,7 +44,7 @@ class Call(msgspec.Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     """One method call on one object."""
 
     kind: str
-    """The name of the class. With types it is `module:Class`."""
+    """The class name; `module:Class` in a typed call."""
     name: str
     """The name of the object."""
     method: str
@@ -130,8 +130,8 @@ def stands_for(stored: Any, given: Any) -> bool:
 
 
 def _has_other_member(stored: Any, given: Any) -> bool:
-    """Whether two equal values differ in the member of an enum. Stand-ins compare by their values, and the enum may
-    have been renumbered."""
+    """Whether two equal values name different enum members. Placeholders compare by value, and the enum may have been
+    renumbered."""
     if stored is None or type(stored) in (int, str, bytes):
         return False
     ours, theirs = _Members(stored).names, _Members(given).names

@@ -273,7 +273,7 @@ class Kind:
                 methods[name] = Method(self.cls, name, member, given)
         for name, function in others.items():
             if inspect.isfunction(function):
-                with suppress(TypeError, NameError):  # then it is for the class's own use
+                with suppress(TypeError, NameError):  # then the method is internal
                     methods[name] = Method(self.cls, name, function, given)
         return methods
 
@@ -518,7 +518,7 @@ def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
     own: Any = next((one for one in found if one is not None and one.__module__ != __name__), None)
     setattr(cls, _OWN_SETTER, own)
     if own is None and any(inspect.isdatadescriptor(inspect.getattr_static(cls, name)) for name in fields):
-        own = object.__setattr__  # it asks the descriptor
+        own = object.__setattr__  # honours descriptors
     return set_field if own is None else set_by_its_own
 
 

@@ -11,7 +11,7 @@ from quorate.objects.surroundings import now, reply_bytes_max
 from quorate.objects.values import codec
 
 _DELIVERY_BYTES: Final = 256
-"""What a reply needs around the item of a `Taken`."""
+"""Reply overhead around the item of a `Taken`."""
 
 
 class Delivering:
@@ -37,9 +37,9 @@ def has_expired(queue: Any, taken: Any) -> bool:
 
 
 def refuse_undeliverable(item: object) -> None:
-    """A `take` whose result is too large changes nothing, so such an item would block all behind it."""
+    """Raise ValueError if an item is too large for a `take` reply, as it would block the queue."""
     most = reply_bytes_max()
-    with suppress(TypeError):  # storing it says better why it cannot travel
+    with suppress(TypeError):  # storing the item gives a clearer error
         if most is not None and (size := len(codec.write(item))) > most - _DELIVERY_BYTES:
             raise ValueError(
                 f"an item of {size:,} bytes could never be taken, as `reply_bytes_max` is {most:,}: store it in parts "

@@ -37,7 +37,7 @@ def _is_same(one: Any, other: Any) -> bool:
 
 
 def shows(instance: Any, name: str, value: Any, compare: Callable[[Any, Any], bool] = _is_same) -> bool:
-    """Whether an attribute of the instance is read as this value."""
+    """Whether reading the attribute *name* returns *value*."""
     try:
         return compare(getattr(instance, name), value)
     except MemoryError:
@@ -56,7 +56,7 @@ def restore(instance: Any, name: str, value: Any, fields: Collection[str]) -> bo
         if shows(instance, name, value):
             return True
     del own[name]
-    # With no attribute to come from, an equal list is a default that the getter makes anew, and changes would be lost.
+    # With no backing attribute, an equal list is a default rebuilt by the getter, so changes would be lost.
     is_default = isinstance(value, list | dict | set) and hasattr(instance, "__dict__") and own.keys() <= {*fields}
     return not is_default and shows(instance, name, value)
 
@@ -69,7 +69,7 @@ def is_fixed_in(restored: Any, original: Any, name: str) -> bool:
 
 
 def assign(instance: Any, name: str, value: Any) -> None:
-    """Run the setter. Raises TypeError if the field then shows something else, as no value may change silently."""
+    """Run the setter. Raises TypeError if the getter then returns another value: none may change silently."""
     object.__setattr__(instance, name, value)
     is_no_value = isinstance(value, property)  # a dataclass takes a property for a default
     if is_no_value or not shows(instance, name, value, _is_equal):
@@ -88,7 +88,7 @@ def unreadable(cls: type, name: str, reason: str) -> Iterator[None]:
 
 
 class _Unreadable(NamedTuple):
-    """A descriptor. Python asks it only while the instance has no attribute of its name."""
+    """A non-data descriptor that raises when an instance lacks the attribute."""
 
     reason: str
     default: Any

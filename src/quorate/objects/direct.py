@@ -50,12 +50,12 @@ class Plan(NamedTuple):
     read_fields: Callable[[bytes], Any]
     write_fields: Callable[[dict[str, Any], Entries | None], bytes | None]
     attach: Callable[[Rows, bytes, dict[str, Any]], Entries] | None
-    """Puts the containers among the fields. None: the class has none."""
+    """Adds the container fields, or None if the class has none."""
     simple_parameters: list[tuple[str, type, Any]] | None
     """Parameters that the extension decodes itself, with their simple defaults, or None to use `read_arguments`."""
     read_arguments: Callable[[bytes], Any]
     function: Callable[..., Any]
-    """Takes the object, and then the simple arguments or the result of `read_arguments`."""
+    """The method, called with the object and the simple arguments or the result of `read_arguments`."""
     write_result: Callable[[Any], bytes]
     only_reads: bool
     row_work: int
@@ -65,7 +65,7 @@ class Plan(NamedTuple):
     charges_net_changes: bool
     """See `ChangedRows.charged`."""
     repeats_failures: bool
-    """Whether `objects.execution` has to repeat a call that raises, to see if it has changed a module's value."""
+    """Whether `objects.execution` must rerun a call that raises, to detect changed module globals."""
     is_given_up: bool = False
     """Whether the fast path is disabled, because an earlier call of the method needed the general path."""
 
@@ -87,7 +87,7 @@ class _NeedsPython(BaseException):
 
 
 class DirectHost:
-    """The `surroundings.Host` of a direct call. It abandons a method that needs more than a token."""
+    """The `surroundings.Host` of a fast-path call. Falls back if the method needs more than a token."""
 
     def __init__(self, token_floor: Callable[[], int]) -> None:
         self.token_floor: Final = token_floor

@@ -37,7 +37,7 @@ def _sendable(value: Any, error: Exception) -> Any:
     if type(value) is list and all(type(one) is type for one in value):  # as the exceptions of `decimal` have
         return [one.__name__ for one in value]
     try:
-        codec.write([[[value]]])  # as deep as it will be
+        codec.write([[[value]]])  # at its eventual nesting depth
     except TypeError:
         return f"<{type(value).__name__}>"
     return value

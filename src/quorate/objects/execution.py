@@ -102,7 +102,7 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
 
 
 def _with_defaults(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
-    """Store an object with the fields that its class has gained. Returns its row."""
+    """Store an object with defaults for newly added fields, and return its row."""
     rows.put(key, row := stored.load(rows, key, row).stored_alone())
     return row
 
@@ -123,7 +123,7 @@ class Execution:
         self._hidden: ExitStack | None = None
         """Hides the fields with varying defaults while a read-only method runs."""
         self._tickets: dict[bytes, int | None] = {}
-        """The ticket of the present call, if it has one, by the key of its object."""
+        """The current call's lock queue ticket, if any, by object key."""
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
         self.reply_bytes_max: Final = service.reply_bytes_max
         self._load_work = 0
@@ -177,7 +177,7 @@ class Execution:
         return show_object(stored, self._rows, call.name, bound["field"], bound["cursor"], bound["limit"])
 
     def fire(self, timer: Timer) -> None:
-        """Make the call of a timer, unless its object was deleted."""
+        """Run a timer's method, unless its object was deleted."""
         if timers.has_its_object(self._rows, timer):
             self._served.class_values.begin_call()
             try:
@@ -308,7 +308,7 @@ class Execution:
         return self._rows.changes != self._changes
 
     def _rewritten(self, used: _Used) -> bytes | None:
-        """The unchanged object as this version writes it, which may differ from the row that it was read from."""
+        """Re-encode the object's original state with this version. The result may differ from the stored row."""
         loaded = used.loaded
         if loaded.source is None or used.as_it_was is None:
             return used.as_it_was
@@ -386,7 +386,7 @@ class Execution:
         return self._used_as(instance).name
 
     def queue_of(self, instance: object) -> QueueRow | None:
-        """The queue of an object in use, if it can have one."""
+        """Return a loaded object's lock queue, if supported."""
         for key, used in self._used.items():
             if used.loaded.instance is instance and self._has_queue(used.loaded.stored):
                 return QueueRow(self._rows, key + QUEUE, self._tickets.get(key))

@@ -30,7 +30,7 @@ _DISCARD_BYTES: Final = 128
 def refuse_growth(
     served: Served, calls: Sequence[Call], before: Rows, after: ChangedRows, headroom: int, context: Context
 ) -> None:
-    """Raise OSError if the calls would add more bytes than one of them is allowed to."""
+    """Raise OSError if the calls' storage growth exceeds any call's allowance."""
     if not outgrows(before, after, 0 if context.is_disk_full else headroom):
         return
     if outgrows(before, after, min(_allowance(served, call, before, headroom, context) for call in calls)):

@@ -56,18 +56,18 @@ def is_ticket(value: object) -> bool:
 
 
 def waiters_ahead(lock: Queued) -> int:
-    """How many waiters are served before the caller. It does not read the time, so that it can be watched."""
+    """Return the number of waiters ahead of the caller. Does not read the clock, so it can be watched."""
     row = row_of(lock)
     return 0 if row is None else len(waiters.ahead_of(row.read()[0], row.ticket))
 
 
 def leave_queue(lock: Queued) -> None:
-    """Remove the caller's place, if it has one."""
+    """Remove the caller from the lock's queue, if present."""
     _update(lock, is_waiting=False)
 
 
 def _wait(lock: Any, is_waiting: bool) -> bool:
-    """Take or renew the caller's place, or give it up. Returns whether it is the caller's turn."""
+    """Join, stay in or leave the lock's queue. Return whether it is the caller's turn."""
     _update(lock, is_waiting=is_waiting)
     return bool(lock.available())
 

@@ -38,7 +38,7 @@ def served_parameters(function: Callable[..., Any]) -> list[inspect.Parameter]:
 
 
 class Method:
-    """A method that a client or a timer can call. *given* says what the type variables of its class stand for."""
+    """A method callable by a client or timer. *given* binds its class's type variables."""
 
     def __init__(self, owner: type, name: str, function: Callable[..., Any], given: Given | None = None) -> None:
         self.owner: Final = owner
@@ -178,7 +178,7 @@ class Method:
             result = self.returns.adapt(result, strictly=Strictly.BY_NAME)
             unfit = unfit and read(codec.write(result))[1]
         try:
-            if is_ready_made and self._is_generic:  # others return what they like, as in Python
+            if is_ready_made and self._is_generic:  # other results are unchecked, as in Python
                 self.returns.check(result)
         except Misfit as misfit:
             raise TypeError(f"{misfit.at(self.title + '()')}: open the object with the types that it holds") from None

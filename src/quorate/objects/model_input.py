@@ -18,7 +18,7 @@ from quorate.objects.values.instances import PRIVATE, Layout, Parts, StandIn, Un
 from quorate.objects.values.scopes import Scope
 
 _VALIDATOR: Final = "__pydantic_validator__"
-"""The attribute of a model, or of a dataclass of pydantic, through which all its input goes."""
+"""The attribute that holds the input validator of a pydantic model or dataclass."""
 
 
 def models_among(classes: Iterable[type]) -> list[type]:

@@ -50,7 +50,7 @@ class Names:
         return True
 
     def forget(self, name: str) -> None:
-        """Remove a name without remembering its place."""
+        """Remove a name without leaving a tombstone."""
         self._names.pop(name, None)
         self._deleted.pop(name, None)
 

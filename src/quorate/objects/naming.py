@@ -76,7 +76,7 @@ class Fields:
                     self._prefixes[next((one for one in reversed(parts) if type(one) is bytes), head)] = field
 
     def split(self, key: bytes, row: Any) -> Iterator[tuple[str, bytes | None, str]]:
-        """For each field in a row: its name, its bytes unless it is the whole row, and its value as text."""
+        """Yield (name, bytes, display text) per field of a row. The bytes are omitted if they are the whole row."""
         if _is_object(key) and (fields := _fields_in(row)):
             yield from ((f"`{field}`", bytes(value), _show(value)) for field, value in fields.items())
         elif key in self._heads:

@@ -54,18 +54,18 @@ _WATCHED_AS: Final = "__quorate_watched_as__"
 IN_CLIENT: Final = "__quorate_in_client__"
 """Name of the attribute that holds a method's `InClient`."""
 _WITHOUT_TYPES: Final = 100
-"""Number of operations sent without types after replicas in state format 1 or 2 have refused them."""
+"""Number of operations sent untyped after replicas in state format 1 or 2 reject a typed call."""
 _without_types: Final[WeakKeyDictionary[Cluster, int]] = WeakKeyDictionary()
 
 
 class Cluster(Protocol):
-    """A client. Either `ask` or `ask_later` may refuse, where the client cannot wait in that way."""
+    """The client interface used by proxies. A client may support only one of `ask` and `ask_later`."""
 
     def ask(self, operation: bytes, only_reads: bool) -> bytes:
-        """The answer to an operation."""
+        """Execute an operation, blocking."""
 
     async def ask_later(self, operation: bytes, only_reads: bool) -> bytes:
-        """The answer to an operation, for asyncio."""
+        """Execute an operation asynchronously."""
 
 
 class InClient(NamedTuple):
@@ -85,7 +85,7 @@ class _Opened(NamedTuple):
     scope: OpenScope
 
     def call(self, method: Method, arguments: tuple[Any, ...], named: dict[str, Any]) -> Pending[Any]:
-        """A call of a method."""
+        """Build an unsent call."""
         return Pending(self, method, method.write_arguments(method.bind(arguments, named), self.scope))
 
 
@@ -158,7 +158,7 @@ class AsStored(Pending[tuple[Any, Any]]):
 
 
 class WithTicket(Pending[Any]):
-    """A call of a waiter for a lock (`objects.lock_queues`). Only a call with types can carry the ticket."""
+    """A call carrying a lock waiter's ticket (`objects.lock_queues`). Requires the typed encoding."""
 
     def __init__(self, call: Pending[Any], ticket: int) -> None:
         scope = call._opened.scope
@@ -177,8 +177,8 @@ def give_back_call(opened: object, number: int) -> Pending[None]:
 
 
 def watched_as(name: str) -> Callable[[_Function], _Function]:
-    """Let a watch of a method follow the method *name*, whose result is a tuple that begins with this one's. So it also
-    yields when the rest of that tuple changes."""
+    """Decorator: watching this method watches method *name* instead, which returns a tuple starting with this method's
+    result. So the watch also yields when the tuple's other items change."""
 
     def mark(function: _Function) -> _Function:
         setattr(function, _WATCHED_AS, name)
@@ -218,13 +218,13 @@ def without_types(opened: _Class) -> _Class:
 
 
 def call_of_all(cls: type[Any], cluster: Cluster, name: str, call: str, arguments: tuple[Any, ...]) -> Pending[Any]:
-    """A call that every class has (`objects.classes.EVERY`)."""
+    """Build a built-in call common to all classes (`objects.classes.EVERY`)."""
     kind = kind_of(get_origin(cls) or cls)
     return _Opened(cluster, kind, name, kind.scope).call(EVERY[call], arguments, {})
 
 
 def call_of_service(cluster: Cluster, name: str, arguments: tuple[Any, ...]) -> Pending[Any]:
-    """A call that concerns no object (`objects.classes.OF_SERVICE`)."""
+    """Build a service-level call (`objects.classes.OF_SERVICE`)."""
     return _Opened(cluster, None, "", OpenScope()).call(OF_SERVICE[name], arguments, {})
 
 
@@ -245,7 +245,7 @@ def call_on(opened: Any, method: Method, *arguments: Any) -> Pending[Any]:
 
 
 def watched_call(watched: Any) -> Pending[Any]:
-    """The call that is repeated while somebody watches a call, or an object that `cluster.open` returned."""
+    """Return the call that a watch repeats, given a call or an object from `cluster.open`."""
     if isinstance(watched, Pending):
         if not watched.method.only_reads:
             raise TypeError(f"{watched.method.title} may change something: watch a method with `@quorate.reads`")
@@ -278,7 +278,7 @@ def _is_older(cluster: Cluster) -> bool:
 
 
 def refuses_types(calls: tuple[Pending[Any], ...], answer: bytes) -> bool:
-    """Whether the answer says that nothing was executed, and the calls have to be sent without types."""
+    """Whether replicas rejected the typed encoding unexecuted, so the calls must be resent untyped."""
     if b"LookupError" not in answer[:80]:  # spares decoding every result twice
         return False
     told = decode_answer(answer)
@@ -291,7 +291,7 @@ def refuses_types(calls: tuple[Pending[Any], ...], answer: bytes) -> bool:
 
 
 def results_of(calls: tuple[Pending[Any], ...], answer: bytes) -> list[Any]:
-    """The results of calls that were sent together. Raises what the first one that failed raised."""
+    """Decode the results of calls sent together. Raises the first failed call's exception."""
     told = decode_answer(answer)
     if isinstance(told, Raised | RaisedWithTypes):
         call = calls[min(told.index, len(calls) - 1)]
@@ -340,7 +340,7 @@ def call(
 
 
 def aio(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, Awaitable[_Result]]:
-    """A `def` method, to be awaited.
+    """Make a `def` method awaitable.
 
     Example: `balance = await quorate.aio(alice.deposit)(5)`"""
     in_client, opened = getattr(method, IN_CLIENT, None), getattr(method, "__self__", None)
@@ -378,7 +378,7 @@ def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], Kind, 
 
 
 class _Unannounced:
-    """Keeps the user's `__init_subclass__` from running for the subclass that stands for an object in a cluster."""
+    """Suppresses the user's `__init_subclass__` for the proxy subclass."""
 
     __slots__ = ()
 
@@ -456,7 +456,7 @@ def _describe(self: Any) -> str:
 
 
 def _is_the_same(self: Any, other: object) -> bool:
-    """Whether both were opened by one client, with one class and name."""
+    """Whether two proxies have the same client, class and name."""
     found = getattr(other, "__dict__", {}).get(_OPENED)
     return isinstance(found, _Opened) and found[:3] == self.__dict__[_OPENED][:3]
 

@@ -42,7 +42,7 @@ class MethodOutput:
         """A query's buffered lines. The query may be abandoned, and rerun as an ordered call."""
 
     def write(self, surroundings: Surroundings, text: str, level: int = logging.INFO) -> None:
-        """Take text from the running method."""
+        """Capture the running method's output."""
         if isinstance(surroundings.host, DirectHost):
             surroundings.host.leave()  # Python repeats the call, and knows its object
         if (call := surroundings.call) is None:

@@ -88,8 +88,7 @@ class Entry(msgspec.Struct, array_like=True):
     before: bytes | None = None
     after: bytes | None = None
     stamp: tuple[int, int] | None = None
-    """The number of migrations that the class had, and the shape of the annotation, when the value was written. None:
-    it was written without its types."""
+    """The (migration count, annotation checksum) when the value was written, or None for an untyped value."""
     key: bytes | None = None
     """The encoded key. Empty if that equals the place; None if the place is the key's untyped encoding."""
     alias: bytes | None = None
@@ -113,7 +112,7 @@ def new_prefix(rows: Rows) -> bytes:
 
 
 def discard(rows: Rows, prefix: bytes, first: bytes | int, end: int = 0) -> None:
-    """Leave entries to `sweep`: a chain that begins at the place *first*, or the numbers from *first* to *end*."""
+    """Queue entries for deletion by `sweep`: a linked list starting at *first*, or the indexes *first* to *end*."""
     rows.put(GARBAGE + encode(next_number(rows, GARBAGE)), encode((prefix, first, end)))
 
 

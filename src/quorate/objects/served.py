@@ -39,9 +39,9 @@ class Served:
         self.classes: Final[dict[str, StoredClass]] = {}
         """The classes by storage name."""
         for kind in kinds.values():
-            _ = kind.module_values  # they are noted before any method can change them
+            _ = kind.module_values  # snapshot before any method can change them
             name = catalogue.name_of(kind)
-            if kind.is_built_in:  # they hold the values of any program, whose classes may be named as the service's
+            if kind.is_built_in:  # they hold any client's values, whose class names may clash with ours
                 stored = StoredClass(kind, name, history_of_built_in(kind), 0, exact, self._in_version, is_neutral=True)
             else:
                 stored = self._in_force(kind, name, is_lenient=is_lenient)
@@ -84,7 +84,7 @@ class Served:
         raise LookupError(f"the replicas have a class {name} in {modules}: import it from one of these")
 
     def is_the_only_one(self, stored: StoredClass) -> bool:
-        """Whether no other class has its name, or has had it."""
+        """Whether the class's name has always been unique."""
         return len(self._by_name[stored.kind.name]) == 1 and stored.kind.name not in self._removed
 
     def write_for_any_client(self, value: Any) -> bytes:

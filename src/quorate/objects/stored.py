@@ -42,9 +42,9 @@ from quorate.objects.values.scopes import Scope
 _ROW: Final = b"\x93"
 """First byte of a row. In state format 2, rows are dictionaries instead."""
 _UNANNOTATED: Final = -1
-"""No annotation has this stamp."""
+"""The stamp of unannotated fields."""
 _ONE_ITEM: Final = b"\x81"
-"""Begins a dictionary with one key."""
+"""msgpack's header of a one-entry map."""
 _NONE: Final = msgspec.Raw(b"\xc0")
 _read_row: Final = msgspec.msgpack.Decoder(tuple[int, list[int], msgspec.Raw]).decode
 _read_fields: Final = msgspec.msgpack.Decoder(dict[str, msgspec.Raw]).decode
@@ -82,11 +82,11 @@ class Fields(msgspec.Struct, frozen=True):
     """The decoded fields of a row."""
 
     values: dict[str, Any]
-    """The fields that the class declares, as far as the row has them."""
+    """The declared fields present in the row."""
     lost: dict[str, tuple[int, Any]]
     """Stored fields that the class does not declare, with their stamps."""
     misfits: dict[str, Misfit]
-    """Declared fields whose values are of another type."""
+    """Fields whose values mismatch their annotations."""
 
     def unannotated(self, kind: Kind) -> dict[str, tuple[int, Any]]:
         """Return the items of `lost` that are unannotated fields, excluding those that have become constants."""
@@ -102,7 +102,7 @@ class Loaded(msgspec.Struct, eq=False):
     attached: dict[str, Container]
     lost: dict[str, tuple[int, Any]] = {}
     source: bytes | None = None
-    """The row that it was read from, if the typed codec has read it."""
+    """The object's source row, if read by the typed codec."""
 
     def row(self, owners: codec.Owners | None = None, *, is_stored: bool = True) -> bytes:
         """Encode the object. If *is_stored* is false, a value that has replaced a container is encoded inline."""
@@ -128,8 +128,8 @@ class Loaded(msgspec.Struct, eq=False):
         return self.lost | {name: (_UNANNOTATED, own[name]) for name in assigned}
 
     def take_replacements(self) -> dict[str, list[Any]]:
-        """The entries of what has replaced a container, as after `self.prices = {}`. They are taken from all objects
-        before any is filled, as two may have been swapped."""
+        """Return the entries assigned over container fields, as by `self.prices = {}`. They are collected from all
+        objects before any is refilled, as two may have been swapped."""
         own, taken = self.instance.__dict__, {}
         for name, container in self.attached.items():
             if (value := own.get(name, ())) is not container:
@@ -170,7 +170,7 @@ class Loaded(msgspec.Struct, eq=False):
 
 @dataclass(frozen=True)
 class StoredClass:
-    """A class as one version of a service has it."""
+    """Loads and stores a class's objects for one code version."""
 
     kind: Kind
     name: str
@@ -180,18 +180,18 @@ class StoredClass:
     """Number of the class's migrations up to this version."""
     scope: Scope
     in_version: Callable[[StoredClass, Migration | Declared | Stage, Callable[[StoredClass], Any]], Any]
-    """Calls a function with the class as the version of a migration has it, while that version's modules are used."""
+    """Calls a function with this class as of a given code version, with that version's modules active."""
     is_lenient: bool = False
     is_migrating: bool = False
     is_neutral: bool = False
-    """Whether it only passes values on, as a ready-made class does for clients."""
+    """Whether the class treats values as opaque, as built-in classes do."""
     version: str = ""
     step: int = 0
-    """See `conversions.Stage`."""
+    """See `conversions.Stage.step`."""
 
     @property
     def is_strict(self) -> bool:
-        """Whether it refuses a value that does not fit its class, whatever the annotation says."""
+        """Whether a value that mismatches its own class is rejected, regardless of annotation."""
         return not (self.is_lenient or self.is_migrating or self.is_neutral)
 
     def key_of(self, name: str) -> bytes:
@@ -200,7 +200,7 @@ class StoredClass:
 
     @cached_property
     def conversions(self) -> Conversions:
-        """The annotations that the class has had."""
+        """The class's annotation history."""
         return Conversions(self.history.annotations, self.step, self.version)
 
     @cached_property
@@ -260,7 +260,7 @@ class StoredClass:
     def container(
         self, rows: Rows, key: bytes, name: str, contents: Contents | None = None
     ) -> Map[Any, Any] | Log[Any]:
-        """A container of an object. The class may have lost the field."""
+        """Return an object's Map or Log, even if the field was removed."""
         cls = Map if self.history.containers[name][0] else Log
         contents = contents or self._contents.get(name) or self._contents_of(name)
         return cls._attached(rows, _prefix_of(key, name), contents)
@@ -281,7 +281,7 @@ class StoredClass:
         return self.assemble(rows, key, fields)
 
     def assemble(self, rows: Rows, key: bytes, fields: Fields, source: bytes | None = None) -> Loaded:
-        """The object with these fields. Those that are missing have their defaults."""
+        """Build an object from *fields*, using defaults for missing ones."""
         kind, values, attached = self.kind, fields.values, {}
         if kind.problem and not self.is_lenient:
             raise TypeError(kind.problem)
@@ -299,7 +299,7 @@ class StoredClass:
         return Loaded(self, key, kind.make(values), dict(attached), lost, source)
 
     def refuse_other_behaviour(self, name: str, value: Any) -> None:
-        """Raise TypeError if a container would behave otherwise than *value*, whose entries it is to take."""
+        """Raise TypeError if *value*, assigned to a container field, has behaviour that would be lost."""
         if self._behaves_otherwise(value):
             raise TypeError(
                 f"{self.kind.cls.__name__}.{name} would not behave like a {type(value).__name__}: assign a plain "
@@ -321,8 +321,8 @@ class StoredClass:
 
     @with_equal_nesting
     def read(self, row: bytes, mutables: list[Any] | None = None) -> Fields:
-        """The fields of a row. One whose annotation has changed is converted, if that is possible. *mutables* is for
-        a migration, whose row has gone through the versions before it already."""
+        """Decode a row's fields, converting any with a changed annotation where possible. *mutables* is given by a
+        migration, whose row is already converted through earlier versions."""
         kind, fields, problem = self.kind, Fields({}, {}, {}), ""
         if has_types(row):
             written: bytes | msgspec.Raw
@@ -358,7 +358,7 @@ class StoredClass:
         return fields
 
     def read_unconverted(self, row: bytes) -> dict[str, Any]:
-        """The fields of a row as they were written, with stand-ins for their classes. A container is None."""
+        """Decode a row's fields unconverted, with placeholders for classes and None for containers."""
         if has_types(row):
             return dict(codec.read(_read_row(row)[2], Scope()))
         fields = {name: value for name, value in msgspec.msgpack.decode(row).items() if name != SHAPE}
@@ -367,8 +367,8 @@ class StoredClass:
     def read_plain(
         self, rows: Rows, key: bytes, row: bytes, mutables: list[Any], replaced: Declared | None
     ) -> dict[str, Any]:
-        """The fields of a row without their classes, as `upgrade` gets them in `old`. Entries are as the version that
-        it has *replaced* would have written them."""
+        """Decode a row as plain data, for `upgrade`'s `old` argument. Container entries appear as the *replaced*
+        version would have written them."""
         if has_types(row):
             old: dict[str, Any] = codec.read(_read_row(row)[2], self.scope, mutables, is_plain=True)
         else:
@@ -430,7 +430,7 @@ class StoredClass:
         return written, stamps
 
     def converted_row(self, row: bytes) -> bytes:
-        """The row with those fields converted that fit this version."""
+        """Convert a row's fields to this version's annotations where possible."""
         level, _, written = _read_row(row)
         missed = self.through_earlier_versions(bytes(written), shapes_in(row), self.kind.types)
         converted, stamps = self._convert(*missed, list(missed[1]), "")
@@ -443,7 +443,7 @@ class StoredClass:
     def _convert(
         self, written: bytes, stamps: dict[str, int], names: list[str], prefix: str
     ) -> tuple[bytes, dict[str, int]]:
-        """Write some of the values as this version would. One that it could not use stays as it is."""
+        """Convert the values in *names* to this version's annotations, skipping any that do not fit."""
         values, new = codec.read(written, self.scope), dict(stamps)
         for name in names:
             place = prefix + name
@@ -470,7 +470,7 @@ class StoredClass:
     # Migrations
 
     def _missed(self, level: int, targets: Collection[str]) -> list[tuple[int, Migration]]:
-        """The migrations of these targets that a row of this level has missed, each with the level after it."""
+        """Return the pending migrations of *targets* for a row at *level*, each with the resulting level."""
         migrations = self.history.migrations
         if any(one.target in targets for one in migrations[self.level : level]):
             raise TypeError(
@@ -481,11 +481,11 @@ class StoredClass:
         return [(after, one) for after, one in later if one.target in targets and not one.is_abandoned]
 
     def run_migration(self, migration: Migration, run: Callable[[StoredClass], Any]) -> Any:
-        """Call *run* with the class as the migration's own version has it, and if that raises, as the last version that
-        kept the migration has it. A *run* that raises must change nothing."""
+        """Call *run* with the class from the version that introduced the migration. If it raises, retry with the last
+        version that had the migration. A *run* that raises must change nothing."""
         try:
             return as_one_call(self.in_version, self, migration, run)
-        except (NotReady, MemoryError):  # they concern this replica alone
+        except (NotReady, MemoryError):  # local to this replica
             raise
         except Exception:
             if migration.kept_by is None:
@@ -493,7 +493,7 @@ class StoredClass:
         return self.in_version(self, migration.kept_by, run)
 
     def classes_kept(self) -> AbstractContextManager[None]:
-        """A migration runs inside this, so that pydantic changes the class of no value from `old`."""
+        """Return a context for migrations that stops pydantic from changing the class of values in `old`."""
         return classes_kept(self._models, self.scope)
 
     @cached_property
@@ -519,8 +519,8 @@ class StoredClass:
         return 0
 
     def move_out(self, rows: Rows, key: bytes, row: bytes, name: str, level: int) -> bytes:
-        """Move the entries of what was a `dict` or a `list` from the row into the container, as entries of this
-        *level*: the migrations after it find them there. Returns the row without them."""
+        """Move a former `dict` or `list` field's entries into its container at migration *level*, where later
+        migrations find them. Return the row without them."""
         own_level, shapes, written = _read_row(row)
         values = codec.read(written, Scope())
         found, values[name] = values.get(name), None
@@ -548,7 +548,7 @@ class StoredClass:
         return entry
 
     def _entry_before(self, name: str, replaced: Declared | None, entry: Entry) -> Entry:
-        """An entry of `old[name]`."""
+        """Convert an entry for `old[name]`."""
         return self._entry_in(replaced, name, self._migrated_entry(name, entry))
 
     def _entry_in(self, version: Declared | None, name: str, entry: Entry) -> Entry:
@@ -562,7 +562,7 @@ class StoredClass:
         return self.in_version(self, version, partial(StoredClass._completed_entry, name=name, entry=entry))  # type: ignore[no-any-return]
 
     def _completed_entry(self, name: str, entry: Entry) -> Entry:
-        """The entry as this version would have written it, had it been used: a migration expects that."""
+        """Re-encode an entry as this version would write it, which migrations expect."""
         with suppress(KeyError, TypeError):  # this version could not read it either
             contents = replace(self._contents[name], migrate=None)
             written = contents.write(contents.try_to_read(entry))
@@ -570,8 +570,8 @@ class StoredClass:
         return entry
 
     def _upgrade_entry(self, name: str, entry: Entry) -> Entry:
-        """Run this version's `upgrade_FIELD`. It runs whenever the entry is read, until that is stored again. So it
-        gets no surroundings: its result must follow from the old value alone."""
+        """Run this version's `upgrade_FIELD`. It reruns on every read until the entry is stored, so it gets no call
+        context and must depend only on the old value."""
         contents, before = self._contents[name], surround(None)
         try:
             old = contents.read_plain(entry)
@@ -587,7 +587,7 @@ class StoredClass:
         return Entry(msgspec.Raw(written), stamp=contents.stamp)
 
     def _refuse_lost_subclass(self, name: str, old: UnknownRecord, made: Any) -> None:
-        """A new dictionary, as in `old | {"n": 1}`, becomes the annotated class."""
+        """Raise TypeError if a migration turns a subclass into its annotated base, as `old | {"n": 1}` does."""
         was = self.scope.find(old.parts.name, old.parts.module)
         if was is not None and type(made) in was.cls.__mro__[1:]:
             raise TypeError(

@@ -69,7 +69,7 @@ class _PretendedHost:
 
 
 class Called(Protocol):
-    """A client's call, or a timer."""
+    """The running call, from a client or a timer."""
 
     @property
     def kind(self) -> str:

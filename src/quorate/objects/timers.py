@@ -66,7 +66,7 @@ class Timer(msgspec.Struct, array_like=True):
     life: int
     """The object's generation, which distinguishes it from a recreated object of the same name."""
     parameters: dict[str, int] = msgspec.field(default_factory=dict)
-    """The names of its arguments, with the stamps that their annotations had."""
+    """Maps each argument name to its annotation's stamp."""
     pause: int = 0
     """The last retry delay, in microseconds."""
 
@@ -126,7 +126,7 @@ def time_set_back(rows: Rows, microseconds: int) -> None:
 
 
 def next_due(rows: Rows) -> int | None:
-    """The agreed time of the first timer."""
+    """Return the earliest timer's due time."""
     first = rows.get(_FIRST)
     return None if first is None else int(first[0]) - time_offset(rows)
 
@@ -351,7 +351,7 @@ def _count(rows: Rows, timer: Timer, change: int) -> None:
 
 
 def _settle(rows: Rows, index: int, place: _Place, count: int) -> None:
-    """Put a timer into the heap, moving up or down from a free *index*."""
+    """Insert a timer into the heap, sifting up or down from the free *index*."""
     while index and place < (parent := rows.get(_HEAP + encode((index - 1) // 2))):
         _put(rows, index, parent)
         index = (index - 1) // 2

@@ -87,8 +87,8 @@ def _alternatives(declared: Type) -> list[Type]:
 
 
 def _convert_items(options: list[Type], items: dict[Any, Any], *, is_array: bool) -> list[Any]:
-    """Convert the items of a JSON object or array by the option that fits best. An array's keys are its indexes.
-    Raises TypeError for a field that the record lacks, which msgspec would drop."""
+    """Convert a JSON object's or array's items using the best-matching type in *options*. An array's keys are its
+    indexes. Raises TypeError for a field that the record lacks, which msgspec would drop."""
     candidates = {one: types for one in options if (types := _item_types(one, items, is_array)) is not None}
 
     def mismatch(option: Type) -> tuple[int, int]:

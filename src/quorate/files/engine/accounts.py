@@ -21,9 +21,9 @@ class Account(Struct, frozen=True, array_like=True):
 
 
 OF_VOLUMES: Final = Table("volume account", Account, Account())
-"""By the volume's root."""
+"""Usage account of each volume, keyed by root inode."""
 OF_USERS: Final = Table("user account", Account, Account())
-"""By the volume's root and the uid."""
+"""Usage account of each user, keyed by volume root and uid."""
 
 
 def charge_volume(tx: Transaction, volume: int, size: int, files: int) -> None:

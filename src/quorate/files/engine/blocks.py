@@ -25,7 +25,7 @@ class Pointer(Struct, frozen=True, array_like=True):
     height: int
     """0 for a block. A node's children are one level lower."""
     used: int
-    """The bytes of all blocks below that count against quotas."""
+    """Bytes in this subtree that count against quotas."""
 
 
 NODES: Final = Table("node", dict[int, Pointer])

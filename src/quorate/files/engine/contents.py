@@ -70,7 +70,7 @@ def write(run: Execution, operation: operations.Write) -> Written:
     if end <= offset:
         return Written(inodes.change(inode, inode), offset)
     need(end <= limits.FILE_BYTES_MAX, Errno.EFBIG)
-    need(not run.context.is_disk_full, Errno.ENOSPC)  # also to overwrite: held checkpoints keep the old blocks
+    need(not run.context.is_disk_full, Errno.ENOSPC)  # overwrites too: checkpoints keep the old blocks
     tree, pieces = inode.contents, _pieces(offset, end)
     if operation.reach is Reach.ALLOCATED:
         pieces = _allocated(run.tx, tree, pieces)

@@ -38,17 +38,17 @@ class _Grant(Struct, frozen=True, array_like=True):
     ends: int
     recalled_at: int | None = None
     is_exclusive: bool = False
-    """Whether the holder grants locks. Others then get no delegation, so that they have to hold what they open."""
+    """Whether the holder grants locks. Other leases then get no delegation, and must register their open files."""
 
 
 class _Volume(Struct, frozen=True, array_like=True):
     is_enabled: bool
     grants: dict[int, _Grant] = field(default_factory=dict)
-    """By lease."""
+    """The granted delegations, keyed by lease."""
     up_to_date: tuple[int, ...] = ()
-    """The leases that have had a delegation since anybody else's last change."""
+    """Leases that have held a delegation since the last change by any other lease."""
     writers: tuple[tuple[int, int], ...] = ()
-    """The last two leases that made changes, and when. One of them is not the lease that asks for a delegation."""
+    """The last two writing leases, with times. Two, so that one differs from the lease requesting a delegation."""
     paused_until: int = 0
 
 
@@ -107,9 +107,8 @@ def make_exclusive(run: Execution, root: int) -> None:
 
 
 def recall(run: Execution) -> bool:
-    """Recall the delegations with which a call conflicts. Returns whether the call has to wait.
-
-    That is committed here, as it has to last even if the call is undone."""
+    """Recall the delegations that conflict with a call, and return whether it must wait. The recall is committed here,
+    because it must survive a rollback of the call."""
     tx, must_wait = Transaction(run.tx.store), False
     for root in _conflicts(run):
         if _VOLUMES.find(tx, root) is not None and _other_grants(run, volume := _load(tx, root)):
@@ -167,7 +166,7 @@ def release_kept_files(tx: Transaction, time: int) -> None:
 
 
 def time_set_back(tx: Transaction, microseconds: int) -> None:
-    """Move all times back with the agreed time."""
+    """Shift delegation timestamps when the agreed time is set back."""
     for root in volumes.all_roots(tx):
         if (volume := _VOLUMES.find(tx, root)) is not None:
             grants = {lease: _moved_back(grant, microseconds) for lease, grant in volume.grants.items()}

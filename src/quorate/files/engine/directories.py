@@ -26,7 +26,7 @@ DOTS: Final = (b".", b"..")
 _COOKIES_A_PAGE: Final = 64
 
 _NAMES: Final = Table("name", tuple[int, int])
-"""The inode and the cookie, by directory and name."""
+"""Maps (directory, name) to (inode, cookie)."""
 _encode_page = msgspec.msgpack.Encoder().encode
 _decode_page = msgspec.msgpack.Decoder(list[Entry]).decode
 

@@ -12,7 +12,7 @@ from quorate.files.protocol.errors import Errno, Refused
 from quorate.files.protocol.operations import DEFAULT_VOLUME, FOUND, ROOT
 
 VOLUME_NAMES: Final = Table("volume name", bytes)
-"""By the volume's root. A removed volume has no row."""
+"""Volume names, keyed by root inode. A removed volume has no row."""
 
 
 class Execution:
@@ -25,7 +25,7 @@ class Execution:
         self.lease: Final = call.lease
         self.can_wait: Final = can_wait
         self.found = FOUND
-        """The inode that `FOUND` stands for."""
+        """The inode that the `FOUND` placeholder resolves to."""
 
     @property
     def now(self) -> int:

@@ -26,13 +26,13 @@ _FILES_A_SLICE: Final = 64
 class _Term(Struct, frozen=True, array_like=True):
     client: bytes
     ends: int | None
-    """In microseconds; None: it has ended."""
+    """Expiry time in microseconds, or None once ended."""
     had_grace: bool = False
 
 
 _TERMS: Final = Table("leases", dict[int, _Term], {})
 _CLAIMED: Final = Table("claimed", dict[int, int], {})
-"""By lease: how many claims it has on each file."""
+"""Number of holds and locks per file, keyed by lease."""
 
 
 def is_alive(tx: Transaction, lease: int) -> bool:
@@ -129,7 +129,7 @@ def expire(tx: Transaction, time: int) -> None:
 
 
 def time_set_back(tx: Transaction, microseconds: int) -> None:
-    """Move the end of each lease back with the agreed time."""
+    """Shift lease expiry times when the agreed time is set back."""
     terms = _TERMS.get(tx).items()
     _TERMS.put(tx, {lease: replace(term, ends=term.ends and term.ends - microseconds) for lease, term in terms})
 

@@ -96,7 +96,7 @@ _FIRST_FORMATS: Final[dict[type, int]] = {
 }
 _LATER: Final = encode_answer(Errno.EINPROGRESS)
 _STEP_WORK: Final = 20_000
-"""What a step of a call costs besides its accesses to the store."""
+"""Fixed cost of one step of a call, excluding store accesses."""
 _CHORES: Final = {
     schedule.Chore.RECLAIM: blocks.reclaim,
     schedule.Chore.REMOVAL: removal.delete_slice,
@@ -189,7 +189,7 @@ class FileService(StoreService):
                 self.store.budget[0] -= _STEP_WORK
                 result = HANDLERS[type(step)](run, step)
         except Refused as refusal:
-            may_be_delegated = refusal.errno is Errno.EAGAIN  # a lock that its holder may not need
+            may_be_delegated = refusal.errno is Errno.EAGAIN  # a delegated lock may be unused
             return _LATER if may_be_delegated and delegations.recall(run) else encode_answer(refusal.errno)
         if delegations.recall(run):
             return _LATER

@@ -20,7 +20,7 @@ class Transaction:
         self.store: Final = store
         self.is_disk_full: Final = is_disk_full
         self.rows: Final[dict[bytes, Any]] = {}
-        """Decoded rows; None: there is no such row."""
+        """Cache of decoded rows; None marks a missing row."""
         self.changed: Final[dict[bytes, Any]] = {}
         self.conflicts: Final[set[int]] = set()
         """The volumes in which the call conflicts with the delegations of other leases."""

@@ -33,7 +33,7 @@ def read(tx: Transaction, tree: Tree, index: int) -> bytes:
 
 
 def find(tx: Transaction, tree: Tree, index: int) -> int | None:
-    """The number of a block in the store; None in a hole."""
+    """Return the store's number for block *index*, or None for a hole."""
     while tree is not None and index < _span(tree.height):
         if tree.height == 0:
             return tree.number
@@ -101,6 +101,6 @@ def _node(tx: Transaction, number: int, height: int, children: dict[int, Pointer
 
 
 def _span(height: int) -> int:
-    """How many blocks fit below a pointer."""
+    """Return the block capacity of a subtree of this height."""
     span: int = _CHILDREN**height
     return span

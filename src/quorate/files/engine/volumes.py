@@ -21,7 +21,7 @@ from quorate.files.protocol.results import Attributes, Names, Space
 FIRST_VOLUME: Final = operations.SetVolume(operations.DEFAULT_VOLUME, bytes_max=16 << 30, files_max=1 << 22)
 """The default volume of a new cluster, if its disks are large enough."""
 DISK_FACTOR: Final = 2
-"""Bytes on disk for a byte in a volume. Large files take less, and small ones more."""
+"""Estimated disk bytes per volume byte. Large files take less, small ones more."""
 _FITTED_PERCENT: Final = 75
 """The default volume's share of a small disk, which leaves room for the vote log to grow."""
 _PROMISED_MAX: Final = 1 << 62

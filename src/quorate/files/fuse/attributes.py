@@ -24,7 +24,7 @@ _SETATTR: Final = Struct("=I12xQ8xqq8xII4xI4xII")
 _SETXATTR: Final = Struct("=4xI")
 _GETXATTR: Final = Struct("=I4x")
 _MUST_EXIST: Final = {2: True, 1: False}
-"""For XATTR_REPLACE and XATTR_CREATE. With both flags, one of the two steps fails, and so the call."""
+"""Maps XATTR_REPLACE and XATTR_CREATE to `must_exist`. With both flags, one of two steps fails the call."""
 _NAMESPACES: Final = (b"user.", b"trusted.")
 
 

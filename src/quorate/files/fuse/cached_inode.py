@@ -11,7 +11,7 @@ from quorate.files.protocol.results import Attributes, Data, Listing, Names, Res
 
 CHUNK_BYTES: Final = 16 << 10
 FILE_BYTES_MAX: Final = 8 << 20
-"""The contents of a larger file are not cached, so that copying it does not evict everything else."""
+"""Largest file whose contents are cached, so that copying a big one does not evict everything else."""
 _INODE_BYTES: Final = 1024
 _ITEM_BYTES: Final = 256
 """Estimated memory overhead per name, entry or chunk."""
@@ -29,13 +29,13 @@ class CachedInode:
         """Some or all entries of a directory, without `.` and `..`."""
         self.was_listed = False
         self.answers: Final[dict[Hashable, Result | None]] = {}
-        """The results of other queries, which any change discards. A missing name has None."""
+        """Cached results of other queries, discarded on any change. None marks a missing name."""
         self._answer_bytes = 0
         self._chunks: dict[int, bytes] = {}
         """File contents by chunk index. A short chunk is implicitly zero-padded up to the end of the file."""
 
     def lacks(self, name: bytes) -> bool:
-        """Whether the directory is known not to have a name. Its size is the number of its entries."""
+        """Whether *name* is known to be absent from the directory, whose size is its entry count."""
         return name not in self.names and (len(self.names) == self.attributes.size or name in self.answers)
 
     def set_name(self, name: bytes, inode: int | None) -> None:
@@ -55,7 +55,7 @@ class CachedInode:
             self.bytes_used += size
 
     def advance(self, attributes: Attributes) -> None:
-        """Move on to the next version. The caller updates the names and the contents."""
+        """Adopt the inode's next attributes. The caller updates names and contents."""
         self.attributes = attributes
         self.answers.clear()
         self.bytes_used, self._answer_bytes = self.bytes_used - self._answer_bytes, 0

@@ -23,7 +23,7 @@ class Clock:
 
     def __init__(self) -> None:
         self._offset = 0
-        """The agreed time less the uptime."""
+        """Agreed time minus local uptime."""
         self._latest = 0
 
     def uptime(self) -> int:

@@ -26,7 +26,7 @@ from quorate.files.protocol.results import Result
 MOUNT: Final = Caller()
 """The identity for the mount's own calls, and for those that need no permission check."""
 SILENCE_SECONDS: Final = DELEGATION_SECONDS + 5
-"""A working cluster answers within this time, even if it replaces its primary or waits for a delegation to expire."""
+"""Longest response time of a healthy cluster, allowing for a view change or a delegation's expiry."""
 
 log: Final = logging.getLogger("quorate")
 

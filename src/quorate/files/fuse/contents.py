@@ -29,7 +29,7 @@ _READ: Final = Struct("=QQII")
 _WRITE: Final = Struct("=QQ4xI8xI4x")
 _FLUSH: Final = Struct("=Q8xQ")
 _FALLOCATE: Final = Struct("=QQQI")
-_AT_ONCE: Final = os.O_APPEND | os.O_DSYNC | getattr(os, "O_DIRECT", 0)  # `quorate --help` imports this anywhere
+_AT_ONCE: Final = os.O_APPEND | os.O_DSYNC | getattr(os, "O_DIRECT", 0)  # imported on all platforms
 _DIRECT_IO: Final = 1
 _FROM_MAPPED_MEMORY: Final = 1
 _AROUND_THE_CACHE: Final = 2
@@ -43,7 +43,7 @@ async def open_file(job: Job) -> bytes:
     changes = job.lease.changes
     handle, file = await open_inode(job, job.inode, flags)
     opened = handle.file
-    is_first = opened.kernel.attributes is None  # otherwise the kernel may have newer ones
+    is_first = opened.kernel.attributes is None  # else the kernel's attributes may be newer
     opened.at_open = Snapshot(file, changes, job.lease.clock.uptime()) if is_first else None
     parts = opened.kernel.on_open(file, is_shared=len(opened.handles) > 1, has_writers=opened.has_writers)
     try:
@@ -170,7 +170,7 @@ async def _write_beside_pages(
     answered = file.latest_write = asyncio.Event()
     try:
         if flags & os.O_APPEND and await _are_pages_in_the_way(job, file, offset, is_cached=is_cached):
-            answered.set()  # the drop waits for reads, and they wait for this
+            answered.set()  # invalidation waits for reads, which wait for this event
             await _drop_pages(job, file, _held_page(offset, len(data)) if is_cached else None)
             answered, is_cached = asyncio.Event(), False
             file.latest_write = answered
@@ -199,8 +199,8 @@ async def _are_pages_in_the_way(job: Job, file: OpenFile, offset: int, *, is_cac
 
 
 def _held_page(offset: int, size: int) -> int | None:
-    """The offset of the page that the kernel may keep locked during a cached write: the last, if only a part of it is
-    written and it was not cached before."""
+    """Return the offset of the page that the kernel may keep locked during a cached write: the last page, if it is
+    partly written and was not cached."""
     last = (offset + size - 1) // PAGESIZE * PAGESIZE
     return None if offset <= last and last + PAGESIZE == offset + size else last
 

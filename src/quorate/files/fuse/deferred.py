@@ -22,7 +22,7 @@ HOLDS_MAX: Final = 256
 LOCKED_FILES_MAX: Final = 64
 """Limits on deferred holds and on locally locked files, which bound the calls needed to answer a recall."""
 _GONE: Final = (errno.ETIME, errno.ESTALE, errno.ENOLCK)
-"""The lease, the file or the room for its claim is gone, so a retry would not help."""
+"""Errors not worth a retry: the lease or file is gone, or the claim limit is reached."""
 
 
 class Deferred:
@@ -37,7 +37,7 @@ class Deferred:
         self._requests: dict[int, list[op.LockRange]] = {}
         """For each delegated file, its single owner's lock requests since the last full unlock."""
         self._contended: set[int] = set()
-        """The files whose locks are left to the cluster."""
+        """Contended files, whose locks the cluster grants."""
         self._is_returned = False
 
     async def create(self, creation: op.Create, caller: Caller) -> Attributes | None:
@@ -95,7 +95,7 @@ class Deferred:
         return len(earlier) < RETURNED_LOCKS_MAX and all(one.owner == lock.owner for one in earlier)
 
     def grant(self, inode: int, lock: op.LockRange) -> None:
-        """Record a request for which `can_grant` holds."""
+        """Grant a lock locally. Requires `can_grant`."""
         self._requests[inode].append(lock)
         if (lock.kind, lock.first, lock.last) == (op.LockKind.UNLOCK, 0, FILE_BYTES_MAX):
             self._requests[inode].clear()
@@ -111,7 +111,7 @@ class Deferred:
             await self._send_locks(inode, only_if_unlocked=True)
 
     async def return_delegation(self, root: int) -> None:
-        """Send everything, and return the delegation. Repeat it after an OSError."""
+        """Flush deferred requests and return the delegation. Retry after an OSError."""
         self._is_returned = True
         for done in list(self._creations):
             await done.wait()

@@ -21,7 +21,7 @@ IDLE_SECONDS: Final = 5
 RENEWAL_SECONDS: Final = 2
 _RETRY_SECONDS: Final = 3
 _UNAVAILABLE_SECONDS: Final = 30
-"""The pause if delegations are turned off, or are too short to be of use."""
+"""Retry delay when delegations are disabled or too short to be useful."""
 
 
 def usable_time(granted: results.Delegation, wall_time: int, skew: int) -> int:
@@ -44,7 +44,7 @@ class Delegation:
         self._valid_until = self._used_at = 0
         self._is_wanted = asyncio.Event()
         self._is_decided = asyncio.Event()
-        """Queries wait for it while the delegation is being asked for."""
+        """Wakes waiting queries when a delegation request succeeds or fails."""
         self._is_decided.set()
 
     @property

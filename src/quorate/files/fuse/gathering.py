@@ -19,17 +19,17 @@ class Author(NamedTuple):
 
     caller: Caller
     epoch: int
-    """`Lease.epoch` at that time."""
+    """`Lease.epoch` when the change was requested."""
 
 
 @dataclass
 class Batch:
-    """The writes of one call. They stay in their order, so they may overlap."""
+    """Buffered writes sent in one call. Order is preserved, so they may overlap."""
 
     author: Author
     reach: Reach
     pieces: list[tuple[int, bytearray]] = field(default_factory=list)
-    """The offset and the data of each."""
+    """The writes, as (offset, data)."""
     size: int = 0
     time: int | None = None
     """The time of the last write."""
@@ -56,7 +56,7 @@ class Unsent(NamedTuple):
     size: int
     """The minimum length of the read's result, as implied by the buffered writes."""
     is_whole: bool
-    """Whether one piece fills the range."""
+    """Whether one buffered write covers the whole read."""
 
     def over(self, sent: bytes) -> bytes:
         """Overlay the buffered writes on *sent*, the cluster's data for the range."""
@@ -104,7 +104,7 @@ class WriteBuffer:
         return Unsent(pieces, max(0, size), any(len(data) == count for _, data in pieces))
 
     def can_precede(self, author: Author) -> bool:
-        """Whether there are writes, and they all fit into one call with another operation of this author."""
+        """Whether buffered writes exist and all fit in one call with another operation by *author*."""
         return len(self._batches) == 1 and self._has_room(author, Reach.ALL, 0)
 
     def take(self) -> list[list[Batch]]:

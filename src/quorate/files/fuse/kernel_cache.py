@@ -79,7 +79,7 @@ class KernelCache:
         self._device = devices[-1] if devices else 0
         self._idle: list[_Notifier] = []
         self._busy: dict[int, _Notifier] = {}
-        """By process id."""
+        """Busy notifiers, keyed by pid."""
         self._dropping: set[asyncio.Future[Any]] = set()
         self._room = asyncio.Semaphore(_NOTIFIERS_MAX)
         self._is_closed = False
@@ -122,7 +122,7 @@ class KernelCache:
 
     async def _order(self, order: bytes, is_abandoned: Callable[[], bool]) -> bool:
         async with self._room:
-            for _ in range(_NOTIFIERS_MAX + 1):  # somebody may have killed all that are idle
+            for _ in range(_NOTIFIERS_MAX + 1):  # all idle notifiers may have been killed
                 if answer := await self._try(order, is_abandoned):
                     return answer == notifier.DONE
         raise refusal(errno.ENOLCK)

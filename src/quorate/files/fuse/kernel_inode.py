@@ -28,7 +28,7 @@ class Reply(Enum):
     UNCACHED = auto()
     """The pages may be stale, so the kernel has to ask again before it reads them."""
     WRONG_MTIME = auto()
-    """This makes the kernel drop the pages."""
+    """Report a false mtime, so that the kernel drops its pages."""
 
 
 class KernelInode:
@@ -36,9 +36,9 @@ class KernelInode:
 
     def __init__(self) -> None:
         self.attributes: Attributes | None = None
-        """What the kernel was told last, or else what the first `open` found."""
+        """The attributes last sent to the kernel, or else those from the first `open`."""
         self._compared: tuple[int, int] | None = None
-        """The size and mtime with which the kernel compares the next ones; None: unknown."""
+        """The size and mtime that the kernel uses to detect a change, or None if unknown."""
         self._has_hidden_change = False
         self._versions: dict[Invalidate, int] = {}
         """The ctime at which each part was last invalidated."""
@@ -84,5 +84,5 @@ class KernelInode:
         return parts
 
     def invalidated(self, part: Invalidate, ctime: int) -> None:
-        """Record that a part now has this version, or a later one."""
+        """Record that a part of the cache is at least as new as *ctime*."""
         self._versions[part] = max(ctime, self._versions.get(part, ctime))

@@ -47,9 +47,9 @@ class Lease:
         self._held: set[int] = set()
         """The held inodes, including those with deferred holds."""
         self._removals = 0
-        """How many calls are under way that may remove a file's last name."""
+        """Number of calls in flight that may unlink a file's last name."""
         self._lockers: dict[int, dict[Locker, int]] = {}
-        """By inode: who has locks on it, and through which handle."""
+        """Lock owners and their handles, keyed by inode."""
         self.number = 0
         """The lease number, or 0 if there is no lease."""
         self.changes = 0
@@ -61,7 +61,7 @@ class Lease:
         """
 
     async def begin(self) -> None:
-        """Begin a lease, and hold the open files under it, as far as they still exist."""
+        """Begin a lease, and register the open files that still exist under it."""
         number = (await self._cluster.run_at_once(op.BeginLease(self._seconds), MOUNT)).number
         holds = [self._cluster.run(op.Hold(inode), lease=number) for inode in self._held]
         await asyncio.gather(*holds, return_exceptions=True)
@@ -125,7 +125,7 @@ class Lease:
         return await self._hold_after((), inode, Author(MOUNT, self.epoch))
 
     async def create(self, creation: op.Create, author: Author) -> Attributes:
-        """Make a file, and hold it from the start."""
+        """Create a file and hold it open under the lease."""
         if self._can_defer() and author.epoch == self.epoch:
             file = await self._delegation.deferred.create(creation, author.caller)
             if file is not None:

@@ -23,9 +23,9 @@ class Listings:
 
     def __init__(self) -> None:
         self.ends: Final[dict[int, int]] = {}
-        """By handle: the directory's last cookie when the listing began."""
+        """The directory's last cookie when each listing began, keyed by handle."""
         self._pages: dict[int, tuple[int, Listing]] = {}
-        """By handle, the oldest first: a cookie and the page after it."""
+        """Each handle's buffered (start cookie, page), oldest first."""
 
     def buffered(self, handle: int, cookie: int) -> list[Entry] | None:
         """Return the buffered entries after *cookie*, or None if they must be fetched, as after `rewinddir`."""

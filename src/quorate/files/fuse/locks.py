@@ -107,7 +107,7 @@ async def wait_for_lock(job: Job) -> bytes:
             try:
                 return await _take_in_turn(job, job.open_files[handle].file, wanted)
             except (OSError, asyncio.CancelledError):
-                with suppress(TimeoutError):  # the place expires anyway
+                with suppress(TimeoutError):  # the queue entry expires anyway
                     await asyncio.wait_for(job.lease.wait(job.inode, wanted, is_waiting=False), LEAVE_SECONDS)
                 raise
     finally:

@@ -40,7 +40,7 @@ class Wanted(NamedTuple):
     """What to mount, and where."""
 
     folder: Path
-    """From `device.prepare`."""
+    """The mount point, from `device.prepare`."""
     volume: str
     options: device.Options
     lease_seconds: int

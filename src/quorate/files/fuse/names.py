@@ -33,7 +33,7 @@ async def lookup(job: Job) -> bytes:
     if not S_ISDIR(file.mode) and job.second_tries.count(job.request.pid):
         handle, file = await open_name(job, name, os.O_RDONLY)
         job.open_files.remove_later(handle)
-    elif file.inode in unwritten:  # the kernel would take the old size for a truncation
+    elif file.inode in unwritten:  # the old size would look like a truncation
         await job.open_files.flush(file.inode)
         file = await job.ask(op.GetAttributes(file.inode))
     # A lock may be lost, and then its holder must not read up to this size.

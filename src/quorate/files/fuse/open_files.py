@@ -40,7 +40,7 @@ class Snapshot(NamedTuple):
 
     file: Attributes
     changes: int
-    """`Lease.changes` before they were asked for."""
+    """`Lease.changes` before the attributes were requested."""
     uptime: int
 
 
@@ -138,7 +138,7 @@ class OpenFiles:
         return [inode for inode, file in self._files.items() if file.has_writers]
 
     def need_room(self) -> None:
-        """Refuse with ENFILE unless one more file may be opened."""
+        """Raise ENFILE if the open file limit is reached."""
         if len(self._handles) >= HANDLES_MAX:
             raise refusal(errno.ENFILE)
 
@@ -279,9 +279,8 @@ class OpenFiles:
                 await self._send(file, batch)
 
     async def _send_early(self, file: OpenFile, batch: Batch) -> Batch | None:
-        """Send a batch while the one before it is in flight. Returns it if it has to be sent again after that one.
-
-        If it ran first, other mounts would read zeros in between, and a crash would leave them there."""
+        """Send a batch while its predecessor is in flight. Return the batch if it must be resent afterwards. If it ran
+        first, other mounts would read zeros in the gap, and a crash would leave them there."""
         [write] = _writes(file.inode, batch, batch.reach)
         try:
             await self._lease.change(write, batch.author, [CheckSize(file.inode, batch.pieces[0][0])])

@@ -22,7 +22,7 @@ READ_PAGES_MAX: Final = 4096
 
 
 class CachedPages:
-    """How far the cached pages of one file reach, and where their padding begins."""
+    """Tracks the extent of a file's cached pages, and where their padding begins."""
 
     def __init__(self) -> None:
         self.until = 0
@@ -32,11 +32,11 @@ class CachedPages:
         self._starts: dict[int, int] = {}
         """The start offset of each page's padding, keyed by the page's end offset."""
         self._is_bypassed = False
-        """Whether the last write of a program went around the cache."""
+        """Whether the last application write bypassed the page cache."""
         self._read: set[int] | None = set()
-        """The numbers of the pages that the kernel has read since they were last written; None: too many."""
+        """Page numbers read by the kernel since their last write, or None if too many to track."""
         self._newer: list[range] = []
-        """The bytes of writes under way that cached pages may lack."""
+        """Byte ranges of in-flight writes that cached pages may lack."""
         self._write_backs: dict[object, list[tuple[int, bytes]]] = {}
         """The pieces of the write-backs that are not yet buffered."""
 

@@ -17,11 +17,11 @@ from quorate.files.protocol.limits import FILE_BYTES_MAX, TRANSFER_BYTES_MAX
 from quorate.files.protocol.results import Data
 
 Ask = Callable[[int, int], Coroutine[Any, Any, Data]]
-"""Reads from the cluster, at an offset and with a count."""
+"""A function that reads (offset, count) from the cluster."""
 
 KEPT_BYTES_MAX: Final = 64 << 20
 _UNIT: Final = 16 << 10
-"""Extents are multiples of this. It is small, so that a read at a random place fetches little."""
+"""Extent size granularity. Small, so that a random read fetches little."""
 _UNITS_MAX: Final = TRANSFER_BYTES // _UNIT
 """Maximum extent length in units. Extents do not cross its multiples, which aligns them with store blocks."""
 _AHEAD_BYTES_MAX: Final = 1 << 20

@@ -36,7 +36,7 @@ class _Share(NamedTuple):
 
 
 class Room:
-    """The free space in the volume of the inode *root*, as far as the mount knows it."""
+    """The mount's estimate of the free space in the volume *root*."""
 
     def __init__(self, cluster: Cluster, root: int) -> None:
         self._cluster = cluster
@@ -73,7 +73,7 @@ class Room:
     async def _ask(self, owner: int, under_way: int) -> _Share:
         """Refresh a user's budget from the cluster. If that fails, keep the remainder of the old one."""
         share, taken = self._shares.get(owner, _Share(0, self._taken, 0)), self._taken
-        with suppress(OSError):  # TimeoutError is one
+        with suppress(OSError):  # includes TimeoutError
             asked = asyncio.gather(*(self._cluster.run(GetSpace(self._root, uid)) for uid in (None, owner)))
             free = min(space.bytes_free for space in await asyncio.wait_for(asked, _PATIENCE_SECONDS))
             share = _Share((free - under_way) // 2, taken, 0)

@@ -32,7 +32,7 @@ class Root:
         patience = _PATIENCE_SECONDS if uid in (0, os.getuid()) else None
         try:
             self.note(await asyncio.wait_for(self._cluster.run(GetAttributes(self.inode)), patience))
-        except OSError:  # TimeoutError is one
+        except OSError:  # includes TimeoutError
             if patience is None:
                 raise
             return self._attributes, False

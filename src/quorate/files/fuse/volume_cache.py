@@ -41,7 +41,7 @@ class Pending:
 
     call: Call
     changes: set[int]
-    """The inodes that it may change."""
+    """Inodes that the call may change."""
     raced: set[int] = field(default_factory=set)
     """The inodes that concurrent calls may change."""
 
@@ -89,7 +89,7 @@ class VolumeCache:
         return None
 
     def start_prefetch(self, directory: int) -> bool:
-        """Whether a lookup that has missed should list the directory first: once, and only if that takes one call."""
+        """Whether to prefetch the directory after a lookup miss: only once, and only if one call lists it."""
         cached = self._get(directory)
         if cached is None or cached.was_listed:
             return False
@@ -200,7 +200,7 @@ class VolumeCache:
                     self.bytes_used += cached.bytes_used
 
     def _editing(self, pending: Pending, inode: int) -> Iterator[CachedInode]:
-        """Yields the cached inode if the call's result may go into it, and then accounts for its new size."""
+        """Yield the cached inode if the call's result may be cached, then account for its new size."""
         if pending.is_current(inode) and (cached := self._inodes.get(inode)) is not None:
             before = cached.bytes_used
             yield cached

@@ -1,1 +1,1 @@
-"""The file service in the laboratory."""
+"""Laboratory workloads for the file service."""

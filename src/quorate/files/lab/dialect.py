@@ -18,7 +18,7 @@ _EXPECTED: Final = (Errno.ENOENT, Errno.EEXIST, Errno.ECANCELED)
 
 
 class FilesAsRegisters:
-    """Each register is a file in the root of the default volume."""
+    """Stores each test register as a file in the default volume's root."""
 
     async def perform(self, invoke: Invoke, operation: bytes) -> bytes:
         """Make the calls for the operation, and translate the result."""

@@ -25,7 +25,7 @@ _LATEST_TIME: Final = 2**32 * _SECOND - 1
 _SERVER_TIME, _CLIENT_TIME = 1, 2
 _pack_all_but_times: Final = Struct(">5I2Q2I2Q").pack
 _UNCHANGED_ID: Final = 2**32 - 1
-"""The -1 of `chown`. Linux lets nobody write to a file with this owner."""
+"""`chown`'s "unchanged" id, -1. Linux refuses all writes to a file with this owner."""
 
 
 class NewAttributes(NamedTuple):

@@ -87,7 +87,7 @@ async def space(request: Request) -> bytes:
     volume = await request.run(operations.GetSpace(request.inode))
     free_bytes, free_files = volume.bytes_free, volume.files_free
     figures = hypers(volume.bytes_max, free_bytes, free_bytes, volume.files_max, free_files, free_files)
-    return FALSE + figures + words(0)  # the seconds for which they will not change
+    return FALSE + figures + words(0)  # invarsec: how long the figures stay valid
 
 
 async def capabilities(request: Request) -> bytes:

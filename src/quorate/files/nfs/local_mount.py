@@ -40,7 +40,7 @@ class LocalMount:
             raise ConfigurationError(f"{self.folder} has a different mount: unmount it, or name another folder")
 
     async def mount(self, export: Directions) -> None:
-        """Mount, or take over the mount of an earlier gateway, so that its programs continue."""
+        """Mount, or adopt an earlier gateway's mount so that programs using it keep working."""
         if self._is_mounted():
             if not await _failure_of("stat", "--file-system", self.folder):
                 return
@@ -90,5 +90,5 @@ async def _failure_of(program: str, *arguments: str | Path) -> str:
     finally:
         if child.returncode is None:
             with suppress(ProcessLookupError):
-                os.killpg(child.pid, signal.SIGKILL)  # with its helper
+                os.killpg(child.pid, signal.SIGKILL)  # includes the mount helper
     return (" ".join(os.fsdecode(errors).split()) or f"`{program}` has failed") if child.returncode else ""

@@ -27,7 +27,7 @@ class Procedure(NamedTuple):
 
     run: Callable[[Export, rpc.Call], Awaitable[bytes]]
     after_failure: bytes = b""
-    """What follows a status other than OK."""
+    """The reply body for a status other than OK."""
 
 
 def _on_a_file(procedure: Callable[[Request], Awaitable[bytes]], after_failure: bytes) -> Procedure:

@@ -24,12 +24,12 @@ READ_BYTES_MAX: Final = 128 << 10
 """Maximum size of a read or a listing. Results above 256 KiB, including attributes, would have to be ordered."""
 _HANDLE_BYTES_MAX: Final = 64
 IS_HEAVY: Final = ContextVar("is_heavy", default=False)
-"""Whether this task's call came by a heavy connection (`gateways.weight`)."""
+"""Whether the current call came on a connection classed as heavy (`gateways.weight`)."""
 
 
 @dataclass
 class Export:
-    """A volume, as one run of the gateway serves it."""
+    """A volume exported by this gateway process."""
 
     files: AsyncFiles
     handles: Handles

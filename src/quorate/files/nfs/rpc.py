@@ -11,7 +11,7 @@ from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
 
 MARK_BYTES: Final = 4
 RECORD_BYTES_MAX: Final = TRANSFER_BYTES_MAX + 4096
-"""The largest write, with its headers."""
+"""Maximum RPC record size: the largest write plus headers."""
 AUTH_NONE: Final = 0
 AUTH_SYS: Final = 1
 NOBODY: Final = Caller(65534, 65534)
@@ -41,7 +41,7 @@ class Call(NamedTuple):
     """A call whose header has been read."""
 
     xid: int
-    """The client's number for the call. A retransmission has the same."""
+    """The RPC transaction id, reused by retransmissions."""
     program: int
     version: int
     procedure: int

@@ -24,7 +24,7 @@ from quorate.services.registry import FILES, need_service
 CALL_SECONDS: Final = 60.0
 """The default time limit of a call. It leaves room for several changes of the primary."""
 _UNORDERED_READ_BYTES: Final = 128 << 10
-"""Replicas answer a read of this size without ordering it."""
+"""Size of a read that replicas answer without ordering."""
 
 
 class Connection(Client):
@@ -34,7 +34,7 @@ class Connection(Client):
         super().__init__(folder, ClientLimits().sessions, wait_seconds=0)
         self._timeout = timeout
         self._calls: dict[AsyncClient, Calls] = {}
-        """A forked process has a client of its own."""
+        """Call runners by client: a forked process has its own client."""
         configuration = self._thread.connected.result().configuration
         room = largest_operation(configuration) * 3 // 4  # the rest is for names and the caller's groups
         self.write_bytes: Final = min(1 << room.bit_length() - 1, TRANSFER_BYTES_MAX)

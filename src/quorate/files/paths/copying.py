@@ -26,7 +26,7 @@ NO_ROOM: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 
 @dataclass
 class Tally:
-    """What was copied so far."""
+    """Progress counters of a copy."""
 
     files: int = 0
     directories: int = 0
@@ -55,7 +55,7 @@ def plan(sources: list[Place], target: Place) -> list[Task]:
         return [Task(sources[0], target, is_merged=False)]
     tasks: dict[bytes, Task] = {}
     for source in sources:
-        name = posixpath.basename(source.path.rstrip(b"/"))  # as the user wrote it, also if that is a link's
+        name = posixpath.basename(source.path.rstrip(b"/"))  # as typed, even for a symlink
         if name in (b"", b".", b".."):
             if len(sources) > 1:  # its children could replace the other copies
                 raise refusal(errno.EINVAL, source.path, "This has no name of its own, so copy it alone")

@@ -71,7 +71,7 @@ class Local:
             except FileNotFoundError:
                 parent, name = _free_name(path)
             else:
-                if S_ISFIFO(found.st_mode) and not os.path.exists(os.path.realpath(path)):  # as behind /dev/stdin
+                if S_ISFIFO(found.st_mode) and not os.path.exists(os.path.realpath(path)):  # e.g. /dev/stdin
                     raise refusal(errno.EINVAL, path, "Pipes are not copied: use a file, or a mount")
                 parent, name = os.path.split(os.path.realpath(path))
             return cls(path, _opened(parent or b"."), name or b".")

@@ -57,7 +57,7 @@ class Place(Protocol):
         """Atomically create or replace a symbolic link to *target*, with the times of *like*."""
 
     def stamp(self, like: Status) -> None:
-        """Give a directory the mode and the times of another."""
+        """Copy the mode and times of *like* to this directory."""
 
 
 def copied_mode(like: Status) -> int:

@@ -81,7 +81,7 @@ class Volume:
         return self.locate(path, follow=follow)
 
     def make_directories(self, path: bytes) -> Remote:
-        """`mkdir -p`. Others may make the same ones meanwhile."""
+        """`mkdir -p`, tolerating concurrent creation."""
         names, missing = _names_of(path), []
         while (place := self._locate_if_parent(names)) is None:
             missing.append(names.pop())
@@ -119,7 +119,7 @@ class Volume:
             if between or not parent.is_directory:  # it is missing too, or has changed meanwhile
                 return parent, between + names[count - 1 :]
             return Remote(self.connection, path, parent.existing.inode, names[count - 1], None), names[count:]
-        except NotADirectoryError:  # a symbolic link may be among them
+        except NotADirectoryError:  # a path component may be a symlink
             if count == 1:
                 raise
             return self._advance(path, directory, names[:1])[0], names[1:]
@@ -261,7 +261,7 @@ class Remote:
         if self.file is None:
             with about(self.path):
                 made = self.connection.run(op.Create(self.directory, self.name, 0o666 & ~system.umask()))
-            if made.directory.before != made.directory.after:  # otherwise somebody else was quicker
+            if made.directory.before != made.directory.after:  # else created concurrently
                 return streams.Appender(self.connection, made.file.inode)
             return replace(self, file=made.file).append()
         self.need_rights(os.W_OK)

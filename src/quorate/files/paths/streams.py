@@ -42,7 +42,7 @@ def draft_name() -> bytes:
 
 
 def is_draft_name(name: bytes) -> bool:
-    """Whether `draft_name` could have made it."""
+    """Whether *name* is a temporary name from `draft_name`."""
     return _DRAFT_NAME.fullmatch(name) is not None
 
 
@@ -52,7 +52,7 @@ def is_hole(block: bytes) -> bool:
 
 
 def read(connection: Connection, inode: int, start: int, end: int) -> Iterator[bytes]:
-    """The blocks of a range, in order. They end early if the file does."""
+    """Yield a range's blocks in order, stopping at end of file."""
     step = connection.read_bytes
     reads = (Read(inode, offset, min(step, end - offset)) for offset in range(start, end, step))
     jobs: deque[Job[Data]] = deque()
@@ -99,7 +99,7 @@ class Appender:
         self.flush()
 
     def discard(self) -> None:
-        """Forget what was not sent."""
+        """Discard unsent writes."""
         self._gathered.clear()
 
 
@@ -118,7 +118,7 @@ class Draft:
         self._rename = Rename(directory, draft_name(), directory, name, flag)
         self._create = Create(directory, self._rename.name, 0o600, is_exclusive=True)
         self._inode = FOUND
-        """FOUND until the file is made."""
+        """The file's inode, or FOUND until it is created."""
         self._may_exist = False
         self.size = 0
         self._sent = 0

@@ -13,7 +13,7 @@ DEPTH_MAX: Final = 2048
 TRANSFER_BYTES_MAX: Final = 1 << 20
 """Maximum size of one read or write."""
 SMALL_READ_BYTES: Final = 64 << 10
-"""A client makes a read of up to this size in one round trip, and a larger one in two."""
+"""Largest read that takes one round trip. Larger reads take two."""
 ALLOCATION_BYTES_MAX: Final = 64 << 10
 """Maximum size of one `Allocate`, which keeps its cost within that of a short write."""
 BLOCKS_MAX: Final = 3
@@ -33,7 +33,7 @@ TOKEN_BYTES_MAX: Final = 64
 VOLUMES_MAX: Final = 512
 VOLUME_NAME_BYTES_MAX: Final = 64
 UNIT_BYTES: Final = 4096
-"""Contents count against a quota in multiples of this."""
+"""Allocation unit for quota accounting."""
 
 LEASES_MAX: Final = 1024
 LEASES_OF_A_CLIENT_MAX: Final = 256

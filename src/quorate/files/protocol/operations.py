@@ -333,7 +333,7 @@ class Write(Operation[results.Written], frozen=True):
 
     inode: Number
     offset: Number | None
-    """None appends."""
+    """The write offset, or None to append."""
     data: Annotated[bytes, Meta(max_length=limits.TRANSFER_BYTES_MAX)]
     opened: Opened = Opened.NO
     time: Time | None = None

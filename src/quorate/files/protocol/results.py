@@ -30,7 +30,7 @@ class Attributes(Result, frozen=True):
     """The bytes that count against quotas."""
     device: tuple[int, int]
     atime: int
-    """Reading does not change it."""
+    """Access time. Not updated by reads."""
     mtime: int
     ctime: int
     """Strictly increases with every change, so it serves as a version."""
@@ -72,7 +72,7 @@ class Renamed(Result, frozen=True):
     target: Change
     file: Attributes
     other: Attributes | None
-    """The file that had the new name."""
+    """The file previously at the target name."""
 
 
 class Data(Result, frozen=True):
@@ -185,7 +185,7 @@ class Claim(Struct, frozen=True, array_like=True):
     """A file that a lease holds or locks."""
 
     volume: bytes | None
-    """None: the volume was removed."""
+    """The volume's name, or None if removed."""
     inode: int
     locks: list[HeldLock]
 
@@ -195,7 +195,7 @@ class ClaimList(Result, frozen=True):
 
     claims: list[Claim]
     next: int | None
-    """The `first` of the next part; None: this is the last."""
+    """The `first` of the next page, or None on the last."""
 
 
 class Conflict(Result, frozen=True):

@@ -9,7 +9,7 @@ from quorate.lab.adversary.traitor import Strategy, Tools
 
 
 class Delaying(Strategy):
-    """Holds back some effects of the honest replica inside, and carries them out later."""
+    """Base for strategies that delay the wrapped honest replica's effects."""
 
     def __init__(self, tools: Tools) -> None:
         super().__init__(tools)
@@ -26,5 +26,5 @@ class Delaying(Strategy):
         return due
 
     def next_deadline(self) -> int | None:
-        """When the next effect that is held back has to be carried out."""
+        """Return when the next delayed effect is due."""
         return min((at for at, _ in self._held), default=None)

@@ -1,4 +1,4 @@
-"""A client that lies: an honest session inside, and strategies around it that rewrite what it sends."""
+"""A Byzantine client: an honest session whose output is rewritten by strategies."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class LiarStrategy:
     """Base class for the strategies of Byzantine clients."""
 
     row: ClassVar[str]
-    """The row of the attack catalogue that it belongs to, for example C1."""
+    """The strategy's attack catalogue row, such as C1."""
 
     def __init__(self, tools: LiarTools) -> None:
         self.tools = tools
@@ -68,7 +68,7 @@ class Liar:
 
 
 def request_of(frame: bytes) -> Request | None:
-    """The request in a frame; None when another strategy left no request in it."""
+    """Decode a frame's request, or return None if another strategy corrupted it."""
     try:
         message = decode(decode_envelope(frame).payload)
     except MalformedMessage:

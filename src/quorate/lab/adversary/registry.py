@@ -131,8 +131,8 @@ PROCESSES: Final[dict[str, Callable[[MakeProcess, Tools], Process]]] = {
 """The strategies that replace the process inside a traitor. A traitor has at most one of them."""
 REPLICA_STRATEGIES: Final = tuple(sorted([*STRATEGIES, *PROCESSES]))
 RECOVERY_STRATEGIES: Final = ("past-view-changes", "recover-often", "replay-signed", "steal-sessions", "withhold-nulls")
-"""Strategies that make sense where replicas recover. They are newer than most profiles. Only profiles with takeovers
-draw them, so that older seeds still give the same worlds."""
+"""Strategies that target proactive recovery. Only profiles with takeovers draw them, so that older seeds keep their
+simulations."""
 CLIENT_STRATEGIES: Final[dict[str, type[LiarStrategy]]] = {
     "backups-only": BackupsOnly,
     "big-mac": BigMac,
@@ -150,8 +150,7 @@ CLIENT_STRATEGIES: Final[dict[str, type[LiarStrategy]]] = {
 }
 READ_STRATEGIES: Final = ("stale-answers",)
 READ_STRATEGIES_OF_CLIENTS: Final = ("false-reads",)
-"""Strategies of clients that are about reads. `sim.reads` adds them to what profiles draw, so that older seeds still
-give the same worlds."""
+"""Client strategies that target reads. `sim.reads` adds them separately, so that older seeds keep their simulations."""
 STRATEGIES_OF_PLOTS: Final = ("crowd", "read-flood")
 """Client strategies used only by scripted scenarios."""
 IMPROVISED: Final = ("improvise",)

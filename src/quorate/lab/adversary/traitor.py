@@ -47,15 +47,15 @@ MakeProcess = Callable[[], Process]
 
 
 class Rivals(NamedTuple):
-    """Two digests for one view and sequence number. A quorum that includes the traitors was told one of them, and the
-    rest the other."""
+    """Conflicting digests for one view and sequence number: one sent to a quorum that includes the traitors, the other
+    to the rest."""
 
     favoured: bytes
     other: bytes
 
 
 class Conspiracy:
-    """What the traitors and lying clients of one world share: their keys, and what they have seen."""
+    """Keys and observations shared by a simulation's Byzantine replicas and clients."""
 
     def __init__(self) -> None:
         self.authenticators: dict[int, Authenticator] = {}
@@ -156,7 +156,7 @@ class Tools:
         return self.random.randbytes(32)
 
     def is_own(self, message: Message) -> bool:
-        """Whether the traitor sends this message itself, and does not pass on that of another."""
+        """Whether the traitor authored the message, rather than forwarding it."""
         return getattr(message, "replica", None) == self.replica_id
 
 
@@ -164,7 +164,7 @@ class Strategy:
     """Base class for the strategies of Byzantine replicas. Every hook defaults to changing nothing."""
 
     row: ClassVar[str]
-    """The row of the attack catalogue that it belongs to, for example P2."""
+    """The strategy's attack catalogue row, such as P2."""
 
     def __init__(self, tools: Tools) -> None:
         self.tools = tools
@@ -211,7 +211,7 @@ class Traitor:
         for strategy in self._strategies:
             wall = strategy.wall(wall)
         effects = self._inner.settle(now, wall)
-        # A change of members is no message. Without it the traitor would be a crashed replica from there on.
+        # Keep the reconfiguration effect, which is not a message. Without it the traitor would act as crashed.
         moves = [effects.pop()] if effects and isinstance(effects[-1], Move) else []
         for strategy in self._strategies:
             effects = [said for effect in effects for said in strategy.says(effect, now)]
@@ -234,8 +234,7 @@ def attachments_of(frame: bytes) -> tuple[bytes, ...]:
 
 
 def spoil_macs(frame: bytes, receivers: Iterable[int]) -> bytes:
-    """The frame with an authenticator that these receivers find invalid. If the frame is signed, everybody finds it
-    invalid."""
+    """Corrupt the frame's MACs for *receivers*. A signed frame becomes invalid for everyone."""
     envelope = decode_envelope(frame)
     authentication = bytearray(envelope.authentication)
     for at in {receiver * MAC_BYTES % max(1, len(authentication)) for receiver in receivers}:

@@ -16,7 +16,7 @@ from quorate.messages.members import Membership, Transition, encode_members
 from quorate.messages.protocol import NewConfiguration
 
 EPOCHS: Final = (0, 0, 1 << 62)
-"""The recovery epochs that traitors claim: one that may be over, and one that never comes."""
+"""Recovery epochs that traitors claim: a possibly stale one, and an unreachable one."""
 
 
 class Forger:
@@ -36,7 +36,7 @@ class Forger:
         return self._after(transition, frames) if len(frames) == self._quorum else None
 
     def forge(self, transition: Transition) -> ClusterConfiguration:
-        """A successor whose certificate is too short, repeats a signer, or is in part for another checkpoint."""
+        """Forge a next configuration whose certificate is too short, repeats a signer, or mixes checkpoints."""
         other = replace(transition, checkpoint=self._random.randbytes(32))
         forgeries = (
             (transition, (*self._sign(transition), *self.received.values())[: self._quorum - 1]),

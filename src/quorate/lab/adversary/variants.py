@@ -25,7 +25,7 @@ from quorate.messages.protocol import NewView, PrePrepare, ViewChange
 NAMES_OF_MEMBERS: Final = ("replica", "client")
 """Sender fields. They are never mutated, because the message would fail authentication."""
 SUBJECT: Final = ("view", "sequence_number", "epoch")
-"""Fields that say what a message is about. Versions of one message agree in them."""
+"""Fields that identify a message's subject, and are equal in all its variants."""
 OF_THE_NULL_REQUEST: Final = {**asdict(NULL_BATCH), "digest": NULL_DIGEST}
 ELEMENTS_MAX: Final = 4
 """Maximum number of a list's elements considered for mutation."""
@@ -43,7 +43,7 @@ class Said(Struct, frozen=True):
 
 
 class Place(NamedTuple):
-    """A field or an element, somewhere in a message."""
+    """A mutation site: a field or element within a message."""
 
     name: str
     """The field's qualified name, such as `Batch.time`."""
@@ -62,7 +62,7 @@ class Variants:
         self._seen: defaultdict[str, deque[Any]] = defaultdict(lambda: deque(maxlen=SEEN_MAX))
 
     def remember(self, said: Said) -> None:
-        """Keep the values in a message of anybody, to use them elsewhere."""
+        """Record a message's field values for reuse in mutations."""
         for place in self.places(said):
             if place.value not in self._seen[place.name]:
                 self._seen[place.name].append(place.value)
@@ -70,7 +70,7 @@ class Variants:
     # Kinds of change
 
     def boundaries(self, place: Place) -> list[Any]:
-        """The least and the greatest value that the definition allows, and the neighbours of the true one."""
+        """Return a field's minimum and maximum, and the neighbours of its true value."""
         value = place.value
         match place.kind:
             case inspect.BoolType():
@@ -143,8 +143,8 @@ class Variants:
             yield from self._inside(value, put)
 
     def _inside(self, data: bytes, put: Callable[[Any], Any]) -> Iterator[Place]:
-        """The places of a batch or a frame. The traitor can sign its own VIEW-CHANGE again. Of other frames it
-        changes the envelope."""
+        """Yield the mutation sites in an encoded batch or frame. The traitor re-signs its own VIEW-CHANGE; in other
+        frames only the envelope is mutated."""
         if (batch := _decoded(decode_batch, data)) is not None:
             yield from self._fields(batch, lambda new: put(encode_batch(new)))
         elif (envelope := _decoded(decode_envelope, data)) is not None:
@@ -192,7 +192,7 @@ class Variants:
 
 
 def statement_of(said: Said) -> object:
-    """What a message states, without the parts that prove it."""
+    """Return a message's content without its proofs."""
     return replace(said.message, view_changes=()) if isinstance(said.message, NewView) else said.message
 
 
@@ -202,7 +202,7 @@ def _parts_of(said: Said) -> tuple[bytes, ...]:
 
 @cache
 def _fields_of(struct: type[Struct]) -> dict[str, tuple[str, inspect.Type]]:
-    """For each field its full name and its type, with the limits."""
+    """Map each field to its qualified name and constrained type."""
     info = inspect.type_info(struct)
     assert isinstance(info, inspect.StructType)
     return {field.name: (f"{struct.__name__}.{field.name}", field.type) for field in info.fields}

@@ -30,8 +30,8 @@ class Callers:
         self._tasks = [asyncio.create_task(one) for one in calling]
 
     async def all_served_since(self, moment: int, seconds: float, callers: Collection[Hashable]) -> bool:
-        """Wait until each of these callers has got an answer to something that it asked after *moment*. Returns False
-        if that takes longer, or if a caller has failed."""
+        """Wait until each of *callers* completes a request made after *moment*. Return False on timeout or if a caller
+        failed."""
         deadline = now() + int(seconds * 1_000_000)
         while not all(self.served.get(caller, -1) >= moment for caller in callers):
             if now() > deadline or any(task.done() for task in self._tasks):
@@ -40,8 +40,7 @@ class Callers:
         return True
 
     async def stop(self, seconds: float) -> None:
-        """Let the callers finish their present request. One that does not get its answer in time never learns the
-        outcome."""
+        """Stop the callers after their current request. One that times out has an unknown outcome."""
         self.is_over = True
         if not self._tasks:
             return

@@ -22,7 +22,7 @@ NAMESPACES_SUFFIX: Final = "-namespaces"
 
 
 class Kind(Enum):
-    """Who or what attacks."""
+    """The kind of attacker."""
 
     REPLICA = "replica"
     CLIENT = "client"
@@ -30,7 +30,7 @@ class Kind(Enum):
 
 
 class Role(Enum):
-    """Which replica an attack is given to, by its role in the view in which the attack begins."""
+    """The attacking replica's role in the view where the attack begins."""
 
     PRIMARY = 0
     NEXT_PRIMARY = 1
@@ -60,7 +60,7 @@ class Attack(NamedTuple):
     kind: Kind
     row: str
     text: str
-    """What it does, in one line."""
+    """One-line description."""
     role: Role
     nudge: Trigger
     expect: str
@@ -68,7 +68,7 @@ class Attack(NamedTuple):
 
     @property
     def strategies(self) -> tuple[str, ...]:
-        """The names in the registry of strategies."""
+        """The attack's strategy names in the registry."""
         return tuple(self.name.split("+"))
 
     @property
@@ -78,7 +78,7 @@ class Attack(NamedTuple):
 
     @property
     def is_lie(self) -> bool:
-        """Whether a replica with this attack has lied, and counts as faulty from then on."""
+        """Whether the attack is Byzantine, so that its replica stays counted as faulty."""
         return self.kind is Kind.REPLICA
 
 
@@ -190,8 +190,7 @@ def _close_to(name: str) -> str:
 
 
 def choose_traitor(attack: Attack, view: int, replica_count: int, faulty: Collection[int] = ()) -> int:
-    """The replica that gets the attack if nobody names one. A replica that is faulty already is chosen first, if it
-    suits."""
+    """Pick the default attacking replica, preferring a suitable one that is already faulty."""
     ahead = range(attack.role.value, replica_count if attack.role is Role.BACKUP else attack.role.value + 1)
     suitable = [primary_of(view + step, replica_count) for step in ahead]
     return next((replica for replica in suitable if replica in faulty), suitable[0])

@@ -80,7 +80,7 @@ class Event(Struct, frozen=True, array_like=True):
 
 
 class Refusal(Struct, frozen=True, array_like=True):
-    """Messages that were refused: their type, the reason, in whose name they came, and how many there were."""
+    """A count of refused messages with one type, reason and claimed sender."""
 
     type: str
     reason: str
@@ -104,7 +104,7 @@ class LabStatus(Struct, frozen=True):
     deaf_to: frozenset[int] = frozenset()
     clock_offset: int = 0
     seen: tuple[bytes, ...] = ()
-    """Lines of a run file, for Watch."""
+    """Run file lines answering a Watch."""
     seen_until: int = 0
     """Total number of trace lines produced so far."""
     operations: int = 0
@@ -112,13 +112,13 @@ class LabStatus(Struct, frozen=True):
     view: int | None = None
     """The current view, or None while waiting for a new one."""
     executed: int = 0
-    """The last sequence number that it has executed."""
+    """The last executed sequence number."""
     wanted_view: int | None = None
     """The target view during a view change, otherwise None."""
 
 
 class Refused(Struct, frozen=True):
-    """The replica did not obey the command, for this reason."""
+    """The reply to a rejected control command, with the reason."""
 
     reason: str
 
@@ -139,8 +139,7 @@ _decode_refused: Final = msgspec.msgpack.Decoder(Refused)
 
 @asynccontextmanager
 async def obeying(folder: Path, obey: Callable[[Command], LabStatus]) -> AsyncIterator[None]:
-    """Serve the socket in *folder* while the block runs. An error that *obey* raises on purpose is sent as the
-    answer."""
+    """Serve the control socket in *folder* during the block. Expected errors from *obey* become replies."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError, asyncio.IncompleteReadError):
@@ -164,7 +163,7 @@ def _answer(request: bytes, obey: Callable[[Command], LabStatus]) -> bytes:
 
 
 def _listening(folder: Path) -> socket.socket:
-    (folder / SOCKET_FILE).unlink(missing_ok=True)  # of a process that was killed: we hold the folder
+    (folder / SOCKET_FILE).unlink(missing_ok=True)  # stale, since we hold the folder's lock
     listening = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     mask = os.umask(0o177)
     try:
@@ -182,7 +181,7 @@ def _listening(folder: Path) -> socket.socket:
 
 @contextmanager
 def _address(folder: Path) -> Iterator[str]:
-    """A name for the socket that is short enough for the system, however deep the folder is."""
+    """Yield a socket path within the OS length limit, however deep *folder* is."""
     with system.short_path(folder) as short:
         yield f"{short}/{SOCKET_FILE}"
 
@@ -210,10 +209,9 @@ async def tell(folder: Path, seconds: float = _SECONDS, record: bool = False) ->
 
 
 def is_held(folder: Path) -> bool:
-    """Whether a process runs the replica in *folder*, with a socket or without one.
-
-    A replica that starts fails if somebody holds its lock. So this, which is asked twice a second, tries the lock only
-    while the process that took it last exists."""
+    """Whether a process is running the replica in *folder*, with or without a control socket. This is polled twice a
+    second, and probing the lock could make a starting replica fail. So the lock is probed only while its last owner is
+    alive."""
     try:
         with (folder / LOCK_FILE).open("rb") as file:
             os.kill(int(file.read()), 0)

@@ -121,8 +121,8 @@ class AttackRun:
             )
 
     def _correct(self, look: Snapshot, replicas: Sequence[int]) -> frozenset[int]:
-        """The replicas that have to be right and up to date at the end. Slow ones, those that are cut off and those
-        with a wrong clock are among them."""
+        """Return the replicas that must be consistent and current at the end, including slow, partitioned and
+        clock-skewed ones."""
         gone = set(replicas) if self._attack.is_lie or self._attack.name == "kill" else set()
         return frozenset(replica for replica, told in look.told.items() if not told.has_lied and replica not in gone)
 
@@ -192,7 +192,7 @@ class AttackRun:
             await self._hands.pause_for(paused, seconds)
 
     async def _await_caught_up(self, eye: AsyncClient, correct: frozenset[int]) -> list[str]:
-        """Wait until all correct replicas have executed the same."""
+        """Wait until all correct replicas reach the same sequence number."""
         deadline = now() + int(CAUGHT_UP_SECONDS * 1_000_000)
         while True:
             look = await self._look(eye)

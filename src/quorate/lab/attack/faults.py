@@ -57,7 +57,7 @@ class FaultInjector:
         self._paused: dict[int, int] = {}
         """Process ids of the paused replicas."""
         self._cuts: dict[tuple[str | int, ...], Sequence[Path]] = {}
-        """The paths of each attack on links that has not ended."""
+        """The directed links affected by each active network attack."""
 
     async def begin(self, attack: Attack, replicas: Sequence[int], seed: int) -> None:
         """Begin the attack with these replicas."""

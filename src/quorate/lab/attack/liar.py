@@ -82,7 +82,7 @@ class LyingClient:
                     self._session.receive(reply, now())
 
     def _settle(self) -> None:
-        """Send what the session wants to send, changed by the strategies."""
+        """Send the session's pending messages through the strategies."""
         for effect in self._session.settle(now()):
             if isinstance(effect, SendRequest):
                 for said in self._liar.rewrite(effect, now()):

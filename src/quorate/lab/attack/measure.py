@@ -53,8 +53,7 @@ def rate(completed: Sequence[int], begin: int, end: int) -> float:
 
 
 class Appended(NamedTuple):
-    """What callers appended to one register. Each text was appended once. Some were acknowledged, of others the outcome
-    is unknown."""
+    """The unique strings appended to one register, either acknowledged or of unknown outcome."""
 
     acknowledged: Collection[str]
     unknown: Collection[str]

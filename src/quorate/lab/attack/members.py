@@ -38,7 +38,7 @@ class Laboratory(NamedTuple):
 
     cluster: ClusterFolder
     callers: tuple[KeyPair, ...]
-    """The clients that the callers use."""
+    """The workload clients' key pairs."""
     liar: KeyPair
 
     @property
@@ -47,7 +47,7 @@ class Laboratory(NamedTuple):
         return self.cluster.configuration
 
     def read_configuration_files(self) -> list[bytes]:
-        """The configuration as the folder has it now, unparsed: a cheap way to see that it has changed."""
+        """Read the raw configuration files, for cheap change detection."""
         return [(folder / CLUSTER_FILE).read_bytes() for folder in (self.cluster.client(), self.cluster.replica(0))]
 
 
@@ -57,7 +57,7 @@ def is_laboratory(directory: Path) -> bool:
 
 
 def make_laboratory(cluster: ClusterFolder) -> ClusterFolder:
-    """Make a laboratory of a cluster that was just made and has never run."""
+    """Mark a new, never started cluster as a laboratory."""
     seeds = {name: secrets.token_bytes(SEED_BYTES) for name in (CALLER, LIAR)}
     entries = [ClientEntry(name, KeyPair(seed).public_key.hex()) for name, seed in seeds.items()]
     clients = (*cluster.configuration.clients, *entries)

@@ -61,7 +61,7 @@ def address_of(replica: int) -> str:
 
 
 def inside(replica: int) -> list[str]:
-    """The command that runs its arguments in a replica's namespace, as the same process."""
+    """Return the command prefix that execs a program in a replica's namespace."""
     return ["ip", "netns", "exec", _name(replica)]
 
 
@@ -103,21 +103,21 @@ class NamespaceCutter:
             self._lost.append(path)
 
     async def lose(self, paths: Collection[Path]) -> None:
-        """Lose packets on these paths, and on no others."""
+        """Drop packets on exactly these directed links."""
         for path in [path for path in self._lost if path not in paths]:
             await _route("del", path)
             self._lost.remove(path)
         await self.cut([path for path in paths if path not in self._lost])
 
     async def mend(self) -> None:
-        """Remove the routes."""
+        """Restore all links."""
         while self._lost:
             await _route("del", self._lost.pop())
 
 
 async def _route(verb: str, path: Path) -> None:
-    """Add or delete the route by which a sender does not reach a receiver. It runs in a thread and always comes to its
-    end, so no command is left behind when the event loop ends."""
+    """Add or delete the route that blocks a directed link. Runs to completion in a thread, so that no command outlives
+    the event loop."""
     sender, receiver = path
     route = f"ip -n {_name(sender)} route {verb} blackhole {address_of(receiver)}/32"
     done = await asyncio.to_thread(_run, route)

@@ -45,6 +45,6 @@ SHAPES: Final[dict[str, Shape]] = {
 
 
 def lost_paths(name: str, chosen: Collection[int], replica_count: int) -> list[Path]:
-    """The paths that are cut when the chosen replicas are hit."""
+    """Return the directed links that fault *name* cuts for the *chosen* replicas."""
     shape = SHAPES[name]
     return [path for path in permutations(range(replica_count), 2) if shape(path, chosen, replica_count)]

@@ -37,7 +37,7 @@ DEFECT = 3
 
 
 class ShiftedClock(SystemClock):
-    """The machine's clocks, but the wall clock may be wrong."""
+    """The system clocks, with an adjustable wall clock offset."""
 
     offset = 0
 

@@ -94,7 +94,7 @@ class SwitchableCore:
         self._replica.worked(took)
 
     def next_deadline(self) -> int | None:
-        """When `settle` has to be called although nothing has arrived."""
+        """Return the next timer deadline for `settle`."""
         return self._process.next_deadline()
 
     def report(self) -> Any:
@@ -152,7 +152,7 @@ class SwitchableCore:
 
 
 class _Silence:
-    """A process that runs and does nothing. It has the methods of a replica."""
+    """A no-op process with a replica's interface."""
 
     def __init__(self, replica: Process) -> None:
         self._replica = replica

@@ -19,7 +19,7 @@ from quorate.lab.sim.linearizability import Call, is_linearizable, unexplained_p
 _PROBLEMS_MAX: Final = 20
 _CALLS_SHOWN: Final = 8
 _SETTLED: Final = "normal"
-"""The status of a replica that takes part in its view, and is not on its way to another."""
+"""The status of an active replica that is not changing views."""
 Counts = dict[str, int]
 
 
@@ -32,7 +32,7 @@ class Verdict(Struct, frozen=True, kw_only=True):
     replicas: tuple[int, ...] = ()
     """The replicas that attacked. Empty: a client attacked."""
     skipped: str = ""
-    """Why it was not run."""
+    """Why the attack was skipped."""
     failed: str = ""
     """Why the attack was run but there is no verdict."""
     safe: bool = True
@@ -49,14 +49,14 @@ class Verdict(Struct, frozen=True, kw_only=True):
     longest_gap_seconds: float = 0.0
     recovery_seconds: float | None = None
     views: int = 0
-    """By how many views the cluster has moved on."""
+    """Number of views that the cluster advanced."""
     noticed: Counts = {}
-    """What correct replicas have noticed of the attacker, and how often."""
+    """Counts of misbehaviour detected by correct replicas."""
     remarks: tuple[str, ...] = ()
 
     @property
     def is_bad(self) -> bool:
-        """Whether anything was broken, or the verdict is unknown."""
+        """Whether a check failed or there is no verdict."""
         return bool(self.failed) or not (self.safe and self.linearizable and self.available)
 
 
@@ -106,7 +106,7 @@ def absent(correct: Collection[int], look: Snapshot) -> list[str]:
 
 
 def unexplained(histories: Mapping[str, list[Call]]) -> list[str]:
-    """The registers whose answers are not linearizable, and the calls to look at."""
+    """Describe the non-linearizable registers and their suspect calls."""
     problems = []
     for key, calls in sorted(histories.items()):
         if not is_linearizable(calls):
@@ -123,8 +123,8 @@ def _line(call: Call) -> str:
 def noticed(
     correct: Collection[int], attackers: Collection[int], liar: str, before: Snapshot, after: Snapshot, since: int
 ) -> Counts:
-    """What the correct replicas have noticed: messages that they refused in the attacker's name, broken frames on the
-    attacker's link, and why they have left views after *since*."""
+    """Count what correct replicas detected: the attacker's refused messages and malformed frames, and the causes of
+    view changes after *since*."""
     counts: Counts = {}
     for _, event in _steps(correct, after.told):
         if event.name == "view-change" and event.time >= since:
@@ -144,13 +144,13 @@ def _grown(before: Snapshot, after: Snapshot, replica: int, count: Callable[[Map
 
 
 def _named(told: LabStatus, attackers: Collection[int]) -> Counts:
-    """The refused messages in an attacker's name that an honest network does not explain."""
+    """Count refused messages in an attacker's name that network faults cannot explain."""
     found = (one for one in told.refusals if one.sender in attackers and one.reason not in ORDINARY)
     return {f"{one.type}: {one.reason} of replica {one.sender}": one.count for one in found}
 
 
 def _frames(report: Mapping[str, object], attackers: Collection[int], liar: str) -> Counts:
-    """The broken frames on an attacker's link, which were refused before any rule saw them."""
+    """Count malformed frames on an attacker's link, rejected before reaching the protocol."""
     names = {f"replica {replica}" for replica in attackers} | {f"client {liar}"}
     rows = report.get("refused")
     found: Counts = {}

@@ -61,10 +61,10 @@ RequestKey = tuple[bytes, int, int]
 
 
 class KeyNames(Names):
-    """Names clients by the beginning of their keys. The watcher, who sees all replicas, numbers them."""
+    """Labels clients by key prefix. The watcher, which sees all replicas, numbers them."""
 
     def request(self, client: bytes, session: int, timestamp: int) -> str:
-        """The name of a request."""
+        """Return a `client.session.timestamp` label."""
         return f"{client.hex()[:8]}.{session}.{timestamp}"
 
     def known(self, beginning: str) -> int | str:
@@ -92,7 +92,7 @@ class TraceSampler:
         self._garbage_told = 0
         self._came: OrderedDict[RequestKey, int] = OrderedDict()
         self._large: deque[tuple[Request, bytes]] = deque(maxlen=LARGE_MAX)
-        """The latest large requests and their bytes. They travel apart from their batch, which has their digests."""
+        """Recent large requests with their bytes. They are sent separately; batches hold only their digests."""
         self._followed: OrderedDict[RequestKey, None] = OrderedDict()
 
     def tell(self, after: int, stride: int, has_values: bool) -> tuple[int, tuple[bytes, ...]]:
@@ -233,7 +233,7 @@ class TraceSampler:
 
 
 def _naming(proposal: Line, followed: list[str]) -> Line:
-    """The line of a proposal that names only these of its requests, and counts the others."""
+    """Return the proposal's line listing only the *followed* requests, and a count of the rest."""
     others = proposal.get("more", 0) + len(proposal["r"] or ()) - len(followed)
     return proposal | {"r": followed} | ({"more": others} if others else {})
 

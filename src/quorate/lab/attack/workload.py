@@ -38,7 +38,7 @@ class HistoryEntry(NamedTuple):
 
 
 class Workload:
-    """A few callers, each with one operation at a time. The clients' keys are dealt to them in turn."""
+    """Concurrent callers with one operation in flight each. Client keys are assigned round-robin."""
 
     def __init__(
         self, configuration: ClusterConfiguration, keys: tuple[KeyPair, ...], dialect: Dialect, run: str, seed: int
@@ -58,12 +58,11 @@ class Workload:
         self._callers.run(self._call(caller) for caller in range(len(self._clients)))
 
     async def all_completed_since(self, moment: int, seconds: float) -> bool:
-        """Wait until each caller has got an answer to what it asked after *moment*; False when that takes longer."""
+        """Wait until each caller completes a request made after *moment*. Return False on timeout."""
         return await self._callers.all_served_since(moment, seconds, range(len(self._clients)))
 
     async def stop(self, seconds: float) -> None:
-        """Let the callers finish their present request. One that does not get its answer in time never learns the
-        outcome."""
+        """Stop the callers after their current request. One that times out has an unknown outcome."""
         await self._callers.stop(seconds)
 
     async def read_all(self, seconds: float) -> dict[str, str]:

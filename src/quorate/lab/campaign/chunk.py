@@ -27,8 +27,8 @@ class Chunk(msgspec.Struct, frozen=True):
 
 
 def run_chunk(chunk: bytes) -> bytes:
-    """Run the seeds of an encoded chunk, at least one. The encoded summary says how far that went. Both are JSON, so
-    that what comes from another machine is checked when it is read."""
+    """Run at least one seed of an encoded chunk, and return the encoded summary. Both are JSON, so that data from
+    another machine is validated on decoding."""
     return msgspec.json.encode(run(msgspec.json.decode(chunk, type=Chunk)))
 
 

@@ -66,7 +66,7 @@ def _ignore_interrupts() -> None:
 def _interrupts_held_back() -> Iterator[None]:
     """Defer Ctrl-C until the block ends, and mask it in threads and processes started meanwhile. A terminal sends it to
     all processes, but workers must finish their chunks."""
-    resource_tracker.ensure_running()  # or the first process would be started with a helper that lets signals in
+    resource_tracker.ensure_running()  # else starting it with the first process unblocks signals
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     try:
         yield
@@ -109,7 +109,7 @@ def _of_scheduler(address: str) -> Iterator[WorkerPool]:
     from distributed.comm.registry import get_backend
 
     try:
-        get_backend(parse_address(address)[0])  # or ValueError: a Client would not come to its end
+        get_backend(parse_address(address)[0])  # raises ValueError, where a Client would hang
         client = Client(address, timeout=CONNECT_SECONDS, set_as_default=False)
     except (OSError, TimeoutError, ValueError) as error:
         raise ConfigurationError(f"--scheduler {address}: no Dask scheduler answers there ({error})") from None

@@ -24,12 +24,12 @@ CORE: Final = (ROOT / "core").resolve()
 
 
 def can_observe() -> bool:
-    """Whether this process runs the Python sources. Compiled ones show neither branches nor calls."""
+    """Whether the core runs as Python source. Compiled code cannot be traced."""
     return isinstance(Judge.check_bounds, FunctionType)
 
 
 def can_trace() -> bool:
-    """Whether the package that traces branches is installed here."""
+    """Whether the branch coverage package is installed."""
     return find_spec("coverage") is not None
 
 
@@ -43,7 +43,7 @@ def traced(arcs: Arcs) -> Iterator[None]:
 
     tracer = Coverage(data_file=None, branch=True, config_file=False, include=[str(CORE / "*")], messages=False)
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # that modules were imported before, or that nothing of the core was run
+        warnings.simplefilter("ignore")  # about modules already imported, or no data collected
         tracer.start()
         try:
             yield
@@ -72,7 +72,7 @@ def run_observed(seed: int, campaign: Campaign, checks: Counts) -> SeedReport:
 
 
 def count_looks(judge: Judge, looks: Counts) -> None:
-    """Count the calls of a judge's public methods. What replicas trace is counted by event."""
+    """Count calls to a judge's public methods. Trace events are counted by type."""
 
     def counted(name: str, method: Callable[..., Any]) -> Callable[..., Any]:
         def call(*arguments: Any, **named: Any) -> Any:

@@ -21,12 +21,11 @@ from quorate.lab.campaign.summary import FORMAT, Arcs, Summary, Tally
 RESULTS: Final = "results.jsonl"
 REPORT: Final = "report.html"
 _BEGINNING: Final = b'{"%s":[' % Summary.__struct_fields__[0].encode()
-"""Every result begins with this. Without it another JSON file could be taken for results, since the fields of a summary
-have defaults."""
+"""The prefix of every result line. Summary fields have defaults, so any other JSON could otherwise pass for results."""
 
 
 def _is_torn(line: bytes) -> bool:
-    """Whether a line begins as all results do, but ends too early."""
+    """Whether a line is a truncated result."""
     return line.startswith(_BEGINNING) or _BEGINNING.startswith(line)
 
 
@@ -36,9 +35,9 @@ class Record:
     def __init__(self, path: Path) -> None:
         self.path: Final = path
         self.summaries: Final[list[Summary]] = []
-        """The results in the file. Their branches are in `arcs`."""
+        """The file's summaries. Their branch coverage is in `arcs`."""
         self.arcs: Final[dict[str, Arcs]] = {}
-        """The branches that were taken, by the digest of the sources."""
+        """Branch coverage, keyed by source digest."""
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
             self._file = open(path, "a+b", buffering=0)  # noqa: SIM115 - closed by `close`
@@ -59,7 +58,7 @@ class Record:
         self._file.close()
 
     def append(self, summary: Summary) -> None:
-        """Write a summary to the file, without branches that are known already."""
+        """Append a summary, omitting branches already covered."""
         known = self.arcs.setdefault(summary.sources, {})
         news = {name: taken - known.get(name, set()) for name, taken in summary.arcs.items()}
         summary.arcs = {name: taken for name, taken in news.items() if taken}
@@ -67,13 +66,13 @@ class Record:
         self._keep(summary)
 
     def done(self, selection: Selection, sources: str) -> list[Seeds]:
-        """The ranges of seeds that these sources have run with this selection."""
+        """Return the seed ranges already run for this selection and source digest."""
         return [
             summary.seeds for summary in self.summaries if (summary.sources, summary.selection) == (sources, selection)
         ]
 
     def tally(self, chosen: Callable[[Summary], bool] = lambda _: True) -> Tally:
-        """The sum of the chosen summaries, without branches."""
+        """Sum the chosen summaries, without branch coverage."""
         tally = Tally()
         for summary in self.summaries:
             if chosen(summary):

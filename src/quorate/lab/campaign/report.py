@@ -25,7 +25,7 @@ class Subject(NamedTuple):
     """The source version and strategies that a report covers."""
 
     sources: str
-    """The digest of the sources that the figures are about. Others are only listed."""
+    """The source digest that the figures cover. Runs of other sources are only listed."""
     strategies: Mapping[str, str]
     """All known strategies, each with the kind of node that uses it. The report also names those that no seed used."""
     remark: str = ""
@@ -62,7 +62,7 @@ def render(record: Record, subject: Subject) -> str:
 
 
 def moments_of(summaries: Sequence[Summary]) -> list[Moment]:
-    """How the campaign progressed. Times in which it did not run are left out."""
+    """Return the campaign's progress over time, excluding downtime."""
     moments: list[Moment] = []
     seconds, seeds, failed, before = 0.0, 0, 0, None
     for summary in sorted(summaries, key=lambda summary: summary.finished):

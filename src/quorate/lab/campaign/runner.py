@@ -49,12 +49,12 @@ class Runner:
         self._clock = clock
         self._until = None if seconds is None else clock() + seconds
         self._given = 0
-        """How many ranges were given out."""
+        """Number of seed ranges dispatched."""
         self._running: dict[Future[bytes], Chunk] = {}
 
     @property
     def left(self) -> int:
-        """How many seeds were not given out yet."""
+        """Number of seeds not yet dispatched."""
         return sum(map(len, self._pending))
 
     def run(self, notice: Callable[[Summary], None]) -> None:

@@ -45,14 +45,14 @@ class Selection(Struct, frozen=True):
     """The core that replicas run, as in `quorate sim --rules`."""
 
     def check(self) -> None:
-        """Raise ConfigurationError if this cannot be run."""
+        """Raise ConfigurationError for an invalid selection."""
         if not self.replicas:
             raise ConfigurationError("--replicas: name at least one size of a cluster, for example 4,7,10")
         for replicas in self.replicas:
             Campaign(self.profile, replicas, self.strategies, self.service, self.without, rules=self.rules).check()
 
     def world_of(self, seed: int) -> Campaign:
-        """The options of `quorate sim` that make the same world again, together with the seed."""
+        """Return the `quorate sim` options that reproduce a seed's run."""
         turn, size = divmod(seed, len(self.replicas))
         names = list(PROFILES)
         profile = names[turn % len(names)] if self.profile == MIXED else self.profile

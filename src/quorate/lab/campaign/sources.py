@@ -26,7 +26,7 @@ def sources_digest() -> str:
 
 @cache
 def sources_version() -> str:
-    """The version. If Git can tell it, also the commit, and whether the sources differ from it."""
+    """Return the version, plus the Git commit and dirty state if available."""
     try:
         commit = _git("log", "-1", "--format=%h", "--", ".")
         changed = " with changes" if _git("status", "--porcelain", "--", ".") else ""

@@ -38,7 +38,7 @@ class Failure(Struct, frozen=True):
     text: str
     liars: str
     command: str
-    """The command that runs the seed again, message by message."""
+    """The command that replays the seed with a message trace."""
 
 
 class Cell(Struct):
@@ -59,7 +59,7 @@ class Cell(Struct):
     """Processor time."""
 
     def add(self, other: Cell) -> None:
-        """Add what another cell counted."""
+        """Add another cell's counts."""
         for name in ("seeds", "failed", "messages", "virtual_time", "views", "executed", "completed", "seconds"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
         self.highest_view = max(self.highest_view, other.highest_view)
@@ -89,7 +89,7 @@ class Tally(Struct):
     networks: Counts = {}
     faults: Counts = {}
     refusals: Counts = {}
-    """What correct replicas refused, and how often."""
+    """Counts of messages refused by correct replicas."""
     innocent: Counts = {}
     """Refusal counts in seeds without Byzantine nodes. Such refusals are no sign of an attack."""
     failures: list[Failure] = []
@@ -140,7 +140,7 @@ class Tally(Struct):
         )
 
     def add(self, other: Tally) -> None:
-        """Add what another tally counted."""
+        """Add another tally's counts."""
         for cell in other.cells:
             self._cell(Campaign(cell.profile, cell.replicas)).add(cell)
         for name, met in other.strategies.items():
@@ -188,7 +188,7 @@ class Summary(Tally):
     seeds: Seeds = Seeds(0, 0)
     selection: Selection = Selection()
     sources: str = ""
-    """The digest of Quorate's sources where it was run."""
+    """The source digest on the worker that ran the seeds."""
     version: str = ""
     """Quorate's version, and its commit if known."""
     elapsed: float = 0.0

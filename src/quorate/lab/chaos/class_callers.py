@@ -35,7 +35,7 @@ _BURST_OBJECTS: Final = 10
 _THINK_SECONDS: Final = 0.1
 _SHOWN: Final = 80
 _CONTEXTS: Final = (Context(b"a" * 32, 10**15, b"a" * 32, 1), Context(b"b" * 32, 2 * 10**15, b"b" * 32, 2))
-"""Two contexts that differ in everything. An answer that is the same in both depends on none of it."""
+"""Two contexts that differ in every field, to detect results that depend on the context."""
 
 
 class ObjectModel:
@@ -48,7 +48,7 @@ class ObjectModel:
         self.calls = 0
         self.is_foreseeable = True
         self.doubtful: bytes | None = None
-        """The last call, if nobody learnt its outcome."""
+        """The last call, if its outcome is unknown."""
         self._replicas = [_classes(service) for _ in _CONTEXTS]
 
     def answer(self, operation: bytes) -> bytes | None:
@@ -172,7 +172,7 @@ class ClassCallers(BaseWorkload):
     def _compare(self, expected: ObjectModel, operation: bytes, answer: bytes, possible: set[bytes | None]) -> None:
         if answer in possible or None in possible:
             return
-        expected.is_foreseeable = False  # what follows from this is no new problem
+        expected.is_foreseeable = False  # suppress follow-on errors
         wanted = " or ".join(sorted(repr(one)[:_SHOWN] for one in possible))
         self.problems.append(
             f"{expected.name}: its call {expected.calls}, {_describe(operation)}, was answered with "
@@ -180,7 +180,7 @@ class ClassCallers(BaseWorkload):
         )
 
     def _sample(self, kind: str, name: str) -> bytes:
-        """A call of an object with this class and name. Its arguments are made up from the types of the method."""
+        """Generate a random call on this object, with arguments based on the method's annotations."""
         while True:
             mark, call = decode_calls(self._sampler.sample_operation(self._random))
             if kind in (call.kind, call.kind.rpartition(":")[2]):

@@ -46,12 +46,10 @@ class Work(Protocol):
         """Start the callers."""
 
     async def all_served_since(self, moment: int, seconds: float, callers: Collection[str]) -> bool:
-        """Wait until each of these callers has got an answer to something that it asked after *moment*. Returns False
-        if that takes longer."""
+        """Wait until each of *callers* completes a request made after *moment*. Return False on timeout."""
 
     async def stop(self, seconds: float) -> None:
-        """Let the callers finish their present request. One that does not get its answer in time never learns the
-        outcome."""
+        """Stop the callers after their current request. One that times out has an unknown outcome."""
 
     async def read_all(self) -> None:
         """Read the final value of everything that the workload used."""
@@ -105,7 +103,7 @@ class CombinedWorkload:
             await work.read_all()
 
     async def touch(self) -> None:
-        """Make one more request."""
+        """Advance the log by one request."""
         await self._works[0].touch()
 
     async def close(self) -> None:
@@ -175,8 +173,7 @@ class ChaosRun:
         await workload.stop(seconds)
 
     async def _level(self, workload: Work) -> None:
-        """Wait until all replicas have executed the same, and agree on the digest of a checkpoint that holds
-        everything."""
+        """Wait until all replicas have caught up and agree on a checkpoint of the final state."""
         if not await self._watch.all_executed_equally(SERVED_SECONDS):
             self._report_differences("the replicas are not level")
             return

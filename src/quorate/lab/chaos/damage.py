@@ -47,8 +47,7 @@ def draw_damage(used: Mapping[str, int], random: Random, is_mapped: bool = False
 
 
 def used_bytes(folder: Path, pattern: str) -> dict[str, int]:
-    """The files of a storage folder that match, and how much of each is used. The rest is reserved room, and holds
-    zeros."""
+    """Return the used size of each matching file, excluding preallocated zeros."""
     found = {}
     for path in folder.glob(pattern):
         found[path.name] = len(path.read_bytes().rstrip(b"\0"))

@@ -24,7 +24,7 @@ from quorate.store.lmdb_engine import STORE_FILE
 RECOVER_SECONDS: Final = 180.0
 """Time limit for a replica to recover unaided. It is generous, since the machine may be busy."""
 _AGAIN_SECONDS: Final = 0.6
-"""The longest time between kills that follow one another."""
+"""Maximum interval between repeated kills."""
 _IN_RECOVERY_SECONDS: Final = 2.5
 """Maximum time between kills of a recovering replica: about what it needs to start and fetch its state."""
 _RETRY_SECONDS: Final = 1.0
@@ -52,7 +52,7 @@ class Driver:
         self._tell = tell
         self._ledger = FaultBudget(quorums)
         self._down: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
-        """For each replica a lock. Whoever keeps the replica down holds it."""
+        """Per-replica locks, held while a fault keeps the replica down."""
         self._cuts: dict[Step, Fault] = {}
         self._routing = asyncio.Lock()
         self._changed = asyncio.Event()
@@ -114,7 +114,7 @@ class Driver:
         self.outages.append((begin, now()))
 
     async def _reconfigure(self, change: Change) -> None:
-        """Make a change. Faults may interrupt it or have it refused, and then it is repeated, as an operator would."""
+        """Reconfigure the cluster, retrying like an operator if faults cause an interruption or refusal."""
         begin = now()
         try:
             async with asyncio.timeout(RECOVER_SECONDS):
@@ -140,7 +140,7 @@ class Driver:
         return True
 
     async def _take(self, step: Step) -> None:
-        """Carry out one step: hit the replicas, and wait until they have recovered."""
+        """Inject one step's fault, and wait until its replicas recover."""
         if step.fault is Fault.KILL_GATEWAY:
             self.done[step.fault] += 1
             gateway = step.chance % self._machines.gateway_count
@@ -200,7 +200,7 @@ class Driver:
         self._machines.resume(replica)
 
     async def _partition(self, step: Step, replica: int) -> None:
-        """Cut the links of a whole step. The first replica that the step hits does this for all."""
+        """Cut all of a step's links, once, when called for its first replica."""
         if replica == step.replicas[0]:
             await self._route(lambda: self._cuts.update({step: step.fault}))
         await asyncio.sleep(step.seconds)
@@ -236,8 +236,7 @@ class Driver:
         await self._damage(step, replica, VOTES_FILE)
 
     async def _damage(self, step: Step, replica: int, pattern: str) -> None:
-        """Damage a file of a replica. If it runs, it is killed afterwards, since it notices the damage when it reads
-        its files."""
+        """Corrupt a replica's file. A running replica is then killed, so that it rereads its files and notices."""
         random = Random(step.chance + replica)
         is_running = random.random() < 0.5
         if is_running:
@@ -251,7 +250,7 @@ class Driver:
             await self._bring_up(step, replica)
 
     async def _bring_up(self, step: Step, replica: int) -> None:
-        """Start a replica. Sometimes it is killed again before it has got back what it had lost."""
+        """Start a replica, sometimes killing it again before it has caught up."""
         random = Random(step.chance - replica)
         await self._machines.start(replica)
         for _ in range(random.choice((0, 0, 1, 2))):

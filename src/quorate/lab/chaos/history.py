@@ -24,12 +24,12 @@ class OperationRecord(Struct, frozen=True):
     operation: str
     invoked: int
     returned: int | None = None
-    """When the caller was answered. None: it never learnt the outcome."""
+    """Completion time, or None if the outcome is unknown."""
     result: str | None = None
     balances: tuple[int, ...] | None = None
     """If the operation reads a ledger: the balances of its accounts at the same instant."""
     failure: str = ""
-    """Why the caller never learnt the outcome."""
+    """Why the outcome is unknown."""
     error_type: str = ""
     """The class name of the error, if the caller got one."""
 
@@ -56,7 +56,7 @@ class OperationRecord(Struct, frozen=True):
 
     @property
     def call(self) -> Call:
-        """The operation as the checker of linearizability takes it."""
+        """Convert to the linearizability checker's `Call`."""
         results = None if self.result is None else (self.result.encode(),)
         returned = END_OF_TIME if self.returned is None else self.returned
         return Call(self.caller, self.invoked, returned, (self.operation.encode(),), results)
@@ -66,7 +66,7 @@ class Transfer(NamedTuple):
     """An amount that moves from one account to another. It is appended to the ledger in the same transaction."""
 
     name: str
-    """A name that no other transfer has."""
+    """The transfer's unique id."""
     source: int
     target: int
     amount: int
@@ -90,8 +90,7 @@ def transfers_in(ledger: str) -> list[Transfer]:
 
 
 ADDENDS: Final = 31
-"""How many numbers are added to one counter. Each is another power of four, so the sum tells which of them were added,
-and how often."""
+"""Additions per counter. Each adds a distinct power of four, so the sum shows how often each was applied."""
 
 
 def addend(number: int) -> int:
@@ -100,7 +99,7 @@ def addend(number: int) -> int:
 
 
 def addends_in(total: str) -> list[int]:
-    """The numbers that make up a sum, each as often as it was added."""
+    """Decompose a counter's total into its addends, with repeats."""
     value = 0 if total == ABSENT.decode() else int(total)
     return [addend(number) for number in range(ADDENDS + 1) for _ in range(value // addend(number) % 4)]
 

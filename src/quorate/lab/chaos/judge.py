@@ -24,7 +24,7 @@ def wrong_in(records: Sequence[OperationRecord], final: Mapping[str, str]) -> li
 
 
 def _misaccounted(histories: Mapping[str, Sequence[OperationRecord]], final: Mapping[str, str]) -> list[str]:
-    """Texts, transfers and additions that were acknowledged but are missing, or are there twice."""
+    """Report acknowledged appends, transfers and additions that were lost or duplicated."""
     values = {key: value for key, value in final.items() if key.startswith(("log", "ledger"))}
     for key in (key for key in final if key.startswith("counter")):
         values[key] = "".join(f"{addend}." for addend in addends_in(final[key]))
@@ -38,7 +38,7 @@ def _appended(records: Sequence[OperationRecord]) -> Appended:
 
 
 def _unbalanced(records: Sequence[OperationRecord]) -> list[str]:
-    """Reads in which a ledger and its accounts did not fit together: a transaction was executed in parts."""
+    """Report atomicity violations: reads whose ledger and balances disagree."""
     return [
         f"{record.key}: the accounts hold {record.balances}, the ledger says {balances_of(record.result)}: {record}"
         for record in records
@@ -55,8 +55,8 @@ def final_values(records: Sequence[OperationRecord]) -> dict[str, str]:
 def longest_gaps(
     records: Sequence[OperationRecord], since: int, until: int, outages: Sequence[tuple[int, int]]
 ) -> tuple[int, int]:
-    """The longest times without any answer, in microseconds: one that overlaps with an *outage* (all replicas were
-    killed), and one that does not."""
+    """Return the longest gaps between replies, in microseconds: with and without an overlapping outage of all
+    replicas."""
     answered = sorted(record.returned for record in records if record.returned is not None)
     during, otherwise = [0], [0]
     for first, last in gaps_of(answered, since, until):

@@ -27,7 +27,7 @@ class Machines(Protocol):
         """Start a replica with a new key and a new folder on a spare machine."""
 
     async def reconfigure(self, change: Change) -> None:
-        """Make a change, and wait until the replicas that leave have exited. Raises QuorateError."""
+        """Reconfigure the cluster, and wait for removed replicas to exit. Raises QuorateError."""
 
     async def restore(self, sources: Sequence[int], members: Sequence[int]) -> None:
         """Restore the stopped cluster from the folders of *sources*, and start it again. Raises QuorateError."""

@@ -116,9 +116,9 @@ class Step(Struct, frozen=True):
     """Delay after the start of the previous step, in seconds. It is longer if a replica must recover first."""
     fault: Fault
     replicas: tuple[int, ...]
-    """The replicas that it hits. Empty: it hits a gateway."""
+    """The target replicas; empty for a gateway fault."""
     seconds: float
-    """How long it lasts, or how long a process is down."""
+    """Duration of the fault or the downtime."""
     chance: int
     """Seed for the remaining choices, such as which byte is corrupted and which gateway dies."""
 
@@ -216,7 +216,7 @@ def _deal(random: Random, cards: Sequence[_Card]) -> Iterator[_Card]:
 
 
 class _Group:
-    """The members after the changes that were drawn so far."""
+    """The membership after the changes planned so far."""
 
     def __init__(self, random: Random, replica_count: int) -> None:
         self.members = list(range(replica_count))

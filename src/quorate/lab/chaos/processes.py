@@ -135,12 +135,12 @@ class LocalMachines:
         """Start a replica with a new key and a new folder on a spare machine."""
         host, port = (namespaces.address_of(replica), NAMESPACE_PORT) if self._cutter else (LOOPBACK, free_ports(1)[0])
         folder = self._folder(replica)
-        shutil.rmtree(folder, ignore_errors=True)  # that of a replica that has left
+        shutil.rmtree(folder, ignore_errors=True)  # left by a removed replica
         create_member(folder, Member(host, port, NO_KEY, folder.name), load_configuration(self._cluster.client()))
         await self.start(replica)
 
     async def reconfigure(self, change: Change) -> None:
-        """Make a change, and wait until the replicas that leave have exited. Raises QuorateError."""
+        """Reconfigure the cluster, and wait for removed replicas to exit. Raises QuorateError."""
         options, leavers = Options(self._cluster.client()), {one: self._replicas[one] for one in change.leaving}
         self._made_to_end.update(leavers.values())
         if change.version:

@@ -38,4 +38,4 @@ class Verdict(Struct, frozen=True, kw_only=True):
     incidents: dict[str, int] = {}
     """The replicas' incident counts since they last started."""
     apart: tuple[int, ...] = ()
-    """The replicas that waited alone for a later view at the end."""
+    """Replicas that ended the run alone in a view change."""

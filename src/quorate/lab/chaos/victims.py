@@ -21,11 +21,11 @@ class FaultBudget:
 
     @property
     def afflicted(self) -> set[int]:
-        """The replicas that are hit or have not recovered."""
+        """The replicas under a fault or still recovering."""
         return {replica for held in self._held.values() for replica in held}
 
     def may_begin(self, step: Step | Change) -> bool:
-        """Whether a step may hit its replicas now, or a change may begin."""
+        """Whether a step's fault or reconfiguration may start now."""
         afflicted, change = self.afflicted, self._change
         if isinstance(step, Change):
             return change is None and afflicted.isdisjoint(step.leaving) and len(afflicted) <= self._faults(step)

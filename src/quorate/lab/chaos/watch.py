@@ -13,8 +13,8 @@ from quorate.errors import RequestFailed
 from quorate.lab.chaos.plan import machine_of
 
 TAKES_PART: Final = frozenset({"normal", "view-change"})
-"""The statuses of a replica that takes part. One that waits alone for a later view executes what the others decide, and
-joins them at the next view change."""
+"""Statuses of a participating replica. One that is alone in a view change still executes decided batches, and rejoins
+at the next view change."""
 _TOLD: Final = (
     *("status", "view", "last_executed", "low_watermark", "stable_checkpoint", "state_digest", "needs_state"),
     *("storage_trouble", "votes_lost"),
@@ -89,12 +89,11 @@ class Watch:
             return False
 
     async def all_executed_equally(self, seconds: float) -> bool:
-        """Wait until all replicas take part and have executed the same. Returns False if that takes longer."""
+        """Wait until all replicas are active at the same sequence number. Return False on timeout."""
         return await self._until(lambda reports: len({one["last_executed"] for one in reports}) == 1, seconds)
 
     async def all_level(self, seconds: float, stable: int) -> bool:
-        """Wait until all replicas also have the same stable checkpoint, *stable* or a later one. Returns False if that
-        takes longer."""
+        """Like `all_executed_equally`, but also require a common stable checkpoint at or above *stable*."""
 
         def are_level(reports: Collection[Report]) -> bool:
             names = ("last_executed", "stable_checkpoint", "state_digest")

@@ -99,13 +99,11 @@ class BaseWorkload:
         self._callers = Callers()
 
     async def all_served_since(self, moment: int, seconds: float, callers: Collection[str]) -> bool:
-        """Wait until each of these callers has got an answer to something that it asked after *moment*. Returns False
-        if that takes longer."""
+        """Wait until each of *callers* completes a request made after *moment*. Return False on timeout."""
         return await self._callers.all_served_since(moment, seconds, callers)
 
     async def stop(self, seconds: float) -> None:
-        """Let the callers finish their present request. One that does not get its answer in time never learns the
-        outcome."""
+        """Stop the callers after their current request. One that times out has an unknown outcome."""
         await self._callers.stop(seconds)
 
 

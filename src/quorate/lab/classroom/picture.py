@@ -156,7 +156,7 @@ class Picture:
                     kinds = ways.setdefault((message.time, message.sender, receiver), [])
                     if message.kind in kinds:
                         continue
-                    aside = BESIDE * len(kinds)  # so that none covers another that travels with it
+                    aside = BESIDE * len(kinds)  # offset simultaneous messages to avoid overlap
                     kinds.append(message.kind)
                     ends = (self._lines[message.sender] + aside, self._lines[receiver] + aside)
                     yield from arrow(begin, ends[0], self._places[message.time], ends[1], colour)
@@ -202,7 +202,7 @@ class Picture:
 
 
 def _value(note: Note, name: str) -> str:
-    """One of the details in a note, for example `2` of `* executed: sequence_number=2`."""
+    """Extract a field from a note, such as `2` from `* executed: sequence_number=2`."""
     return str(note.details.get(name, ""))
 
 

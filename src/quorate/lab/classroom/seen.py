@@ -34,7 +34,7 @@ class Loss:
     """A lost message."""
 
     time: int
-    """When it was sent."""
+    """The send time."""
     sender: int
     receiver: int
     kind: str

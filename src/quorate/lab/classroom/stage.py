@@ -35,8 +35,7 @@ SETTINGS: Final = Settings(
 )
 """Default settings of a lesson. Slow-primary detection is off, since it makes clients broadcast some requests."""
 TEXTBOOK: Final = {"tentative_execution": False, "read_only_path": False}
-"""The settings with which the protocol is the textbook's: a request is executed when it is committed, f + 1 equal
-replies are enough, and what only reads is ordered like everything else."""
+"""Settings for textbook PBFT: no tentative execution, f + 1 matching replies suffice, and reads are ordered."""
 CONSEQUENCES: Final = ("equal executions",)
 """Secondary rules. Their violations follow from others, so they are shown only if there is no other."""
 SHOWN: Final = ("view-change", "entered-view", "stable", "state-transfer", "state-fetched", "executed")
@@ -44,7 +43,7 @@ SHOWN: Final = ("view-change", "entered-view", "stable", "state-transfer", "stat
 
 
 class StagedWorld(World):
-    """A world in which single messages can be lost on purpose."""
+    """A simulation that can drop chosen messages."""
 
     waits_for_quorum = False  # as in the paper, a replica that is cut off asks for the next view
 
@@ -131,7 +130,7 @@ class Stage:
         if self._world is None:
             self._world = StagedWorld(self.plan, self)
             self._world.start()
-            self.seen.clear()  # that everybody starts is nothing new
+            self.seen.clear()  # hide startup events
         return self._world
 
     @property
@@ -170,7 +169,7 @@ class Stage:
         self.seen.append(Delivery(time, sender, [receiver], PAPER_NAMES[type(message)], text, frame))
 
     def hides(self, frame: bytes) -> bool:
-        """Whether a message is left out: STATUS, and what only opens sessions."""
+        """Whether to hide a frame: STATUS or session setup, unless enabled."""
         message = message_of(frame)
         if isinstance(message, Status):
             return not self.shows_status
@@ -208,7 +207,7 @@ class Stage:
         return text
 
     def _opens_session(self, message: Message, frame: bytes) -> bool:
-        """Whether a message belongs to requests that open sessions, and to no others."""
+        """Whether a message concerns only session-opening requests."""
         match message:
             case Request():
                 return message.session == 0

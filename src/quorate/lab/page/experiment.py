@@ -64,7 +64,7 @@ class Injection(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Experiment(Struct, frozen=True, forbid_unknown_fields=True):
-    """A small cluster, its clients, and what is done to them."""
+    """A small simulated cluster, its clients and injected faults."""
 
     seed: Annotated[int, Meta(ge=0, le=2**31)] = 1
     replicas: Annotated[int, Meta(ge=4, le=10)] = 4
@@ -72,8 +72,7 @@ class Experiment(Struct, frozen=True, forbid_unknown_fields=True):
     end: Annotated[int, Meta(ge=1, le=END_MAX)] = 400_000
     deeds: Annotated[tuple[Injection, ...], Meta(max_length=32)] = ()
     variant: Literal["", "signed", "reads", "quiet"] = ""
-    """Other settings, which some lies need: replicas sign all messages, clients also read without ordering, or clients
-    stop after a few requests."""
+    """A settings variant that some attacks need: signed messages, unordered reads, or clients that stop early."""
 
 
 LIMITS: Final = {
@@ -182,8 +181,8 @@ class Stage(World):
         return False
 
     def recover(self, replica: int) -> None:
-        """Start a replica again with an honest program, as `quorate recover` does. Liars keep its old session keys.
-        Nothing happens to one that is dead or stands still."""
+        """Restart a replica with honest code, like `quorate recover`. Traitors keep its old session keys. No effect on
+        a dead or paused replica."""
         node, faults = self.replicas[replica], self.plan.faults
         pauses = [fault for fault in faults if isinstance(fault, Pause) and fault.replica == replica]
         if node.behaviour is None or any(pause.at <= self.now < pause.until for pause in pauses):

@@ -16,9 +16,9 @@ class Lie(NamedTuple):
     """The description of one Byzantine strategy."""
 
     does: str
-    """What the liar does."""
+    """The attack's description."""
     known: str
-    """How the others notice it, or why they need not, as long as no more than f replicas lie."""
+    """How the attack is detected, or why it is harmless, with at most f Byzantine replicas."""
     signs: str
     """Names of the detectors for it in `static/evidence-*.js`, the most conclusive first."""
 
@@ -308,11 +308,11 @@ NEED_OTHERS: Final = frozenset(
         "two-faced",
     )
 )
-"""The lies whose `known` promises progress. That holds only while no more than f replicas are faulty in any way."""
+"""Attacks whose `known` text promises progress, which requires at most f faults of any kind."""
 
 
 def describe_lies() -> list[dict[str, object]]:
-    """All lies, for the page. `occasion` hints where to look, and `scene` is an experiment in which one shows."""
+    """Describe all attacks for the page, each with a viewing hint (`occasion`) and a demo experiment (`scene`)."""
     found: list[dict[str, object]] = []
     for group, lies in GROUPS.items():
         for name, lie in lies.items():

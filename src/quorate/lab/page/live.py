@@ -52,7 +52,7 @@ class Observations(NamedTuple):
     """Changes of the replicas' faults and views."""
     lines: list[Line]
     until: int
-    """The moment of the last episode, after which the next one is looked for."""
+    """Time of the last episode: the cursor for finding the next."""
     settled: int
     """Time up to which the replicas' reports are complete."""
 
@@ -97,7 +97,7 @@ class LiveCluster:
         self._settled_views: Line | None = None
 
     def _notice_new_start(self) -> None:
-        """Begin anew if the folder holds another incarnation, as after `quorate up` has started the cluster empty."""
+        """Reset if the cluster has a new incarnation, as after `quorate up` restarts it empty."""
         try:
             files = self._laboratory.read_configuration_files()
             if files == self._files:
@@ -218,9 +218,9 @@ class LiveCluster:
             self._events.append(event)
             self._note_step(place, event)
         del self._events[:-EVENTS_MAX]
-        if view is not None:  # it may have moved unwatched
+        if view is not None:  # the view may have changed unobserved
             place.history.note_view(place.heard_at, view, told.view is not None)
-        if not (told.lies or told.has_lied):  # a lie may have left it in a view or at a number of its own
+        if not (told.lies or told.has_lied):  # a liar's view and sequence number are unreliable
             self._views.note(place.heard_at, told.view or 0)
             self._numbers.note(place.heard_at, told.executed)
 
@@ -275,7 +275,7 @@ class LiveCluster:
         return Answer(LINES, iter([b"".join(map(encode_line, lines))]))
 
     def _episode(self, after: int) -> list[Line]:
-        """The newest episode after a moment as a whole run file, whose times begin with 0."""
+        """Return the newest episode after *after* as a run file with times from 0."""
         episodes = self._episodes().next_after(after)
         events = self._lines_of(episodes)
         start = events[0]["t"] if events else now()
@@ -369,7 +369,7 @@ class LiveCluster:
 
     def _header(self, events: Sequence[Line]) -> Line:
         sizes = ("live", len(self._places), self._interval, self._has_values)
-        # The rate is measured when a replica answers, so the last one would stay.
+        # The rate is updated only when a replica answers, so it would go stale.
         rate = 0 if all(place.has("kill", "pause") for place in self._places) else self._rate
         more: dict[str, Any] = {"answers": self._answers, "rate": rate, "number": self._numbers.at()}
         begin = _begin_of(events)
@@ -383,7 +383,7 @@ class LiveCluster:
         return min(heard, default=now()) - SETTLED
 
     def _with_clients(self, line: Line) -> Line:
-        """The line with numbers for clients instead of the beginnings of their keys."""
+        """Replace a line's client key prefixes with client numbers."""
         if not line.get("r"):
             return line
         end = {"REQUEST": "from", "REPLY": "to"}.get(line.get("m", ""))
@@ -411,5 +411,5 @@ def decode_moment(body: bytes) -> int | None:
 
 
 def _begin_of(events: Sequence[Line]) -> int:
-    """When the replicas began an episode. Its request may be much older."""
+    """Return the time of the first event other than a REQUEST, which may be much older."""
     return next((event["t"] for event in events if event.get("m") != "REQUEST"), now())

@@ -28,13 +28,13 @@ class Episode(NamedTuple):
     that has not begun, when the last one requested it."""
     events: list[Line]
     is_complete: bool
-    """Whether the replicas have had the time to report all of it."""
+    """Whether replicas have had time to report the whole episode."""
     is_urgent: bool = False
-    """Whether it is a view change that all honest replicas join, which the page shows before any number."""
+    """Whether the episode is a view change joined by all honest replicas, which is shown first."""
 
 
 class Episodes:
-    """The episodes in what has been reported so far."""
+    """Groups reported events into episodes: one sequence number or view change each."""
 
     def __init__(
         self, events: Sequence[Line], places: Sequence[WatchedReplica], quorums: Quorums, settled: int
@@ -45,7 +45,7 @@ class Episodes:
         self._settled = settled
 
     def next_after(self, after: int) -> list[Episode]:
-        """What the page shows next: the latest view changes, or else the newest number, or else a lone VIEW-CHANGE."""
+        """Pick what to show: the latest view changes, else the newest sequence number, else a lone VIEW-CHANGE."""
         changes = self._view_changes(after)[-TOGETHER_MAX:]
         if any(episode.is_urgent for episode in changes):
             return changes if changes[-1].is_complete else []
@@ -101,7 +101,7 @@ class Episodes:
         return Episode(first["t"], [*mine, *self._requests_and_replies(proposals, followed)], is_complete)
 
     def _requests_and_replies(self, proposals: list[Line], requests: set[str]) -> Iterator[Line]:
-        """The replies to these requests, and the requests as they reached whoever made these proposals."""
+        """Yield the replies to *requests*, and their arrivals at the senders of *proposals*."""
         proposers = {event["by"] for event in proposals if event["k"] == "msg"}
         for event in self._events:
             is_meant = event.get("m") == "REPLY" or (event.get("m") == "REQUEST" and event["by"] in proposers)
@@ -151,10 +151,9 @@ class Episodes:
         return Episode(moment, events[:EPISODE_LINES_MAX], until < self._settled, is_urgent)
 
     def _contested(self, after: int, until: int) -> list[Line]:
-        """The votes and steps of the last number for which honest replicas got different proposals.
-
-        A view change follows at once, so that number never becomes an episode of its own. Its votes are still on
-        their way when the first replica leaves the view, so what follows *until* belongs to it too."""
+        """Return the events of the last sequence number with conflicting proposals at honest replicas. A view change
+        follows at once, so it gets no episode of its own. Its votes are still in flight when the first replica leaves
+        the view, so events after *until* are included."""
         events = [event for event in self._events if after < event["t"] < until + SETTLED]
         digests: defaultdict[tuple[int, int], set[str]] = defaultdict(set)
         for event in events:

@@ -50,7 +50,7 @@ class _Fates:
                 self._heard.add((event["by"], key_of(event)))
 
     def lines_of(self, event: Line) -> Iterator[Line]:
-        """What one event adds to the run file. The client of a request or a reply is left to the caller."""
+        """Convert an event to run file lines. The caller fills in the client of a request or reply."""
         by = event["by"]
         if event["k"] == "got":
             yield from self._of_unobserved(event)
@@ -91,14 +91,13 @@ class _Fates:
             yield {"k": "step", "t": refusal["t"], "by": receiver, "e": "refused", **about}
 
     def _refusal(self, sender: int, receiver: int, key: Key, sent: int) -> Line | None:
-        """A refusal that came later than this sending and before the next one."""
+        """Find a refusal between this transmission of a message and the next."""
         again = min((t for t in self._sendings.get((sender, receiver, key), ()) if t > sent), default=math.inf)
         return next((each for each in self._refusals[sender, receiver, key] if sent <= each["t"] < again), None)
 
     def _has_told(self, replica: int, moment: int) -> bool:
-        """Whether a replica would have reported a message that was sent to it at this moment.
-
-        It would if it has answered ever since, and long enough after that moment."""
+        """Whether a replica would have reported a message sent at *moment*: it has answered polls ever since, for long
+        enough."""
         place = self._places[replica]
         return place.heard_at > moment + SETTLED and not place.history.had(SILENT, moment)
 

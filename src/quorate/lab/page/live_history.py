@@ -135,12 +135,12 @@ class History:
             self._views.append({**line, "reason": reason} if reason else line)
 
     def had(self, troubles: Sequence[str], since: int) -> bool:
-        """Whether it has had one of these faults at that moment or later."""
+        """Whether the replica had any of these faults at or after *since*."""
         known = (*self._past, *self.troubles.values())
         return any(each.what in troubles and (each.until is None or each.until > since) for each in known)
 
     def has_at(self, what: str, moment: int) -> bool:
-        """Whether it had this fault at that moment."""
+        """Whether the replica had fault *what* at *moment*."""
         known = (each for each in (*self._past, *self.troubles.values()) if each.what == what)
         return any(each.since <= moment and (each.until is None or moment < each.until) for each in known)
 
@@ -192,11 +192,11 @@ class WatchedReplica:
         return any(trouble in self.history.troubles for trouble in troubles)
 
     def has_lied_by(self, moment: float) -> bool:
-        """Whether its process had lied at this moment or before."""
+        """Whether the replica's process had lied by *moment*."""
         return self.lied_since is not None and self.lied_since <= moment
 
     def is_honest(self, moment: int) -> bool:
-        """Whether it did not lie at this moment."""
+        """Whether the replica was honest at *moment*."""
         return not self.history.has_at("lie", moment)
 
 

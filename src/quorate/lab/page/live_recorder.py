@@ -36,7 +36,7 @@ class LiveRecorder:
         self._waiting: dict[tuple[object, ...], Line] = {}
         """Unwritten lines by identity, since a growing view change episode repeats its earlier lines."""
         self._known: Holding = {}
-        """The faults and views of the replicas, as far as the file says them."""
+        """The replicas' faults and views, as last written to the file."""
         self._changes: list[Line] = []
         self._looking = Lock()
         self._is_over = Event()

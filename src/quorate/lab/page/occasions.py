@@ -54,7 +54,7 @@ NEED_RECOVERIES: Final = {
 
 
 def occasion_of(name: str, is_of_primary: bool) -> tuple[str, Experiment]:
-    """A hint where to look for the lie, if it has a special occasion, and an experiment in which it shows."""
+    """Return an attack's viewing hint, if any, and an experiment that demonstrates it."""
     attack = ATTACKS[name]
 
     def lie(who: int) -> Injection:

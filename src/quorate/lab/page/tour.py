@@ -37,7 +37,7 @@ class Unanimous(Stage):
 
 
 class LostCommits(Stage):
-    """A world that loses all COMMITs until a new view begins. So a request is prepared, and commits only there."""
+    """A simulation that drops COMMITs until a view change, so a prepared request commits only in the new view."""
 
     def __init__(self, plan: Plan) -> None:
         replicas = range(plan.replicas)

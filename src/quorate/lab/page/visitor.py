@@ -1,4 +1,4 @@
-"""The client with which a visitor of the lab page sends a running laboratory a request."""
+"""The client that sends the lab page's requests to a running laboratory."""
 
 from __future__ import annotations
 

@@ -55,7 +55,7 @@ def header(source: str, replicas: int, checkpoint_interval: int, has_values: boo
 
 
 class Names:
-    """Gives clients numbers: those that follow the replicas', in the order in which they are first seen."""
+    """Numbers clients in order of first appearance, starting after the replica ids."""
 
     def __init__(self, replicas: int, clients: Iterable[bytes] = ()) -> None:
         self._next = replicas
@@ -80,7 +80,7 @@ class Names:
 
 
 def short(digest: bytes) -> str:
-    """The first digits of a digest. The null request has none: it is called null."""
+    """Abbreviate a digest, or return "null" for the null request."""
     return "null" if digest == NULL_DIGEST else digest.hex()[:SHORT]
 
 
@@ -144,7 +144,7 @@ def describe_message(message: Message, attachments: Sequence[bytes], names: Name
 
 
 def _describe_batch(attachments: Sequence[bytes], names: Names) -> Line:
-    """The requests of the batch beside a PRE-PREPARE, in their order, and its time. None: it cannot be read."""
+    """Describe the requests and time of a PRE-PREPARE's batch, with None if it is malformed."""
     try:
         batch = decode_batch(attachments[0])
         requests = [_request_in(frame, names) for frame in batch.requests]
@@ -155,7 +155,7 @@ def _describe_batch(attachments: Sequence[bytes], names: Names) -> Line:
 
 
 def _request_in(frame: bytes, names: Names) -> str:
-    if len(frame) == DIGEST_BYTES:  # it is large, and travels apart
+    if len(frame) == DIGEST_BYTES:  # a large request, sent separately
         return short(frame)
     request = decode(decode_envelope(frame).payload)
     if not isinstance(request, Request):

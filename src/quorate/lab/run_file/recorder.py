@@ -43,7 +43,7 @@ class Recorder:
         self._write = write
         self._names = Names(world.plan.replicas, [client.public_key for client in world.clients])
         self._last: tuple[bytes, Line] = (b"", {})
-        """The last frame and what it says, since one frame goes to several receivers."""
+        """Cache of the last frame's description, since a frame goes to several receivers."""
         self._faults = sorted(_interventions(world.plan), key=lambda line: line["t"])
         self._takeovers = iter(world.plan.takeovers)
         self._judged = 0
@@ -92,7 +92,7 @@ class Recorder:
         if node is None:
             return
         self._say("say", who=node, text=text[:TEXT_MAX])
-        if kind is NoteKind.TAKEOVER:  # the plan has its order, but not its time
+        if kind is NoteKind.TAKEOVER:  # the plan fixes takeover order, not times
             self._say("do", what="lie", who=node, how=next(self._takeovers).strategies)
         elif kind is NoteKind.RESTART and node < self._world.plan.replicas:
             replica = self._world.replicas[node]
@@ -104,7 +104,7 @@ class Recorder:
         self._say("step", by=node, **describe_step(effect.event, effect.details, self._names))
 
     def judge(self) -> None:
-        """Write what the judge has found since the last time."""
+        """Write the judge's new violations."""
         for verdict in self._world.judge.verdicts[self._judged :]:
             self._say("verdict", rule=verdict.rule, text=verdict.text)
         self._judged = len(self._world.judge.verdicts)

@@ -22,8 +22,8 @@ ASK_AGAIN_EVERY: Final = 200_000
 def frame_of(
     authenticator: ClientAuthenticator, index: int, change: AccessChange, key: bytes, is_repeated: bool
 ) -> bytes:
-    """The request for the *index*-th change of a plan, which concerns the client with this key. It is signed if it is
-    repeated, as all clients do it (REQ-3)."""
+    """Build the request for a plan's *index*-th access change, for client *key*. A retransmission is signed, as by any
+    client (REQ-3)."""
     grant = Grant(key, f"client-{change.client}")
     operation = RevokeClient(key) if change.is_revoked else AddClient(grant)
     timestamp = FIRST_TIMESTAMP + index * BETWEEN_CHANGES

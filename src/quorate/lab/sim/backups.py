@@ -114,7 +114,7 @@ class Backups:
 
 
 def _back_up(logs: dict[bytes, Log]) -> tuple[int, list[bytes], bool]:
-    """`backup.offline` without files: the checkpoint, the digests of the later batches, and whether it is complete."""
+    """Simulate `backup.offline`. Return the checkpoint, later batch digests, and whether the backup is complete."""
     number = latest_joined(list(logs.values()))
     chosen = {key: log for key, log in logs.items() if log.configuration.number == number}
     base = max(chosen.values(), key=lambda log: log.stable)

@@ -99,14 +99,14 @@ def _with_isolation(plan: Plan, random: Random) -> Plan:
 
 
 def losing_votes(plan: Plan) -> set[int]:
-    """The replicas that may lose their votes, and so are among the f of each configuration that they are in."""
+    """Return the replicas that may lose their votes, and so count towards f in each of their configurations."""
     return {
         one.replica for one in plan.faults if isinstance(one, BitRot) or (isinstance(one, Crash) and one.loses_votes)
     }
 
 
 def within_bounds(change: MemberChange, count: int, faulty: Collection[int]) -> tuple[int, list[int]]:
-    """How many replicas join a group of *count*, and the ids that leave it. If f falls, enough *faulty* ones leave."""
+    """Return the number of joiners and the ids leaving a group of *count*. If f falls, enough *faulty* ones leave."""
     drawn = sorted({place % count for place in change.leaving})[: count + change.joining - GROUP_MIN]
     joining = min(change.joining, max(0, GROUP_MAX - count) + len(drawn))
     excess = sorted(faulty)[quorums_of(count + joining - len(drawn)).faults :]

@@ -259,7 +259,7 @@ class ChangingWorld(World):
         if dial(dialer, listener):
             departure.on_answer(replica_id, is_proved=True)
 
-    # Traitors at the border
+    # Traitors during reconfiguration
 
     def _forger_of(self, configuration: ClusterConfiguration) -> Forger:
         if configuration.number not in self._forgers:

@@ -118,7 +118,7 @@ class Judge:
         self._promised: list[Attempt] = []
         """Acknowledged requests that no replica is yet known to have committed."""
         self.acknowledged: list[Attempt] = []
-        self.on_milestone: Callable[[str], None] = lambda kind: None  # after each answer, view change and border
+        self.on_milestone: Callable[[str], None] = lambda kind: None  # per reply, view change, reconfiguration
         self._hearers = self._all_hearers()
         self._may_lack_results = False
         """Whether a correct replica has restarted or fetched a state, and so has only the digests of large results."""
@@ -243,8 +243,8 @@ class Judge:
         self.accuse("service raises", f"at replica {replica} {operation!r} raised {type(error).__name__}: {error}")
 
     def _check_new(self, replica: int, number: int, execution: Execution) -> None:
-        """Check an operation when the first replica executes it: its client has asked for it, and the agreed time grows
-        from batch to batch."""
+        """Check an operation's first execution: its client requested it, and the agreed time increases between
+        batches."""
         asked = self._asked.get((execution.client, execution.operation))
         if asked is not None and self.timeliness is not None:
             self.timeliness.see(asked, execution.time, self.highest_view)
@@ -268,8 +268,7 @@ class Judge:
         )
 
     def is_said_once(self, client: bytes, operation: bytes) -> bool:
-        """Whether a replica may execute this operation only once. All operations of correct clients are different,
-        except for reads."""
+        """Whether an operation must execute at most once. Correct clients' operations are unique, except reads."""
         return client in self._clients and not operation.startswith(b"read ")
 
     def see_completed(self, attempt: Attempt, results: tuple[bytes | None, ...], now: int) -> None:

@@ -23,8 +23,7 @@ Timed = TypeVar("Timed", bound=Struct)
 
 
 def with_default_settings(plan: Plan, random: Random) -> Plan:
-    """The plan with default settings. Its faults were drawn for shorter timeouts, so they come later and last longer in
-    proportion."""
+    """Return the plan with default settings, scaling its fault times to the longer timeouts."""
     settings = Settings(read_only_path=plan.settings.read_only_path)  # `with_reads` turns it on
     factor = min(max(1, settings.view_change_timeout_ms // plan.settings.view_change_timeout_ms), FACTOR_MAX)
     clients = tuple(_later(client, factor, "think") for client in plan.clients)

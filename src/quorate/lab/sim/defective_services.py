@@ -20,7 +20,7 @@ LARGE: Final = 4096
 """Size of the oversized result, in bytes. It fits no reply, since `reply_bytes_max` is 1024."""
 PIECE: Final = b"x" * 100_000
 PILE_MAX: Final = 14 * len(PIECE)
-"""How large a value grows: 1.4 MB, more than one frame carries if `batch_bytes_max` is 512 KiB."""
+"""Maximum value size: 1.4 MB, more than a frame holds if `batch_bytes_max` is 512 KiB."""
 _VERBS: Final = ("count", "count", "half", "text", "large", "store", "nest", "memory", "checkpoint", "later")
 
 
@@ -49,7 +49,7 @@ class RaisingService(TableService):
         """Increment the key's counter, then fail in the way that the operation names."""
         verb, _, key = operation.partition(b" ")
         if verb == b"memory" and self.has_transient_faults:
-            # This replica alone has no memory: at the tries 1, 2, 4, 8 ... It undoes the batch and tries it again.
+            # Run out of memory on this replica only, at attempts 1, 2, 4, 8... It rolls back and retries the batch.
             self._tries += 1
             if self._tries.bit_count() == 1:
                 raise MemoryError
@@ -63,7 +63,7 @@ class RaisingService(TableService):
             case b"large":
                 return b"~" * LARGE
             case b"store":
-                self.table.put(key, 1 << 70)  # no stored number is that large
+                self.table.put(key, 1 << 70)  # too large to encode
             case b"nest":
                 self._nest()
             case b"checkpoint":

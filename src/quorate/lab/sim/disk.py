@@ -59,7 +59,7 @@ class Stored(Struct, frozen=True, array_like=True):
 
 
 class Contents(NamedTuple):
-    """What a process finds on the disk when it starts."""
+    """The disk contents read at startup."""
 
     records: list[Record]
     state: tuple[int, Leaves] | None
@@ -72,7 +72,7 @@ class _Frame(NamedTuple):
     """A synced frame."""
 
     forgotten_by: int
-    """The lowest sequence number whose `Forget` drops it."""
+    """The lowest `Forget` sequence number that drops the frame."""
     data: bytes
 
 
@@ -238,16 +238,16 @@ def _intact(log: bytes) -> list[tuple[Stored, bytes]]:
 
 
 def _forgotten_by(record: Record) -> int:
-    """The sequence number from which on a `Forget` drops this record. View, stable checkpoint, keys and recovery belong
-    to no sequence number, and are kept."""
+    """Return the lowest `Forget` sequence number that drops a record. View, stable checkpoint, key and recovery records
+    are never dropped."""
     if isinstance(record, ViewRecord | StableRecord | KeyRecord | RecoveryRecord | ProposingRecord):
         return _NEVER
     return record.sequence_number + 1 if isinstance(record, CheckpointRecord) else record.sequence_number
 
 
 def leaves_of(service: Service, sequence_number: int, digest: bytes) -> Leaves:
-    """All leaves of a checkpoint that *service* holds under the root *digest*. Leaves that have changed behind its back
-    are left out. A replica that starts from them notices that they are missing (DISK-4)."""
+    """Return the leaves of *service*'s checkpoint with root *digest*, omitting corrupted ones. A replica that starts
+    from them detects the gaps (DISK-4)."""
     leaves: Leaves = {}
     unread: list[tuple[Path, bytes]] = [((), digest)]
     while unread:

@@ -67,7 +67,7 @@ class Campaign(NamedTuple):
         return replace(without(plan, self.without), rules=self.rules)
 
     def command(self, seed: int) -> str:
-        """The command that runs a seed again, message by message."""
+        """The command that replays the seed with a message trace."""
         lies = f" --strategies {','.join(self.strategies)}" if self.strategies else ""
         service = f" --service {self.service}" if self.service else ""
         off = f" --without {','.join(self.without)}" if self.without else ""
@@ -98,7 +98,7 @@ class SeedReport(NamedTuple):
 
     @property
     def command(self) -> str:
-        """The command that runs this seed again, message by message."""
+        """The command that replays the seed with a message trace."""
         return self.campaign.command(self.plan.seed)
 
 

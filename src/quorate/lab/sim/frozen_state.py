@@ -13,7 +13,7 @@ from quorate.core.log import MessageLog
 _LEFT_OUT: Final = frozenset(
     {
         *("attempts", "auth", "configuration", "entropy", "is_hindered", "outbox", "rules"),
-        *("hooks", "meter", "service", "settings", "tracing"),  # all these are its surroundings
+        *("hooks", "meter", "service", "settings", "tracing"),  # environment, not state
         "replay",  # on its disk
         "decoded",  # follows from the frames of its batch
         *("now", "wall", "scrub", "status_due", "status_forced"),  # these change as time passes

@@ -12,7 +12,7 @@ def dial(dialer: Identity, listener: Identity) -> bool:
     try:
         ours.feed(theirs.hello + _answer(theirs, ours.hello))
     except HandshakeRefused as error:
-        if error.answer:  # it may carry the chain
+        if error.answer:  # may carry the configuration chain
             _answer(theirs, error.answer)
     return ours.peer is not None
 

@@ -48,5 +48,5 @@ class KnownPublicKey(PublicKey):
         self._public_key: Final = data
 
     def verify(self, data: bytes, signature: bytes) -> bool:
-        """Whether *signature* is that member's signature of *data*."""
+        """Whether *signature* is valid for *data* under this key."""
         return _signatures.get((self._public_key, signature)) == data or super().verify(data, signature)

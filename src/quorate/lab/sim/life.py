@@ -53,7 +53,7 @@ class SequenceTracer:
         self._bodies: set[bytes] = set()
 
     def tell(self, write: Callable[[str], None]) -> int:
-        """Write the lines in the order in which everything happened. Returns how many there are."""
+        """Write the lines chronologically, and return their count."""
         told = [line.text for line in self._lines if line.request is None or line.request in self._requests]
         for text in told:
             write(text)

@@ -25,10 +25,10 @@ class Call(NamedTuple):
     client: str
     invoked: int
     returned: int
-    """When the result came. END_OF_TIME: no result came."""
+    """Completion time, or END_OF_TIME if unanswered."""
     operations: tuple[bytes, ...]
     results: tuple[bytes, ...] | None
-    """The results. None: no result came."""
+    """The results, or None if unanswered."""
 
 
 class _Event:
@@ -107,7 +107,7 @@ def _forgotten(call: Call) -> Call:
 
 
 def _outcome(value: Value, call: Call) -> Value | None:
-    """The value after the call. None: the client got other results than the register would give."""
+    """Return the register's value after *call*, or None if the observed results contradict *value*."""
     results: list[bytes] = []
     for operation in call.operations:
         value, result = apply_operation(value, operation)
@@ -116,7 +116,7 @@ def _outcome(value: Value, call: Call) -> Value | None:
 
 
 def _linked(history: list[Call]) -> _Event:
-    """The events in the order of time. If two have the same time, a begin comes first, so that the calls overlap."""
+    """Link the events in time order. On a tie, invocations come first, so that the calls overlap."""
     events: list[tuple[int, int, int, _Event]] = []
     for index, call in enumerate(history):
         invocation, response = _Event(index, call), _Event(index, call)

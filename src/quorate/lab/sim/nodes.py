@@ -106,7 +106,7 @@ class Link(NamedTuple):
 
 
 class Held(NamedTuple):
-    """Effects that wait for the disk, beginning with the one at `first`."""
+    """Effects from index `first` on, waiting for a disk sync."""
 
     effects: Sequence[Effect]
     first: int
@@ -156,7 +156,7 @@ class ReplicaNode:
             Send: self._send,
             SendReply: self._send_reply,
             Persist: self._persist,
-            CloseLinks: lambda effect: None,  # nobody has links here: what a revoked client sends still arrives
+            CloseLinks: lambda effect: None,  # no simulated links: a revoked client's frames still arrive
             Move: lambda effect: self.when_moved(self, effect),
             Trace: self._trace,
         }
@@ -409,7 +409,7 @@ class ReplicaNode:
     # Effects
 
     def _perform(self, effects: Sequence[Effect], first: int) -> None:
-        """Carry out effects. Those behind a write wait until it is synced (DISK-1)."""
+        """Perform effects. Any that follow a write wait for its sync (DISK-1)."""
         disk, performers = self.disk, self._performers
         for at in range(first, len(effects)):
             effect = effects[at]
@@ -436,7 +436,7 @@ class ReplicaNode:
             self._plan_turn()
 
     def _sync(self, effects: Sequence[Effect], at: int) -> bool:
-        """Begin a sync before the effect at this place is carried out. Returns whether the sync is over already."""
+        """Start a sync before the effect at index *at*. Return whether it finished at once."""
         duration = self.disk.next_sync()
         if duration == 0:
             self._end_sync()

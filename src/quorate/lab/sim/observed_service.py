@@ -69,7 +69,7 @@ class ObservedService(ServiceWrapper):
         )
 
     def tell(self, sequence_number: int) -> None:
-        """Tell the judge what was executed up to this batch."""
+        """Report executions up to this batch to the judge."""
         while self._unseen and self._unseen[0].context.sequence_number <= sequence_number:
             self._tell(self._unseen.pop(0))
 
@@ -209,8 +209,7 @@ class ObservedService(ServiceWrapper):
         return self.inner.next_deadline()
 
     def revert(self) -> None:
-        """Go back to the newest checkpoint. What was executed since then will be executed again at the same place, or
-        was never agreed."""
+        """Roll back to the newest checkpoint. Later operations either rerun at the same position or never committed."""
         self.inner.revert()
         self._reports.forget_answers()
         self._unseen = [seen for seen in self._unseen if seen.context.sequence_number <= self._newest]

@@ -53,15 +53,14 @@ class NetworkPlan(Struct, frozen=True):
     tail: float = 0.0
     """The sigma of the log-normal delay. With 1, one message in a thousand takes twenty times the median."""
     distances: tuple[int, ...] = ()
-    """The place of each node on a line, in microseconds. The distance of two nodes is added to their delay. Empty: all
-    are in one room."""
+    """Node positions on a line, in microseconds. Their distance adds to the delay. Empty means colocated."""
     straggler_share: float = 0.0
     straggler_delay: int = 0
     """Maximum extra delay of a straggler. `straggler_share` is the fraction of messages affected."""
     loss: float = 0.0
     duplication: float = 0.0
     duplicate_delay: int = 0
-    """How much later a second copy may arrive."""
+    """Maximum extra delay of a duplicate."""
     in_order: bool = False
     """Whether the messages of a link arrive in the order in which they were sent, as with TCP."""
     satellite: SatellitePlan | None = None
@@ -73,7 +72,7 @@ class NetworkPlan(Struct, frozen=True):
 
 
 class ClockPlan(Struct, frozen=True):
-    """A node's clocks: how far its wall clock is off, and how fast both run."""
+    """A node's wall clock offset and clock rate."""
 
     offset: int = 0
     drift: int = 0
@@ -108,24 +107,22 @@ class Crash(Struct, frozen=True, tag=True):
     effects: int | None = None
     """Number of effects performed before the crash, or None to crash immediately."""
     loses_votes: bool = False
-    """Whether it keeps its votes in memory only. Then it starts again without them, and counts as one of the f."""
+    """Whether votes are kept only in memory. The replica then restarts without them, and counts towards f."""
     while_writing: bool = False
-    """Whether it dies when it has written the next record, before that is synced, whatever `effects` says."""
+    """Whether to crash between the next write and its sync, ignoring `effects`."""
     kept: float = 1.0
     """Fraction of the unsynced bytes that survives. Below 1, the last records are lost or torn."""
 
 
 class Death(Struct, frozen=True, tag=True):
-    """The process of a replica ends and never starts again. The replica is listed with the traitors, since it is one of
-    the f."""
+    """A permanent replica crash. It counts towards f, so the replica is listed with the traitors."""
 
     at: int
     replica: int
 
 
 class Pause(Struct, frozen=True, tag=True):
-    """The process of a replica stands still and goes on later, as after SIGSTOP or during a long garbage collection.
-    What arrives waits."""
+    """A temporary replica stall, as from SIGSTOP or a long garbage collection. Incoming messages queue up."""
 
     at: int
     until: int
@@ -175,8 +172,7 @@ class FullDisk(Struct, frozen=True, tag=True):
 
 
 class BitRot(Struct, frozen=True, tag=True):
-    """The process of a replica ends, and one bit on its disk changes before it starts again. It has lost its votes, and
-    counts as one of the f."""
+    """A crash with one bit flipped on disk before the restart. The replica loses its votes, and counts towards f."""
 
     at: int
     until: int
@@ -271,7 +267,7 @@ class Takeover(Struct, frozen=True):
     duration: int
     """Duration of the compromise. For the first takeover, also the delay before it begins."""
     is_clean: bool
-    """Whether it recovers with an empty disk. If not, it keeps what was on its disk when it was broken into."""
+    """Whether the replica recovers with an empty disk, rather than its disk as of the compromise."""
 
 
 class ClientPlan(Struct, frozen=True):
@@ -289,11 +285,11 @@ class ClientPlan(Struct, frozen=True):
     queries: bool = False
     """Whether the client uses the read-only path for reads."""
     verb: str = ""
-    """The one kind of operation that it asks for, for example `append`. Empty: all kinds."""
+    """The only operation that the client sends, such as `append`, or "" for all."""
     beat: int = 0
     """Period to which requests are aligned, so that several clients send together; 0 for no alignment."""
     shares_key: bool = False
-    """Whether it has the first client's key."""
+    """Whether this client shares the first client's key."""
     is_recycled: bool = False
     """Whether a new process makes each request."""
 
@@ -319,7 +315,7 @@ class MemberChange(Struct, frozen=True):
     signs_for: Literal["all", "one", "nobody"] = "all"
     """Who gets the NEW-CONFIGURATIONs of traitors."""
     confidant: int | None = None
-    """The address of the node to which traitors show the transition as soon as they can assemble it."""
+    """The node to which traitors reveal the configuration transition as soon as they can assemble it."""
     begins_in_view_0: bool = False
     """Whether the first primary is the first replica that stays, and not a random one."""
 
@@ -335,9 +331,9 @@ class Plan(Struct, frozen=True):
     clients: tuple[ClientPlan, ...]
     clocks: tuple[ClockPlan, ...] = ()
     turns: tuple[int, ...] = ()
-    """How long a turn of each replica takes. What arrives meanwhile is handled in the next turn."""
+    """Each replica's event loop iteration time. Messages arriving meanwhile wait for the next."""
     syncs: tuple[int, ...] = ()
-    """How long a sync of each replica's disk takes at most."""
+    """Each replica's maximum disk sync time."""
     faults: tuple[Fault, ...] = ()
     traitors: tuple[TraitorPlan, ...] = ()
     takeovers: tuple[Takeover, ...] = ()
@@ -373,7 +369,7 @@ def liars_of(plan: Plan) -> tuple[TraitorPlan | Takeover, ...]:
 
 
 def troubles_of(plan: Plan) -> set[str]:
-    """The names of everything that goes wrong in a world, except for the network and lies."""
+    """Return the names of a plan's faults, excluding network and Byzantine ones."""
     drift = {"clock drift"} if any(clock.drift for clock in plan.clocks) else set()
     offset = {"wrong clock"} if any(clock.offset for clock in plan.clocks) else set()
     slow = {"slow process"} if any(plan.turns) else set()

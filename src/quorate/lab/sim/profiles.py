@@ -353,7 +353,7 @@ class _Draw:
         liars = [at for at, client in enumerate(clients) if client.strategies]
         changes = [(at, False) for at in newcomers] + [(at, True) for at in liars]
         self.random.shuffle(changes)
-        # Early: much has to happen behind a revocation.
+        # Schedule early, so that plenty of activity follows a revocation.
         dues = sorted(self.random.randrange(self.safety // 4) for _ in changes)
         return tuple(AccessChange(due, at, is_revoked) for due, (at, is_revoked) in zip(dues, changes, strict=True))
 
@@ -434,7 +434,7 @@ class _Draw:
         )
 
     def _takeovers(self) -> tuple[Takeover, ...]:
-        """Takeovers of all replicas, some of them twice, as far as the time allows."""
+        """Plan a compromise of every replica, some twice, as time allows."""
         random = self.random
         self.safety *= 2
         replicas = random.sample(range(self.replicas), self.replicas) + random.choices(range(self.replicas), k=2)
@@ -505,7 +505,7 @@ class _Draw:
         return Crash(at, until, replica, effects, loses_votes, self.random.random() < 0.5, kept)
 
     def _give_up(self, replica: int) -> None:
-        """Note that a replica loses its votes, and so is one of the f."""
+        """Count a replica that loses its votes towards f."""
         self.may_fail -= 1
         self.trusted.remove(replica)
 

@@ -79,7 +79,7 @@ class CorruptReplicas:
             self.found.add(replica)
             self.fetching.add(replica)
         if event == "stable":
-            return replica not in self.found  # a laggard cannot know; others will vouch against it, soon enough
+            return replica not in self.found  # a lagging replica learns it later, from its peers
         if event != "checkpoint":
             return False
         self.checkpoints[replica] = (details["sequence_number"], details["digest"])
@@ -93,7 +93,7 @@ class CorruptReplicas:
 
 
 def is_whole(service: Service, sequence_number: int) -> bool:
-    """Whether every node of a checkpoint, down to its leaves, has the digest that its parent names."""
+    """Whether every node of a checkpoint's tree matches the digest in its parent."""
     unread: list[tuple[Path, bytes]] = [((), hashed(service, sequence_number))]
     while unread:
         path, digest = unread.pop()

@@ -24,7 +24,7 @@ class Answered(NamedTuple):
 
 
 class ServiceJudge(Judge):
-    """Judges the service of a user."""
+    """The correctness checker for a user's service."""
 
     def __init__(
         self,
@@ -113,7 +113,7 @@ class ServiceJudge(Judge):
     # The agreed order
 
     def _check_alone(self) -> None:
-        """Check that a fresh instance gives the same answers when it runs the agreed order by itself."""
+        """Check that replaying the agreed order on a fresh instance gives the same results."""
         service = self._make()
         for number, executions in sorted(self._executions.items()):
             for index, execution in enumerate(executions):
@@ -159,7 +159,7 @@ class ServiceJudge(Judge):
                 return
 
     def _number_of(self, attempt: Attempt) -> int:
-        """The sequence number at which the request was executed. 0: no correct replica says that it was."""
+        """Return the request's sequence number, or 0 if no correct replica executed it."""
         return self._executed_requests.get((attempt.public_key, *attempt.request), 0)
 
 
@@ -178,7 +178,7 @@ def _run(service: Service, execution: Execution, context: Context) -> bytes | No
 
 
 def _matches(answered: Answered, executions: list[Execution]) -> bool:
-    """Whether two results are the same. None stands for a result that was too large for one reply."""
+    """Whether a client's results match the executions. None, an oversized result, matches anything."""
     return all(
         operation == execution.operation and result in (None, execution.result)
         for operation, result, execution in zip(answered.attempt.operations, answered.results, executions, strict=True)

@@ -38,7 +38,7 @@ def breaks(plan: Plan, rule: str) -> bool:
 
 
 def smaller_plans(plan: Plan) -> Iterator[Plan]:
-    """Plans with one thing less. Those that leave out most come first."""
+    """Yield the plan with one element removed, largest reductions first."""
     if plan.network != NetworkPlan():
         yield replace(plan, network=NetworkPlan())
     if plan.clocks:

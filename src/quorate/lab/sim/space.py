@@ -38,7 +38,7 @@ class SpaceWatch:
         self._due = 0
 
     def measure(self, replica: Replica, time: int, now: int, wall: int) -> None:
-        """Measure if that is due at the world's *time*. *now* and *wall* are the replica's clocks."""
+        """Measure free space if due at simulated *time*. *now* and *wall* are the replica's clocks."""
         if not self._rooms or time < self._due:
             return
         self._due = time + self._period // MEASUREMENTS_PER_ROOM

@@ -26,7 +26,7 @@ class SimulatedEngine(MemoryEngine):
         super().__init__()
         self.is_full = False
         self.has_refused = False
-        """Whether a write of the present process waits for room."""
+        """Whether a write of the current process awaits disk space."""
 
     def write(self, changes: Changes) -> None:
         """Make the changes. Raises OSError while the disk is full."""
@@ -41,7 +41,7 @@ class SimulatedEngine(MemoryEngine):
         return sum(map(len, self.values.values()))
 
     def rot(self, at: int) -> bool:
-        """Change a bit of the byte at this place. Returns whether there is such a byte."""
+        """Flip a bit of the byte at offset *at*. Return whether that byte exists."""
         for key, data in self.values.items():
             if at < len(data):
                 self.values[key] = data[:at] + bytes([data[at] ^ 1 << at % 8]) + data[at + 1 :]
@@ -61,7 +61,7 @@ class _Writing:
             raise TimeoutError
         try:
             self._write()
-        except OSError as error:  # a replica's writer tries again for as long as it takes
+        except OSError as error:  # the real writer retries indefinitely
             raise TimeoutError from error
 
 

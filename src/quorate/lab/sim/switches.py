@@ -30,7 +30,7 @@ OFF: Final[Mapping[str, Mapping[str, Any]]] = {
     "request-macs": {"request_authentication": "signature"},
     "replica-macs": {"replica_authentication": "signature"},
 }
-"""Each switch, and the settings with which it is off."""
+"""Maps each feature switch to the settings that disable it."""
 
 
 def check_switches(names: Sequence[str]) -> None:
@@ -41,7 +41,7 @@ def check_switches(names: Sequence[str]) -> None:
 
 
 def with_early_proposals(plan: Plan, random: Random) -> Plan:
-    """The plan with early proposals, which its changes of settings may turn off and on again."""
+    """Enable early proposals in the plan. Its reconfigurations may toggle them."""
     changes = tuple(
         replace(change, settings=change.settings | {"early_proposals": random.random() < 0.5})
         for change in plan.changes
@@ -59,7 +59,7 @@ def with_small_budgets(plan: Plan, random: Random) -> Plan:
 
 
 def without(plan: Plan, names: Sequence[str]) -> Plan:
-    """The plan with these switches off. Its changes of settings leave them so."""
+    """Disable these switches in the plan and its reconfigurations."""
     off = {setting: value for name in names for setting, value in OFF[name].items()}
     changes = tuple(
         replace(change, settings={name: value for name, value in change.settings.items() if name not in off})

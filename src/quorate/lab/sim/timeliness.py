@@ -13,7 +13,7 @@ MILLISECOND: Final = 1_000
 
 
 class Timeliness:
-    """Counts for how many timeouts in a row one view has executed requests with an old time."""
+    """Counts consecutive timeout periods in which a view executes with a stale agreed time."""
 
     def __init__(self, plan: Plan, accuse: Callable[[str, str], None]) -> None:
         self._settings = plan.settings

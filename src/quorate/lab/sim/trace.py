@@ -84,7 +84,7 @@ Name = Callable[[bytes], str]
 
 
 class NoteKind(Enum):
-    """What a note reports, for recorders that do more than print it."""
+    """The type of a trace note, for recorders that interpret notes."""
 
     REQUEST = auto()
     CRASH = auto()
@@ -218,7 +218,7 @@ def name_of_node(node: int, replicas: int) -> str:
 
 
 def describe_event(effect: Trace) -> str:
-    """What a replica traced, in one line."""
+    """Format a trace event as one line."""
     text = f"{effect.event}: {describe_details(effect.details)}"
     requests = effect.details.get("requests")
     if effect.event != "executed" or not isinstance(requests, list):

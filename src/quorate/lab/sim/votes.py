@@ -22,11 +22,10 @@ class Votes:
         self._accuse = accuse
         self._sent: dict[Key, bytes] = {}
         self._left: dict[int, int] = {}
-        """For each replica the latest view that it has asked for. It has left all views before that."""
+        """Each replica's highest VIEW-CHANGE view. It has left all earlier views."""
         self._written: dict[tuple[int, Key], Any] = {}
         self._writers: set[int] = set()
-        """The replicas that have written something. In a world without disks there are none, and votes need not be on a
-        disk."""
+        """Replicas that have written to disk. Empty in diskless runs, where votes need not be durable."""
 
     def see_persisted(self, replica: int, record: Record) -> None:
         """Track a persisted record. After a recovery, a replica has forgotten the views that it left, and its earlier
@@ -57,7 +56,7 @@ class Votes:
         written = self._written
         match message:
             case PrePrepare() if written.get((replica, ("proposing",))) == ProposingRecord(message.view, False):
-                return True  # it is no vote (EARLY-1)
+                return True  # not a vote (EARLY-1)
             case PrePrepare() | Prepare():
                 record = written.get((replica, ("pre-prepared", message.sequence_number, message.digest)))
                 has_body = message.digest == NULL_DIGEST or (replica, ("batch", message.digest)) in written

@@ -28,7 +28,7 @@ PADDING: Final = "~" * 1200
 SHOWN: Final = 60
 """How many characters of an operation or a result a line of a trace shows."""
 RESTLESS_THINK: Final = 3_000
-"""The shortest pause between two requests of a client that goes on only because others wait, in microseconds."""
+"""Minimum think time, in microseconds, of a client that keeps sending only because others are waiting."""
 
 
 NONCES_A_TICK: Final = 1 << 10
@@ -71,7 +71,7 @@ class Operations:
         return operation.startswith(b"read ")
 
     def learn(self, operations: tuple[bytes, ...], results: tuple[bytes | None, ...]) -> None:
-        """Remember the values of registers, so that some of the swaps succeed. What a liar wrote may be no text."""
+        """Remember register values, so that some swaps succeed. A Byzantine client's values may not be text."""
         for operation, result in zip(operations, results, strict=True):
             verb, key, *rest = operation.decode().split(" ")
             if verb == "write":
@@ -188,8 +188,8 @@ class ClientNode:
         self._settle()
 
     def stop(self) -> None:
-        """Make no more requests. A liar also gives up its present one: perhaps its own lies keep it from ever being
-        answered, and replicas that are behind would stay behind as long as it goes on."""
+        """Stop making requests. A Byzantine client also abandons its current one, which might never be answered and
+        would keep lagging replicas behind."""
         self.is_sated = True
         if not self.is_correct and self.attempt is not None:
             self.die()
@@ -313,7 +313,7 @@ class ClientNode:
                 self._world.transmit(self.address, receiver, sent.frame)
 
     def _drop_postponed(self) -> None:
-        """Go on as if the operations that a full reply has left out (EXEC-3) had not been asked for."""
+        """Drop the operations that a full reply postponed (EXEC-3), as if never requested."""
         if self.attempt is not None:
             results, ordered = self._known
             places = sorted(results)

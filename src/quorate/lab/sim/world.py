@@ -109,7 +109,7 @@ class Outcome(NamedTuple):
     completed: int
     """How many requests of correct clients were answered."""
     fingerprint: str
-    """A hash of every delivery. Equal plans have equal ones, in every process."""
+    """A hash of all deliveries, reproducible from the plan in any process."""
     refusals: dict[str, int]
     """Counts of the messages that correct replicas refused, by type and reason."""
     unauthentic: int
@@ -118,7 +118,7 @@ class Outcome(NamedTuple):
 
 
 Lasting = Cut | Loss | Crash | Pause | ClientDeath | SlowDisk | FullDisk | BitRot
-"""Faults that begin and end."""
+"""Faults with a duration."""
 
 Event = tuple[int, int, Callable[[], None] | None, int, int, bytes]
 """A heap entry: (time, serial, callback, sender, receiver, frame). Without a callback it is a delivery."""
@@ -238,7 +238,7 @@ class World:
     # The run
 
     def run(self) -> Outcome:
-        """Run the world to its end."""
+        """Run the simulation to completion."""
         backups = Backups(self.judge, self.replicas, self.configuration_of, Random(f"{self.plan.seed} backups"))
         self.judge.on_milestone = lambda kind: backups.offer(kind, self.now)
         self.begin()
@@ -398,7 +398,7 @@ class World:
         configuration = self._cluster.configuration
         strategies = self._liars.get(node.address) or self._adversary.strategies.get(node.address)
         entropy = Random(f"{self.plan.seed} entropy {node.address} {node.incarnation}").randbytes
-        # The session keys of an earlier process ended with that.
+        # Session keys do not survive a restart.
         authenticator = CachingAuthenticator(self._cluster.authenticator(node.address), self._known_frames)
         node.authenticator = authenticator
         if strategies is None:
@@ -558,7 +558,7 @@ class World:
     def _rot_memory(self, node: ReplicaNode, fault: MemoryRot) -> None:
         if node.behaviour is not None and node.is_correct and node.service.rot(fault.kind, fault.place):
             self.count("memory rot")
-            node.disk.results = None  # its results are wrong from now on, so an alarm would be no false one
+            node.disk.results = None  # results are now wrong, so an alarm is justified
             self.tell(node.address, f"its memory rots: {fault}")
 
     def _slow_down(self, node: ReplicaNode, longest: int = 0) -> None:

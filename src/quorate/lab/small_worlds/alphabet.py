@@ -55,7 +55,7 @@ class Alphabet:
         self._exchanged: dict[int, int] = {}
 
     def bit(self, opened: Opened, label: Label) -> int:
-        """The bit of a message: a power of two."""
+        """Return a message's bit in message set bitmasks."""
         known = self._bits.get(label)
         if known is None:
             known = self._bits[label] = 1 << len(self.letters)

@@ -47,16 +47,16 @@ class Fact(NamedTuple):
     what: str
     view: int = NO_VIEW
     number: int = 0
-    """A sequence number. For a view that was entered, that of the checkpoint with which it begins."""
+    """A sequence number; for a view entry, that of its starting checkpoint."""
     digest: bytes = b""
     chosen: tuple[tuple[int, bytes], ...] = ()
-    """For a view that was entered, what its NEW-VIEW chose."""
+    """For a view entry, the NEW-VIEW's reproposals."""
     text: str = ""
     """For a replica that has stopped, the rule that was broken."""
 
 
 class Transition(NamedTuple):
-    """A step from one state to another. It is possible once all messages that it *needs* are on their way."""
+    """A state transition, enabled once all messages in *needs* have been sent."""
 
     needs: int
     target: int
@@ -66,7 +66,7 @@ class Transition(NamedTuple):
 
 
 class State:
-    """A state of one replica, with everything that it has sent and concluded on the way there."""
+    """One replica's state, with the messages sent and facts established so far."""
 
     __slots__ = ("disk", "facts", "number", "offered", "replica", "sent", "transitions", "value", "view_change")
 
@@ -83,7 +83,7 @@ class State:
         self.disk: Disk = ()
         """The replica's persisted records, if power cuts are modelled."""
         self.offered = 0
-        """The messages that were tried in this state."""
+        """Bitmask of messages already tried in this state."""
         self.transitions: list[Transition] = []
 
     @property
@@ -178,7 +178,7 @@ class Behaviour:
             counted = longer
 
     def _others(self, members: frozenset[int], channel: list[int]) -> list[int]:
-        """The messages that are counted together with these, from other senders."""
+        """Return the messages in *channel* from peers not yet represented in *members*."""
         letters = self._alphabet.letters
         senders = {letters[at].label.sender for at in members} | {self.owner}
         return [at for at in channel if letters[at].label.sender not in senders]
@@ -208,7 +208,7 @@ class Behaviour:
             counted = sorted(longer, key=sorted)
 
     def _choice(self, core: Core, members: frozenset[int]) -> Choice | None:
-        """The choice that VIEW-CHANGEs determine together with the replica's own one, if there is any."""
+        """Return the NEW-VIEW decision, if any, from these VIEW-CHANGEs plus the replica's own."""
         letters = self._alphabet.letters
         own = [message for message, _ in core.views.view_changes.values()]
         if len(members) + len(own) < core.quorums.quorum:
@@ -285,7 +285,7 @@ class Behaviour:
         return replica
 
     def _intern(self, reduced: Replica, value: object, sent: int, facts: frozenset[Fact], disk: Disk) -> State:
-        """The state of a reduced replica with this *value*: the one that is known, or a new one."""
+        """Return the canonical `State` for a reduced replica, creating it if new."""
         if reduced.core.last_executed > 0 and not any(fact.what == BROKEN for fact in facts):
             if value not in self._claims:
                 self._claims[value] = self._told(reduced)

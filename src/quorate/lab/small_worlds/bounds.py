@@ -12,7 +12,7 @@ REPLICAS: Final = 4
 """Group size: the smallest that tolerates a Byzantine replica."""
 REQUESTS_MAX: Final = 2
 EPOCH: Final = 1_800_000_000_000_000
-"""What the wall clocks show: the year 2027, in microseconds."""
+"""The wall clock time: the year 2027, in microseconds."""
 
 SETTINGS: Final = Settings(batch_requests_max=1, scrub_interval_ms=0)
 """Default settings, but with one request per batch to keep digests few, and no scrubbing, as nothing is corrupted."""
@@ -22,7 +22,7 @@ class Bounds(NamedTuple):
     """The size of the model. Messages beyond a bound are lost, as any message may be."""
 
     requests: int = 1
-    """How many requests correct clients make. As many sequence numbers are explored."""
+    """Number of correct client requests, and of sequence numbers explored."""
     views: int = 2
     """How many views are explored, beginning with view 0."""
     traitors: tuple[int, ...] = (0,)
@@ -30,14 +30,14 @@ class Bounds(NamedTuple):
     """Whether states are reduced (`forgetting`) and messages bundled. False serves for comparison in the smallest
     worlds."""
     clocks: int = 2
-    """How many different times the clocks of the replicas show. With 2, the primary of view 0 gives the first request
-    another digest than all others would."""
+    """Number of distinct clock values. With 2, view 0's primary gives the first request a different digest than the
+    others would."""
 
     powers: frozenset[str] | None = None
     """The types of messages that the traitors use. None: all types."""
     early_proposals: bool = False
     power_cuts: bool = False
-    """Whether correct replicas may lose their power: any of them, as often as the adversary likes, also in a turn."""
+    """Whether correct replicas may lose power, any number of times and even mid-step."""
 
     @property
     def correct(self) -> tuple[int, ...]:
@@ -51,7 +51,7 @@ class Bounds(NamedTuple):
 
     @property
     def twins(self) -> tuple[int, int] | None:
-        """Two correct replicas that are the primary of no explored view, so their names may be exchanged."""
+        """Two symmetric correct replicas: neither is ever primary, so their ids are interchangeable."""
         backups = [replica for replica in self.correct if replica not in self.primaries]
         return (backups[0], backups[1]) if len(backups) == 2 else None
 
@@ -60,7 +60,7 @@ class Bounds(NamedTuple):
         return EPOCH + (0 if replica == 0 or self.clocks == 1 else 1)
 
     def check(self) -> None:
-        """Raise an error if this cannot be explored."""
+        """Raise an error if the bounds are unsupported."""
         if not 1 <= self.requests <= REQUESTS_MAX:
             raise ConfigurationError(f"{self.requests} requests: 1 or {REQUESTS_MAX} can be explored")
         if not 1 <= self.views <= REPLICAS:

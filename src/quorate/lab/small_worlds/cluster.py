@@ -50,7 +50,7 @@ class SymbolicAuthenticator:
         self.public_key = b""
 
     def seal(self, message: Message, attachments: tuple[bytes, ...] = (), receiver: int | None = None) -> bytes:
-        """The frame of an own message. Raises AuthenticationFailed for a message of another sender."""
+        """Frame one of this node's messages. Raises AuthenticationFailed for another sender's."""
         if author_of(message) != self._owner:
             raise AuthenticationFailed(f"{self._owner!r} cannot seal a message of {author_of(message)!r}")
         return encode_envelope(Envelope(encode(message), _name(self._owner), attachments))
@@ -92,8 +92,8 @@ def _name(author: int | bytes) -> bytes:
 
 
 class Ledger:
-    """The smallest service: a list of the operations that it has got. The requests here open sessions, which the core's
-    own tables answer. So the list stays empty, unless a rule is broken."""
+    """A minimal service that logs its operations. Requests here only open sessions, which the core handles, so the log
+    stays empty unless a rule is broken."""
 
     def __init__(self) -> None:
         self.operations: tuple[bytes, ...] = ()
@@ -170,7 +170,7 @@ def request_of(number: int) -> Opened:
 
 
 def batches_of(bounds: Bounds) -> dict[bytes, tuple[str, bytes]]:
-    """All batches of the world: by digest, a name for people and the encoded batch."""
+    """Map each possible batch's digest to its label and encoding."""
     batches = {batch_digest(0, []): ("null", encode_batch(NULL_BATCH))}
     for number in range(bounds.requests):
         request = request_of(number)

@@ -102,8 +102,8 @@ def _copy_slots(value: Any) -> Any:
 
 
 def state_of(replica: Replica) -> object:
-    """Everything that can influence what the replica does from now on, as a value. The time does not belong to it,
-    since the adversary decides when deadlines come."""
+    """Return a value capturing all state that affects the replica's behaviour. Time is excluded, since the adversary
+    fires the timers."""
     return _value(replica.core)
 
 

@@ -82,7 +82,7 @@ class Rerun:
         self._is_real = True
 
     def tell(self, steps: list[Step]) -> Counterexample:
-        """Run the steps again, and say what happens."""
+        """Replay the steps as a narrated counterexample."""
         for step in steps:
             *first, last = step.transition.bundle
             for at in first:
@@ -135,7 +135,7 @@ class Rerun:
         return None
 
     def _act(self, number: int, event: Opened | int, what: str, cut: int | None = None) -> None:
-        """Take a turn, after a message, TIME or POWER_CUT. Only the effects before the *cut* happen."""
+        """Step a replica on a message, TIME or POWER_CUT. Only effects before index *cut* happen."""
         replica, opened = self._replicas[number], None if isinstance(event, int) else event
         stop_clock(replica.core)
         if event == TIME:

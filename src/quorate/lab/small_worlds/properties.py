@@ -27,7 +27,7 @@ FINAL: Final = frozenset({"committed", "decided", "executed"})
 
 
 def conflict(one: State, other: State) -> Verdict | None:
-    """The first rule that two states break together. They belong to two correct replicas, or to the same one."""
+    """Return the first rule jointly violated by two states, of one correct replica or of two."""
     for fact in sorted(one.facts | other.facts):
         if fact.what == BROKEN:
             return Verdict("the core's own invariants", fact.text)
@@ -45,7 +45,7 @@ def deadlock(states: Sequence[State]) -> Verdict | None:
     messages = [state.view_change for state in states if state.view_change is not None]
     if len(messages) < _QUORUMS.quorum or len({message.view for message in messages}) > 1:
         return None
-    distinct = [replace(message, replica=at) for at, message in enumerate(messages)]  # twins have one name
+    distinct = [replace(message, replica=at) for at, message in enumerate(messages)]  # twins share an id
     if isinstance(compute_new_view(distinct, _QUORUMS, SETTINGS.window), Choice):
         return None
     return Verdict("decidability", f"the VIEW-CHANGEs of all correct replicas determine no view {messages[0].view}")

@@ -31,7 +31,7 @@ class Step(NamedTuple):
 
 
 class Progress(NamedTuple):
-    """How far a search is."""
+    """A search's progress."""
 
     depth: int
     states: int
@@ -65,7 +65,7 @@ class Report(NamedTuple):
     replica_states: int
     """Number of single-replica states, of which global states are composed."""
     messages: int
-    """How many different messages there are, with those of the traitors."""
+    """Number of distinct messages, including the traitors'."""
     core_steps: int
     """Number of turns run on the real core."""
     seconds: float
@@ -206,5 +206,5 @@ def search(
     on_progress: Callable[[Progress], None] = lambda progress: None,
     came_from: dict[GlobalState, tuple[GlobalState, Step]] | None = None,
 ) -> Report:
-    """Explore a world. With *came_from*, note there how each state was reached first. That is the shortest way."""
+    """Explore the state space. *came_from*, if given, records the shortest path to each state."""
     return Search(world, came_from).run(limits, on_progress)

@@ -45,8 +45,7 @@ GENESIS = replica_of(0).core.checkpoints.held[0].digest
 
 
 class Repertoire:
-    """What the traitors and the clients may send, and which NEW-VIEWs the traitors can make from the messages on their
-    way."""
+    """The messages that traitors and clients can send, including NEW-VIEWs built from messages in flight."""
 
     def __init__(self, bounds: Bounds, alphabet: Alphabet) -> None:
         self._bounds = bounds
@@ -57,7 +56,7 @@ class Repertoire:
         self.bits = self._allowed(self._own())
 
     def under_way(self, sent: int) -> int:
-        """What correct replicas have sent, and everything that the traitors can add."""
+        """Return the bitmask of deliverable messages: *sent* plus all that traitors can add."""
         bits = sent | self.bits
         if self._leads():
             known = bits & self._all_view_changes()
@@ -114,7 +113,7 @@ class Repertoire:
         return bits
 
     def _claims_of_view_changes(self, traitor: int) -> Iterator[ViewChange]:
-        """VIEW-CHANGEs that say anything possible of P and Q; and one whose log begins above all numbers explored."""
+        """Yield VIEW-CHANGEs with every possible P and Q, and one whose log starts above the explored range."""
         numbers = range(1, self._bounds.requests + 1)
         for view in range(1, self._bounds.views):
             for claims in product(*(list(self._claims(number, view)) for number in numbers)):
@@ -129,8 +128,8 @@ class Repertoire:
     def _claims(
         self, number: int, view: int
     ) -> Iterator[tuple[tuple[PreparedClaim, ...], tuple[PrePreparedClaim, ...]]]:
-        """What P and Q may say of one number: nothing or any digest prepared, any digests pre-prepared, in any view
-        before. Where there is more than one number, Q says nothing or everything."""
+        """Yield the possible P and Q entries for a sequence number: at most one prepared digest and any pre-prepared
+        ones, in any earlier view. With several sequence numbers, Q is empty or full."""
         digests = sorted(self._batches)
         p_choices: list[tuple[PreparedClaim, ...]] = [()]
         p_choices += [(PreparedClaim(number, d, v),) for d in digests for v in range(view)]
@@ -147,7 +146,7 @@ class Repertoire:
         return any(primary_of(view, REPLICAS) in self._bounds.traitors for view in range(1, self._bounds.views))
 
     def _all_view_changes(self) -> int:
-        """The bits of all VIEW-CHANGEs that were met so far."""
+        """Return the bitmask of VIEW-CHANGEs seen so far."""
         letters = self._alphabet.letters
         start = self._view_changes.bit_length()
         for at in range(start, len(letters)):
@@ -156,7 +155,7 @@ class Repertoire:
         return self._view_changes
 
     def _make_new_views(self, view_changes: int) -> int:
-        """All valid NEW-VIEWs, one for each possible choice, and invalid ones with each other choice."""
+        """Return the bitmask of NEW-VIEWs: a valid one per possible decision, and invalid ones for the rest."""
         by_view: dict[int, list[Opened]] = {}
         for at in each(view_changes):
             letter = self._alphabet.letters[at]

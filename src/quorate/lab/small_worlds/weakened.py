@@ -42,7 +42,7 @@ class Weakened(NamedTuple):
     """Id of the Byzantine replica that can exploit the weakness in the fewest steps."""
     replacement: Replacement
     is_of_early_proposals: bool = False
-    """Whether it shows only with early proposals and power cuts."""
+    """Whether the violation needs early proposals and power cuts."""
 
     @contextmanager
     def applied(self) -> Iterator[None]:

@@ -51,8 +51,7 @@ def count_scenarios(replicas: int, phases: int) -> int:
 
 
 def all_scenarios(replicas: int, phases: int) -> Iterator[Scenario]:
-    """Every choice of f twins, every sequence of splits and every variant, with MACs. Some of them also with
-    signatures."""
+    """Yield every combination of f twins, partition sequence and variant with MACs, and some with signatures."""
     number = 0
     for group in groups(replicas, twins_of(replicas)):
         for splits in sequences(group, phases):

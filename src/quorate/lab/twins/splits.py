@@ -31,7 +31,7 @@ class Group(NamedTuple):
         return frozenset(range(self.replicas)) - set(self.twins)
 
     def splits(self) -> range:
-        """All ways to divide the processes into two sides. In one of them all are on one side."""
+        """All two-way partitions of the processes, including the trivial one."""
         return range(0, 1 << len(self.identities), 2)
 
     def sides(self, split: int) -> tuple[tuple[int, ...], tuple[int, ...]]:
@@ -43,13 +43,12 @@ class Group(NamedTuple):
         )
 
     def has_quorum(self, side: tuple[int, ...], quorum: int) -> bool:
-        """Whether the processes on one side belong to enough replicas to go on by themselves."""
+        """Whether one side of a partition has a quorum of distinct replicas."""
         return len({self.identities[process] for process in side}) >= quorum
 
 
 def exchange(group: Group, split: int, pairs: tuple[int, ...]) -> int:
-    """The split in which the two copies of some twins are exchanged. The twins are given by their positions in
-    `group.twins`."""
+    """Return the partition with some twins' copies swapped. *pairs* indexes `group.twins`."""
     for pair in pairs:
         one, other = group.twins[pair], group.replicas + pair
         if (split >> one ^ split >> other) & 1:
@@ -58,7 +57,7 @@ def exchange(group: Group, split: int, pairs: tuple[int, ...]) -> int:
 
 
 def _exchanges(group: Group) -> list[tuple[int, ...]]:
-    """Every choice of twins whose copies can be exchanged. The empty choice is one of them."""
+    """Return every subset of twins to swap, including the empty one."""
     pairs = range(len(group.twins))
     return [chosen for size in range(len(pairs) + 1) for chosen in combinations(pairs, size)]
 
@@ -74,8 +73,7 @@ def sequences(group: Group, phases: int) -> Iterator[tuple[int, ...]]:
 
 
 def count_sequences(group: Group, phases: int) -> int:
-    """How many `sequences` there are, by Burnside's lemma: the mean number of those that an exchange does not
-    change."""
+    """Count `sequences` by Burnside's lemma: the mean number left unchanged by a swap of twins."""
     exchanges = _exchanges(group)
     fixed = [sum(1 for split in group.splits() if exchange(group, split, pairs) == split) for pairs in exchanges]
     total: int = sum(splits**phases for splits in fixed)

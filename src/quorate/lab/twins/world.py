@@ -41,7 +41,7 @@ LIVENESS: Final = 5_000_000
 EVENTS_MAX: Final = 500_000
 
 Write = Callable[[int, int, str, bytes], None]
-"""Writes the trace. It gets the time, a process, what happens there, and the frame if one has arrived."""
+"""Trace callback, taking the time, process, event and any received frame."""
 
 
 class Outcome(NamedTuple):
@@ -56,12 +56,11 @@ class Outcome(NamedTuple):
     executed: int
     completed: int
     quorum_phases: int
-    """In how many phases a side had a quorum."""
+    """Number of phases in which a side had a quorum."""
     live_phases: int
     """Number of phases with a quorum in which a correct replica executed a batch."""
     stopped_copies: int
-    """Copies of twins that have stopped, because the group decided something that contradicts what they did
-    themselves."""
+    """Number of twin processes that halted because the group's decision contradicted their own actions."""
 
 
 def rules_of(scenario: Scenario, name: RulesName) -> Rules:
@@ -177,8 +176,8 @@ class TwinsWorld:
             self.judge.accuse("liveness", self._pending())
 
     def _is_level(self, core: Core) -> bool:
-        """Whether a replica has executed everything that any replica has, and nothing that may still be undone. A
-        client may believe a tentative answer before anything is committed."""
+        """Whether a replica has caught up and has no tentative executions. A client may accept a tentative reply before
+        anything commits."""
         return core.last_executed == self.judge.last_executed and core.tentative is None
 
     def _pending(self) -> str:

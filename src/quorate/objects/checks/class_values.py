@@ -76,11 +76,9 @@ class Baseline(NamedTuple):
 
 
 class ClassValues:
-    """Snapshots of a service's replicated classes, of their bases, and of the mutable values that these hold at any
-    depth. The descriptors of its records are among them, as one may keep a field's value for itself.
-
-    They are compared after each call. A check at the end of a request would miss a change that a later call takes
-    back, so results would depend on how operations are grouped."""
+    """Detects mutation of replicated classes, their bases and nested mutable values, using snapshots. Record
+    descriptors are included, as they may hold a field's value. Snapshots are compared after each call. A per-request
+    check would miss a change that a later call reverts, so results would depend on how operations are grouped."""
 
     _decimal: Noted
 

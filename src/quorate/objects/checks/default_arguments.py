@@ -32,5 +32,5 @@ def defaults_of(member: Any, modules: Collection[str]) -> Iterator[Any]:
                 yield from (*(one.__defaults__ or ()), *(one.__kwdefaults__ or {}).values())
             waiting.append(vars(one).get("__wrapped__"))
             for cell in one.__closure__ or ():
-                with suppress(ValueError):  # it is empty
+                with suppress(ValueError):  # an empty cell
                     waiting.append(cell.cell_contents)

@@ -300,7 +300,7 @@ class _Reader:
         return False
 
     def _record_class_of(self, node: ast.expr) -> ast.ClassDef | None:
-        """The class of a constant such as `NOBODY = User("")`, if that is the service's own and may be stored."""
+        """Return the class of a constant such as `NOBODY = User("")`, if the service defines it and it is storable."""
         match self._definition_of(node):
             case (home, ast.Assign(value=ast.Call(func=maker)) | ast.AnnAssign(value=ast.Call(func=maker))):
                 match home.definition_of(maker):

@@ -90,9 +90,8 @@ class Outline:
         return found
 
     def used_by(self, function: ast.stmt, cls: ast.ClassDef | None) -> list[ast.stmt]:
-        """The service's functions, methods and variables that *function*, a member of *cls*, uses, also indirectly.
-
-        Types are not known here. So `x.scale` counts as a use of `scale` in every class that this code mentions."""
+        """Return the service's definitions that *function*, a member of *cls*, uses directly or indirectly. Types are
+        unknown, so `x.scale` counts as a use of `scale` in every class that the code mentions."""
         found: list[tuple[Outline, ast.stmt]] = [(self, function)]
         classes, attributes = [] if cls is None else self.lineage(cls), set()
         for home, definition in found:
@@ -110,7 +109,7 @@ class Outline:
         return [definition for _, definition in found[1:]]
 
     def member(self, cls: str, name: str) -> tuple[Outline, ast.ClassDef, ast.stmt] | None:
-        """The statement that gives a class of this file a method or a constant, with its file and class."""
+        """Find the file, class and statement that define a method or constant of *cls*."""
         known = self._defined.get(cls)
         for outline, base in self.lineage(known) if isinstance(known, ast.ClassDef) else ():
             for statement in reversed(base.body):

@@ -20,8 +20,8 @@ from quorate.objects.code.sources import is_whole, join, split, whole_source
 VERSIONS_FOLDER: Final = "versions"
 _DIGITS: Final = 16
 IMPORTS: Final = ".imports"
-"""The suffix of the file that completes a version of an older Quorate, which kept only the module's own source. It adds
-the imported modules, as this Quorate first found them."""
+"""Suffix of the file that adds imported modules, as first found, to a version archived by an older Quorate, which kept
+only the main module."""
 IMPORTS_END: Final = b"# These imports were found on disk.\n"
 """The last line of an `IMPORTS` file, which distinguishes it from a version in a backup."""
 NO_IMPORTS: Final = b"# This version was kept whole: it imports no module of the user's.\n" + IMPORTS_END
@@ -29,12 +29,12 @@ NO_IMPORTS: Final = b"# This version was kept whole: it imports no module of the
 
 
 def version_of(source: bytes) -> str:
-    """The name of a version: the first digits of its source's digest."""
+    """Return the version id: a prefix of the source's digest."""
     return sha256(source).hexdigest()[:_DIGITS]
 
 
 def file_name(source: bytes) -> str:
-    """The name under which a source is kept."""
+    """Return a source's file name in the archive."""
     if source.endswith(IMPORTS_END):
         return f"{version_of(split(source.removesuffix(IMPORTS_END))[0])}{IMPORTS}"
     return f"{version_of(source)}.py"

@@ -1,4 +1,4 @@
-"""What a version of a service sets in the context of `decimal` when it is imported.
+"""Per-version `decimal` context settings, captured at import.
 
 `getcontext().prec = 6` changes the whole process. A replica imports several versions, in an order that depends on
 when it was started. So a version's settings hold only while it is in use, as its modules do (`objects.code.modules`).
@@ -22,7 +22,7 @@ class Arithmetic:
 
     def __init__(self) -> None:
         self._other: _Settings = {}
-        """What the next `swap` puts in force: the version's own settings, or those that they have replaced."""
+        """The settings that the next `swap` installs: the version's own, or the ones they displaced."""
 
     def swap(self) -> None:
         """Toggle between this version's settings and the ones that they replaced."""
@@ -33,11 +33,10 @@ class Arithmetic:
 
     @contextmanager
     def importing(self, import_again: Callable[[], object]) -> Iterator[None]:
-        """Learn the settings from a block that imports the version. They are in force afterwards.
-
-        What a library sets has to stay in the process, since no later version will import it again. A second import
-        tells the two apart: it runs only the version's own modules."""
-        # Python makes the context at its first use, from `DefaultContext`. These two lines must not be that use.
+        """Capture the `decimal` settings made while the block imports the version, and leave them active. A library's
+        settings must stay process-wide, as it is imported only once. A second import, which runs only the version's own
+        modules, tells the two apart."""
+        # The context is created lazily from `DefaultContext`. These two lines must not trigger that.
         before, context = copy_context().run(_settings), copy_context().run(getcontext)
         try:
             yield

@@ -14,7 +14,7 @@ from typing import Final
 
 _VARIABLES: Final = {"TZ": "UTC0", "LC_ALL": "C"}
 _UTF_8: Final = ("UTF-8", "C.UTF-8")
-"""The names of that character type on macOS and on Linux."""
+"""The UTF-8 locale names on macOS and Linux."""
 
 _machine_locale: str | None = None
 """The machine's locale while the portable environment is active, or else None."""

@@ -47,11 +47,11 @@ class KeptFiles:
         self._is_users_module: Final = cache(lambda name, file: self.is_users(file) and self._is_at(name, file))
 
     def has_folder(self, folder: Path) -> bool:
-        """Whether this is a folder of the user's, now or when the version was kept."""
+        """Whether *folder* holds user code, now or when the version was archived."""
         return folder in self.folders or (self.is_users(str(folder / "__init__.py")) and os.path.isdir(folder))
 
     def names_in(self, folder: Path) -> set[str]:
-        """The names of the kept files and folders in a folder."""
+        """List the archived files and subfolders of *folder*."""
         return {one.stem for one in (*self.sources, *self.folders) if one.parent == folder} - {"__init__"}
 
     def hides(self, name: str, origin: str) -> bool:
@@ -59,7 +59,7 @@ class KeptFiles:
         return self._is_sealed or (name in self._named and self._is_at(name, origin))
 
     def named_and_imported(self) -> list[str]:
-        """The user's modules that its `import` statements name, and that this process has imported."""
+        """Return the already loaded user modules that the version's `import` statements name."""
         return [name for name in sys.modules.keys() & self._named if self._is_users_module(name, file_of(name))]
 
     def is_users(self, origin: str) -> bool:
@@ -71,7 +71,7 @@ class KeptFiles:
         return is_users(path, self.root, self._first) and not any(map(file.is_relative_to, libraries))
 
     def is_installed(self, folder: Path) -> bool:
-        """Whether a folder is in a library that was imported from below the root, as `pip install -e` arranges."""
+        """Whether *folder* belongs to a library installed under the root, as by `pip install -e`."""
         packages = (one / "__init__.py" for one in (folder, *folder.parents) if self.root in one.parent.parents)
         return any(file_of(file.parent.name) == str(file) and file not in self.sources for file in packages)
 
@@ -83,7 +83,7 @@ class KeptFiles:
         return not self.is_users(file) or self.is_installed(Path(file).parent)
 
     def _is_at(self, name: str, origin: str) -> bool:
-        """Whether a file of the user's has this name when it is imported from the root."""
+        """Whether *name* is the module name of the file *origin*, relative to the root."""
         return module_in(Path(origin).relative_to(self.root).as_posix()) == name
 
 

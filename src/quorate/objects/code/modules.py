@@ -34,7 +34,7 @@ _LOADERS: Final = (
 
 
 class _Loader(SourceFileLoader):
-    """Runs a given source. Neither the file nor its cached bytecode has to match it."""
+    """Loads a module from given source, ignoring its file and cached bytecode."""
 
     def __init__(self, name: str, path: Path, source: bytes) -> None:
         super().__init__(name, str(path))
@@ -50,7 +50,7 @@ class _Loader(SourceFileLoader):
 
 
 class _Folder(FileFinder):
-    """Python's finder for one of the user's folders. The version in use decides what its own code finds there."""
+    """The import finder for a user folder. The active version decides what its code finds there."""
 
     @classmethod
     def hook(cls, entry: str) -> _Folder:
@@ -95,18 +95,18 @@ class Modules:
         self.files: Final = files
         self._phase: Literal["new", "loading", "loaded"] = "new"
         self._names = set(files.paths)
-        """The names under which its files are imported."""
+        """The module names of the version's files."""
         self._packages: set[str] = set()
         """The namespace packages, which have no file of their own."""
         self._unkept: set[str] = set()
-        """The user's modules that it found on disk, as it is not sealed. The next version must not inherit them."""
+        """User modules that an unsealed version loaded from disk. The next version must not inherit them."""
         self._hidden: dict[str | None, str] = {}
         """The files on disk that were hidden from this version, by module name."""
         self._imported: dict[str, ModuleType] = {}
         self._shadowed: dict[str, ModuleType] = {}
-        """The libraries whose names mean files of this version while it is in use."""
+        """Library modules shadowed by this version's files while it is active."""
         self._other_folders: set[str] = set()
-        """The entries of Python's cache of finders that are not the user's."""
+        """Finder cache entries outside the user's folders."""
         self._arithmetic = Arithmetic()
 
     def adopt(self) -> None:
@@ -122,7 +122,7 @@ class Modules:
             self._imported = {name: one for name, one in self._imported.items() if not own.is_library(name)}
 
     def disown(self) -> None:
-        """Let the next version inherit none of the user's modules, whoever has imported them."""
+        """Keep the next version from inheriting any user module, whoever imported it."""
         self._unkept |= {name for name in list(sys.modules) if file_of(name) and not self.files.is_library(name)}
 
     def use(self) -> None:
@@ -152,7 +152,7 @@ class Modules:
         _bind(dict.fromkeys((*self._names, *self._shadowed, *files.named_and_imported())) | self._imported)
 
     def _drop_finders(self) -> None:
-        """Let Python ask `_Folder.hook` again for the user's folders."""
+        """Drop the user folders' cached finders, so `_Folder.hook` runs again."""
         for entry in sys.path_importer_cache.keys() - self._other_folders:
             if self.files.has_folder(Path(os.path.abspath(entry))):
                 del sys.path_importer_cache[entry]
@@ -190,7 +190,7 @@ class Modules:
 
     @classmethod
     def running(cls) -> Modules | None:
-        """The version whose code is importing; None if the program around it is, such as a test."""
+        """Return the version whose code is importing, or None for the host program, such as a test."""
         version = cls.in_use
         if version is None or version._phase == "loading":
             return version
@@ -235,7 +235,7 @@ class Modules:
         return spec_from_file_location(name, file, loader=_Loader(name, file, self.files.sources[file]))
 
     def _note_imported(self) -> None:
-        # A package that a library has a part of is shared by all versions.
+        # A package that partly belongs to a library is shared by all versions.
         packages = (
             name for name in self._packages if not file_of(name) and name.rpartition(".")[0] in ("", *sys.modules)
         )

@@ -89,7 +89,7 @@ def join(own: bytes, others: dict[str, bytes]) -> bytes:
 
 
 def _gather(found: dict[str, bytes], root: Path, *, with_mentioned: bool) -> None:
-    """Add what these files import, directly or not. The first of them is the service's module."""
+    """Add the transitive imports of *found*, whose first file is the service's module."""
     first, unread = next(iter(found)), deque(found)
     while unread and len(found) <= FILES_MAX:
         importer = unread.popleft()
@@ -169,11 +169,11 @@ def _files_of(name: str, root: Path, first: str) -> list[str]:
 
 @lru_cache(maxsize=FILES_MAX)  # `quorate status` asks again and again
 def imports_of(path: str, source: bytes) -> tuple[str, ...]:
-    """The names of all modules that a file may import, also in its functions, and of their packages and its own."""
+    """Return all modules that a file may import, even inside functions, plus their parent packages and the file's."""
     package = PurePosixPath(path).parent.parts
     try:
         named = [package, *(parts for node in ast.walk(ast.parse(source)) for parts in _named(node, package))]
-    except (SyntaxError, ValueError, RecursionError):  # the import says so, if it ever comes to this file
+    except (SyntaxError, ValueError, RecursionError):  # reported if the file is ever imported
         named = [package]
     return tuple(dict.fromkeys(".".join(parts[:end]) for parts in named for end in range(1, len(parts) + 1)))
 
@@ -187,7 +187,7 @@ def _named(node: ast.AST, package: tuple[str, ...]) -> Iterator[tuple[str, ...]]
 
 
 def _mentioned(path: str, source: bytes, root: Path) -> Iterator[str]:
-    """The files that a dynamic import in this file may mean: those of its package, and those that its strings name."""
+    """Yield candidate files for a dynamic import: the file's package, and any named by its string literals."""
     package = PurePosixPath(path).parent
     if package.parts:
         yield from _files_below(root / package, root)

@@ -28,7 +28,7 @@ from quorate.objects.code.modules import Modules, taken_names
 from quorate.objects.code.sources import is_whole, root_of, whole_source
 
 _START_NS: Final = 10 * 10**9
-"""An older Quorate kept its version within this time after it was started."""
+"""Maximum delay between an older Quorate's start and its archiving of the version."""
 
 
 def stage(module: Path, source: bytes | None = None, replica: Path | None = None) -> str:
@@ -52,9 +52,9 @@ def last_used(module: Path, started_ns: int, is_later: Callable[[str], bool]) ->
     known = [(kept_ns, version) for kept_ns, version in kept if not is_later(version)]
     before = [version for kept_ns, version in known if kept_ns <= started_ns]
     at_start = [version for kept_ns, version in known if started_ns < kept_ns <= started_ns + _START_NS]
-    # The present file was written after that start. Its version was meant only if the file was merely written again.
+    # The current file postdates that start, so it is the right version only if it was rewritten unchanged.
     edited = [version for version in at_start if version != present]
-    # The last resort before the present file is for copies, whose times say nothing.
+    # The last fallback before the current file covers copies, whose timestamps are meaningless.
     return (edited[:1] or before[-1:] or at_start or [version for _, version in known] or [present])[0]
 
 
@@ -66,7 +66,7 @@ def fallback_versions(archive: Archive) -> list[str]:
 
 
 def staged(module: Path) -> list[str]:
-    """The versions that are kept, and the present one."""
+    """Return the archived versions and the current one."""
     return sorted({*(path.stem for path in Archive(module).paths()), version_of(whole_source(module))})
 
 
@@ -116,8 +116,8 @@ class Versions:
         return self._known[version][0].files.digested
 
     def load_again(self) -> None:
-        """Load the present version as a running replica would: from its kept source alone, and into a process that has
-        imported a version already. Raises NotReady."""
+        """Reload the current version as a running replica would: from the archive alone, with a version already
+        imported. Raises NotReady."""
         self._known[self.present][0].disown()
         self._known[self.present] = self._load(self.present)
 
@@ -152,6 +152,6 @@ class Versions:
             kinds = self._kinds_in(modules)
             for kind in kinds.values():
                 kind.check()
-        except (Exception, SystemExit) as error:  # an import may end so at this machine alone: that is no result
+        except (Exception, SystemExit) as error:  # may be local to this machine, so never a result
             raise NotReady(f"version {version} of {self._path.name} cannot be used: {error}{mend}") from error
         return modules, kinds

@@ -27,7 +27,7 @@ from quorate.objects.values.typed import NO_CODEC, UNHANDLED, TypedCodec
 
 UNWRITTEN: Final = msgspec.Raw(b"\xc0")
 NEW: Final = (-1, 0)
-"""The value and the stamp of an entry that is not written yet."""
+"""Placeholder (value, stamp) of an unwritten entry."""
 
 Migrated = dict[tuple[bytes, object], Entry]
 """Cache of the entries migrated during one call, by stored value and stamp."""
@@ -44,10 +44,9 @@ class Contents:
     migrations: int = 0
     """Number of migrations that the owning class has had."""
     migrate: Callable[[Entry], Entry] | None = None
-    """Brings an entry up to date."""
+    """Applies pending migrations to an entry."""
     is_lenient: bool = False
-    """Whether it allows what state format 2 did and a `dict` does not
-    (`objects.evolution.migrations.Catalogue.lenient`)."""
+    """Whether to allow format 2 usage that a `dict` rejects (`objects.evolution.migrations.Catalogue.lenient`)."""
     converts: bool = False
     """Whether values are converted to their annotation when they are stored, as state format 2 did."""
     is_migrating: bool = False
@@ -55,11 +54,11 @@ class Contents:
     is_plain: bool = False
     """Whether values are read without their classes, for a migration."""
     is_strict: bool = False
-    """See `StoredClass`."""
+    """See `StoredClass.is_strict`."""
     own_stamp: int | None = None
     """The stamp of the value annotation (`objects.evolution.conversions`), or None to use its shape."""
     convert: Callable[[bytes, int], tuple[Any, str]] | None = None
-    """`codec.read_and_judge` for a value that has another stamp. Raises Misfit."""
+    """`codec.read_and_judge` for a value stored under another annotation. Raises Misfit."""
     typed: TypedCodec = NO_CODEC
     """Containers try this codec first. `read` and `write` use the general one, which can run user code."""
 
@@ -180,7 +179,7 @@ class Container:
         return made
 
     def attach(self, rows: Rows, prefix: bytes, types: tuple[Any, ...] | Contents) -> None:
-        """Use these rows, of which *prefix* is the key of the head. Quorate calls it for each field."""
+        """Bind the container to *rows*, with its head row at *prefix*. Quorate calls this per field."""
         if not isinstance(types, Contents):
             key, value = (ANY, ANY, *map(type_of, types))[-2:]
             types = Contents("a container", key, value, OpenScope(classes_of((key, value))))

@@ -84,7 +84,7 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
         for index in range(len(self))[start:stop]:
             if (found := self[index]) is item or found == item:
                 return index
-        return [].index(item)  # in the words of this Python
+        return [].index(item)  # raises this Python's own error message
 
     def remove(self, item: _Item) -> None:
         """Remove the first item that equals *item*. Raises ValueError if there is none."""
@@ -163,7 +163,7 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
         return self.copy() + _as_list(other)  # type: ignore[no-any-return]
 
     def __radd__(self, other: list[Any]) -> list[Any]:
-        """Python calls this for `items += log` too, and only extends `items` if this declines."""
+        """Return `other + log`. Python tries this for `items += log` too, and extends in place only if it declines."""
         return other + self.copy() if isinstance(other, list) and _is_at_plus(sys._getframe(1)) else NotImplemented
 
     def __mul__(self, times: SupportsIndex) -> list[_Item]:

@@ -33,7 +33,7 @@ class Stage(NamedTuple):
     """One activation of a code version."""
 
     step: int
-    """How often the annotations of the class had changed by then."""
+    """Number of annotation changes before this activation."""
     version: str
     level: int
 
@@ -101,7 +101,7 @@ class Conversions:
         return own[-1].stamp if own and own[-1].shape == declared.shape else declared.shape
 
     def changes_since(self, stamp: int, place: str, declared: Type) -> Type:
-        """The type whose `adapt` converts a value with this stamp."""
+        """Return the `Type` whose `adapt` converts a value from annotation *stamp* to *declared*."""
         if (place, stamp) not in self._changes:
             was = next((one for one in self._annotations.get(place, ()) if one.stamp == stamp), None)
             self._changes[place, stamp] = declared if was is None else was.sketch.changes_in(declared)

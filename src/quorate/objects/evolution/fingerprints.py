@@ -102,8 +102,8 @@ def _overrides_for(cls: type, inherited: Callable[..., Any], modules: Mapping[st
 
 
 def _makers_of(cls: type, target: str, modules: Mapping[str, Outline]) -> list[ast.AST]:
-    """The code that makes a migration, as in `upgrade = scaled(100)` or `@scaled(100)`. The migration's own source does
-    not show these arguments."""
+    """Return a migration's factory calls, such as `upgrade = scaled(100)` or `@scaled(100)`, whose arguments are not in
+    its own source."""
     home = modules.get(cls.__module__)
     match home and home.member(cls.__name__, name_of_migration(target)):
         case (outline, _, ast.FunctionDef() | ast.AsyncFunctionDef() as definition):
@@ -174,7 +174,7 @@ def _words(node: Any, variables: Sequence[str] = ()) -> Iterator[str]:
     elif isinstance(node, ast.Name) and node.id in variables:
         yield f"${variables.index(node.id)}"
     elif isinstance(node, ast.Constant):
-        yield from [repr(node.value)] if node.value != "" else []  # some Pythons put empty ones into f-strings
+        yield from [repr(node.value)] if node.value != "" else []  # some Pythons add empty f-string parts
     elif isinstance(node, ast.AST):
         yield f"{type(node).__name__}("
         for name, part in ast.iter_fields(node):

@@ -76,7 +76,7 @@ class Migration(msgspec.Struct, array_like=True):
     name: str
     before: int
     after: int
-    """The shapes of the target in the version that was replaced, and in the last one that had this migration."""
+    """The target's annotation checksums: `before` in the replaced version, `after` in the last with this migration."""
     version: str = ""
     level: int = 0
     """The version that introduced or last corrected the migration, and its level. That version runs it, so idle and
@@ -160,8 +160,7 @@ class Catalogue(msgspec.Struct, array_like=True):
     """Whether methods run in UTC and the C locale (`objects.code.environment`)."""
 
     def name_of(self, kind: Kind) -> str:
-        """The name under which the objects of a class are stored. It has a module in front if another class had the
-        short one, and stays when the class moves."""
+        """Return a class's storage name. It is module-qualified if the short name was taken, and survives a move."""
         namesakes = self.namesakes(kind.name).items()
         return next((name for name, history in namesakes if history.module == kind.module), kind.name)
 
@@ -308,7 +307,7 @@ def _has_label(kind: Kind, target: str) -> bool:
 
 
 def _doubts(known: Migration, history: History, kind: Kind, version: str) -> list[str]:
-    """The reasons to refuse an upgrade whose migration could be either the *known* one, corrected, or a new one."""
+    """Return objections if a migration is ambiguous: either a fix of the *known* one, or new."""
     title, replaced = _title_of(kind, known.target), history.declared and history.declared.version
     if known.is_abandoned and known.name == kind.migrations[known.target]:
         return [_ABANDONED.format(title=title)]
@@ -340,7 +339,7 @@ def _repetition(last: Migration, history: History, kind: Kind) -> list[str]:
 
 
 def _no_entries(target: str, history: History, kind: Kind) -> list[str]:
-    """The reason to refuse a migration of entries that comes with a renamed field: it would never see them."""
+    """Return an objection if an entry migration targets a renamed field, and so would never run."""
     before = {} if history.declared is None else history.declared.fields
     gone = [name for name in before if name not in kind.fields]
     if not target or target in before or target in history.containers or not gone:
@@ -449,7 +448,7 @@ def _alternatives(hint: Type) -> list[str]:
 
 
 def _kinds_of_keys(key: Type) -> list[int]:
-    """A checksum for each type that a key may have, each record, field and enum member in it. Empty: any type."""
+    """Return checksums of a key annotation's types, records, fields and enum members. Empty means any type."""
     records = [record_of(one) for one in classes_of([key]) if (layout := layout_of(one)) is not None and layout.fields]
     names = _alternatives(key)
     for record in records:

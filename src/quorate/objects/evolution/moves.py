@@ -50,7 +50,7 @@ def renamed_after(renamed: Renamed, before: Homes, after: Homes) -> Renamed:
     names = {name: {*later, *(() if lost.isdisjoint(later) else new)} for name, later in renamed.items()}
     for name, home in gone:
         names[name] = new
-        if len(before[name]) > 1:  # its values must not be taken for those of its namesake
+        if len(before[name]) > 1:  # keep its values apart from a same-named class's
             names |= {f"{module}:{name}": {one for one in new if _has(after, one, home)} or new for module in home}
     present = {*after, *(f"{module}:{name}" for name, homes in after.items() for home in homes for module in home)}
     return {name: sorted(later) for name, later in sorted(names.items()) if name not in present}

@@ -32,7 +32,7 @@ _CHANGES_OLD: Final = "{title} changes only `old`, which is not stored: let it s
 
 
 def near_misses(kind: Kind, methods_before: Collection[str], *, have_fields_changed: bool) -> list[str]:
-    """The likely mistakes in this version of a class, whose earlier versions had *methods_before*."""
+    """Report likely migration mistakes in a class whose earlier versions had *methods_before*."""
     targets, found = {name_of_migration(target): target for target in ("", *kind.containers)}, []
     for name in sorted(set(dir(kind.cls)).difference(kind.fields)):
         member, is_new = _without_binding(inspect.getattr_static(kind.cls, name, None)), name not in methods_before
@@ -134,7 +134,7 @@ def _takes_only_old(function: Any) -> bool:
 
 
 def _is_used(name: str, kind: Kind) -> bool:
-    """Whether the code of the version names a function, other than to define it."""
+    """Whether the version's code references a function outside its definition."""
     for source in kind.sources.values():
         with suppress(SyntaxError, ValueError):  # a file that is never imported
             if name.encode() in source and name in _names_read_in(source):

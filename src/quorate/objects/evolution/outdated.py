@@ -17,7 +17,7 @@ OUTDATED: Final = "__quorate_outdated__"
 _NOTE: Final = "What an earlier version has stored could not be brought up to date. It is kept: correct the class."
 
 _failures: Final[list[Exception | None]] = []
-"""For each call that is running, the first exception that has to end it."""
+"""The first fatal exception of each running call."""
 
 
 def mark_outdated(error: Exception) -> None:

@@ -66,7 +66,7 @@ class Sketch(msgspec.Struct, array_like=True):
 
 
 def sketch_of(declared: Type, known: Sequence[type]) -> Sketch:
-    """The sketch of an annotation, whose records may have subclasses among the *known* classes."""
+    """Return an annotation's structural description, including record subclasses among *known*."""
     found: dict[type, dict[str, Node]] = {}
     waiting = list(classes_of([declared]))
     while waiting:

@@ -46,8 +46,8 @@ def migrate(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
 
 
 def _empty(stored: StoredClass, rows: Rows, key: bytes, names: Set[str]) -> None:
-    """Empty containers that a migration has dropped. The next migration may still read them from `old`, so this is done
-    after the last one, or as soon as a version has a container of that name again."""
+    """Clear containers dropped by a migration. The next migration may read them from `old`, so this runs after the last
+    one, or once a version reuses the name."""
     for name in sorted(names):
         stored.container(rows, key, name).clear()
 
@@ -77,7 +77,7 @@ def _upgrade(
     before = stored if migration.replaced is None else replace(stored, level=migration.replaced.level)
     twins = _Twins()
     fields = stored.read(row, twins.typed)
-    unstored = ChangedRows(rows)  # for the changes of `old`
+    unstored = ChangedRows(rows)  # discards writes to `old`
     old = _Old(before.read_plain(unstored, key, row, twins.plain, migration.replaced), dict(seen))
     twins.pair()
     seen |= old
@@ -150,7 +150,7 @@ def _left_alone_by(
 
 
 class _Twins:
-    """Keeps a record that two fields share from becoming two. A migration sees each record twice: as an instance in
+    """Preserves the identity of a record shared by two fields. A migration sees each record twice: as an instance in
     `self`, and as a dictionary in `old`. If it stores that dictionary unchanged, the instance is stored instead."""
 
     def __init__(self) -> None:
@@ -177,8 +177,7 @@ class _Twins:
 
 
 class _Old(dict[str, Any]):
-    """The fields of an object before a migration. `old[name]` also finds those that the migrations just before it have
-    dropped."""
+    """A migration's `old` argument: the previous fields. Lookups also find fields dropped by preceding migrations."""
 
     __module__ = "quorate.objects.upgrade"  # replies contain it, so it must not follow the file
 

@@ -74,7 +74,7 @@ def write(value: Any, scope: Scope | None = None, owners: Owners | None = None, 
 
 
 def _attributes_of(mutables: list[Any]) -> list[Any]:
-    """The `__dict__` of each instance. It is a part of it, so it may be stored nowhere else."""
+    """Return each instance's `__dict__`. Raises TypeError if one is also stored separately."""
     found = [vars(one) for one in mutables if hasattr(one, "__dict__")]
     if found and len({*map(id, found), *map(id, mutables)}) < len(found) + len(mutables):
         raise TypeError("`vars` of a stored record is stored too, and would not follow it: store a copy, with `dict`")
@@ -138,18 +138,18 @@ def read_answer(
     refuses_renames: bool = True,
     is_as_declared: Callable[[Any], bool] = lambda _: True,
 ) -> tuple[Any, str]:
-    """`read` for what a method has returned or raised, and the name of a record or member in it that does not fit its
-    class here, if any. If it *refuses_renames*, a record with a renamed field is read as a stand-in. So is one of
-    an unknown class, which is named too unless the value *is_as_declared* all the same."""
+    """Decode a method's result or exception. Also return the name of any record or enum member that mismatches its
+    local class. With *refuses_renames*, a record with a renamed field becomes a placeholder. So does one of an unknown
+    class, which is reported unless *is_as_declared* accepts the value."""
     reader = _Reader(scope, refuses_renames=refuses_renames)
     value = reader.read(written)
     return value, reader.misfit or (reader.unknown if reader.unknown and not is_as_declared(value) else "")
 
 
 def read_arguments(written: bytes | msgspec.Raw, scope: Scope, *, is_strict: bool = True) -> tuple[Any, str]:
-    """`read_and_judge` for what a client has sent, who need not have used the constructors: their checks run on a
-    copy. If it *is_strict*, a record with a renamed field does not fit its class. Raises TypeError for bytes that are
-    no value, or whatever those checks raise."""
+    """`read_and_judge` for client input. A client can bypass constructors, so their checks run on a copy. With
+    *is_strict*, a record with a renamed field is a mismatch. Raises TypeError for malformed bytes, or whatever the
+    checks raise."""
     reader = _Reader(scope, _REPEATED_MAX, refuses_renames=is_strict)
     value = reader.read(written)
     if reader.to_validate:
@@ -170,7 +170,7 @@ def _check_argument(layout: Layout, made: Any, missing: list[str]) -> None:
 
 
 def mutables_in(value: Any) -> list[Any]:
-    """The parts of a value that can be changed in place. One that cannot be stored has none."""
+    """Return a value's mutable parts, or none if it is not storable."""
     try:
         return [] if type(value) in ATOMS else _write(value, None, DEPTH_MAX)[1].mutables
     except MemoryError:
@@ -194,7 +194,7 @@ class Owners:
         return (key for mutables, _ in self._claims for key in mutables)
 
     def claim(self, mutables: Iterable[Any], title: str) -> None:
-        """Raise TypeError if another row has one of these values."""
+        """Claim mutable values for a row. Raises TypeError if another row owns one."""
         mine = {id(value): value for value in mutables}
         if not self.try_claim(mine, title):
             key = next(key for key in reversed(mine) if key in self._ids)
@@ -214,7 +214,7 @@ class Owners:
 
 
 class _Writer:
-    """Turns a value into what msgpack can write."""
+    """Converts a value to msgpack-compatible data."""
 
     def __init__(self, scope: Scope | None, as_they_are: frozenset[type]) -> None:
         self._scope = scope
@@ -226,11 +226,11 @@ class _Writer:
         self.with_caches: list[tuple[Layout, Any]] = []
         self._keyed: list[Collection[Any]] = []
         self.may_have_changed_keys = False
-        """Whether it has met an instance that can be changed, and is hashed by its value."""
+        """Whether a mutable instance that hashes by value was seen."""
 
     def refuse_equal_keys(self) -> None:
-        """A set or a dictionary does not notice that its keys are changed, but a reader would merge them. The keys are
-        copied, as a tuple remembers its hash since Python 3.14."""
+        """Raise an error if mutated keys of a set or dictionary became equal, as decoding would merge them. The keys
+        are copied, as tuples cache their hash since Python 3.14."""
         compound = (keys for keys in self._keyed if not ATOMS.issuperset(map(type, keys)))
         if any(len(set(map(_copy_of, keys))) < len(keys) for keys in compound):
             raise TypeError("two keys of a set or a dictionary have become equal: take a key out before you change it")
@@ -340,7 +340,7 @@ def _fits(value: Any) -> bool:
 
 def _atom(value: Any) -> Any:
     if type(value) is float:
-        return value if value == value else nan  # processors differ in the sign that they give it
+        return value if value == value else nan  # NaN's sign varies by processor
     form = None if _fits(value) else FORMS[type(value)]
     return value if form is None else [TAGS[form.tag], *form.parts(value)]
 
@@ -357,7 +357,7 @@ def _cannot_travel(value: Any) -> str:
 
 
 class _Reader:
-    """Turns what msgpack has read into the value."""
+    """Rebuilds a value from decoded msgpack data."""
 
     def __init__(
         self, scope: Scope, repeated_max: int | None = None, *, is_plain: bool = False, refuses_renames: bool = False
@@ -375,7 +375,7 @@ class _Reader:
         self.problem = ""
         self.misfit = ""
         self.unknown = ""
-        """The class of the last stand-in."""
+        """The last unknown class's name."""
 
     def read(self, written: bytes | msgspec.Raw) -> Any:
         try:
@@ -437,7 +437,7 @@ class _Reader:
         return made, form.is_mutable
 
     def _elements(self, nodes: list[Any], room: int) -> list[Any]:
-        """The elements of a set. They share no mutable value, because each was written alone, to sort them."""
+        """Decode a set's elements. They share no mutable value, as each was encoded separately for sorting."""
         if ATOMS.issuperset(map(type, nodes)):
             return nodes
         mutables, values = self._mutables, []
@@ -448,7 +448,7 @@ class _Reader:
         return values
 
     def _without_classes(self, read: Callable[[Any, int], Any], keys: list[Any], room: int) -> Any:
-        """Stand-ins for keys that a change of their class has made equal. They keep all entries until a migration."""
+        """Decode keys as placeholders when a class change made them equal, preserving all entries until a migration."""
         if self._repeated_max is not None:
             raise ValueError
         before = self._scope, self._mutables, self._is_plain
@@ -497,7 +497,7 @@ class _Reader:
 
 
 def _make_combinations(scope: Scope, parts: Parts) -> None:
-    """A `Flag` makes each combination once, and keeps the very number that it was given. In `Right(old["rights"])` that
-    would be one that is stored as the former member, so the combination is made from a plain number before."""
+    """Pre-create `Flag` combinations from a plain int. `Flag` caches the object that it is first given, which in
+    `Right(old["rights"])` would be a placeholder stored as the old member."""
     for layout in scope.flags if parts.base and type(parts.base[0]) is int else ():
         layout.try_to_put_together(parts._replace(attributes={MEMBER: None}))

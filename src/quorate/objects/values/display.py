@@ -14,11 +14,11 @@ from quorate.objects.values.instances import StandIn, member_name, plain
 
 _NODES_MAX: Final = 1_000_000
 _INTEGER_BITS_MAX: Final = 4096
-"""Python refuses to print much longer integers in decimal."""
+"""Maximum bits of an integer shown in decimal; Python refuses much longer ones."""
 
 
 def as_json_value(value: Any) -> Any:
-    """A value as JSON can hold it. Records become objects, and the members of enums their names."""
+    """Convert a value for JSON. Records become objects, and enum members their names."""
     return _Converter().convert(value)
 
 
@@ -28,7 +28,7 @@ def as_text(value: Any) -> str:
 
 
 class _Converter:
-    """Values may share parts or contain themselves, so their expansion is bounded."""
+    """Converts values for display, with bounded expansion of shared or cyclic parts."""
 
     def __init__(self) -> None:
         self._ancestors: set[int] = set()

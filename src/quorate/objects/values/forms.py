@@ -34,7 +34,7 @@ class Form(NamedTuple):
 
     tag: int
     parts: Callable[[Any], Iterable[Any]]
-    """Raises TypeError for a value that cannot be stored."""
+    """Splits a value for encoding. Raises TypeError if it is not storable."""
     make: Callable[..., Any]
     is_mutable: bool = False
     keys: slice | None = None
@@ -107,7 +107,7 @@ FORMS: Final[dict[type, Form]] = {
     tuple: Form(1, tuple, lambda *items: items),
     set: Form(2, tuple, lambda *items: set(items), is_mutable=True, keys=EACH),
     frozenset: Form(3, tuple, lambda *items: frozenset(items), keys=EACH),
-    # msgpack has these three, but not for all keys, not beyond 64 bits, and not for halves of surrogate pairs.
+    # msgpack's own forms do not cover all keys, integers beyond 64 bits, or lone surrogates.
     dict: Form(4, pairs_in_a_row, lambda *parts: paired(parts), is_mutable=True, keys=EVERY_SECOND),
     int: Form(5, _long, lambda data: int.from_bytes(data, signed=True)),
     str: Form(6, lambda text: (text.encode(errors="surrogatepass"),), lambda data: data.decode(errors="surrogatepass")),
@@ -146,7 +146,7 @@ BY_TAG: Final = {form.tag: form for form in FORMS.values()}
 INSTANCE: Final = 64
 """The tag of an instance of a user's class (`objects.values.instances.Parts`)."""
 AGAIN: Final = 65
-"""The tag of a mutable value that was written before. Its only part says which one."""
+"""Tag of a back-reference to an already encoded mutable value. Its one part identifies that value."""
 
 
 def add_form(cls: type, form: Form) -> None:

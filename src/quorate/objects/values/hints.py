@@ -49,7 +49,7 @@ Given = Mapping[Any, "Type"]
 
 
 class Misfit(TypeError):
-    """A value is not what was declared."""
+    """A value does not match its annotation."""
 
     __module__ = "quorate.objects.hints"  # replies contain it, so it must not follow the file
 
@@ -71,10 +71,10 @@ class Strictly(Enum):
     NOT = auto()
     """Any value with matching fields or member name. State format 2 stored records as dictionaries."""
     BY_NAME = auto()
-    """No instance of a class with another name."""
+    """Reject instances of a differently named class."""
     FULLY = auto()
-    """No instance of another class, unless that may be its own under a new name. A dictionary only if the constructor
-    would do nothing but take its items, as a program has made it."""
+    """Reject instances of another class, unless it may be a rename. Accept a program's dictionary only if the
+    constructor would merely assign its items."""
 
     @classmethod
     def unless(cls, is_lenient: bool) -> Strictly:
@@ -83,10 +83,10 @@ class Strictly(Enum):
 
 
 class Type:
-    """An annotation. This class itself is `Any`."""
+    """A parsed annotation. The base class represents `Any`."""
 
     exact: frozenset[type] = frozenset()
-    """All values of these types fit."""
+    """Types whose values always match."""
     parts: tuple[Type, ...] = ()
 
     def __init__(self, hint: Any = Any, name: str = "Any") -> None:
@@ -110,16 +110,16 @@ class Type:
         return value
 
     def describe(self, inside: frozenset[type] = frozenset()) -> str:
-        """Its name with the fields of its records, alike in every process."""
+        """Return the type's name and record fields, identically in every process."""
         return f"{self.name}({', '.join(part.describe(inside) for part in self.parts)})" if self.parts else self.name
 
     @cached_property
     def shape(self) -> int:
-        """A checksum of its description."""
+        """A checksum of `describe`."""
         return crc32(self.describe().encode())
 
     def read_format_2(self, written: bytes | msgspec.Raw) -> Any:
-        """A value that was written without its types, as state formats 1 and 2 and their clients do. It may not fit."""
+        """Decode an untyped value from state format 1 or 2, or their clients. It may not match the annotation."""
         if self._decode_format_2 is not None:
             with suppress(msgspec.ValidationError):
                 value = self._decode_format_2(written)
@@ -157,11 +157,11 @@ ANY: Final = Type()
 VARIABLE: Final = Type(Any, "Any")
 """A type variable. Its type is known to clients only."""
 PRESENT: Final = Type(Any, "Any")
-"""One of pydantic's own types. Only pydantic can check its values, and None is not among them."""
+"""Stands for pydantic's own types: None is rejected, and only pydantic can check other values."""
 
 
 class Scalar(Type):
-    """A class whose instances have no parts to look at: `int`, `datetime`, an enum."""
+    """An annotation of an atomic type, such as `int`, `datetime` or an enum."""
 
     def __init__(self, cls: type) -> None:
         super().__init__(cls, "None" if cls is NoneType else cls.__name__)
@@ -208,7 +208,7 @@ def _means_the_same(given: Any, converted: Any) -> bool:
 
 
 class Choice(Type):
-    """`Literal["red", "green"]`."""
+    """A literal annotation: `Literal["red", "green"]`."""
 
     def check(self, value: Any) -> None:
         if value not in get_args(self.hint):
@@ -216,10 +216,10 @@ class Choice(Type):
 
 
 class Either(Type):
-    """`int | None`."""
+    """A union annotation: `int | None`."""
 
     def __init__(self, hint: Any, parts: Iterable[Type]) -> None:
-        self.parts = tuple(sorted(parts, key=lambda part: (part.name == "None", part.name)))  # `typing` forgets it
+        self.parts = tuple(sorted(parts, key=lambda part: (part.name == "None", part.name)))  # canonical order
         super().__init__(hint, " | ".join(part.name for part in self.parts))
         self.exact = frozenset().union(*(part.exact for part in self.parts))
 
@@ -268,8 +268,8 @@ class Constrained(Type):
 
 
 class Collection(Type):
-    """`list[int]`, `set[str]`, `tuple[int, ...]`. As in Python, one may stand for another. But only a set may be a set,
-    since whoever expects anything else goes through it, in an order that would differ from replica to replica."""
+    """A collection annotation: `list[int]`, `set[str]`, `tuple[int, ...]`. They are interchangeable, as in Python, but
+    a set matches only a set annotation: other code would iterate over it, in an order that differs between replicas."""
 
     keeps_class = False
     """Whether `adapt` converts only the items (`objects.evolution.sketches`)."""
@@ -301,7 +301,7 @@ class Collection(Type):
         is_unordered = isinstance(value, abc.Set) and not issubclass(cls, abc.Set)
         if is_unordered:
             items.sort(key=codec.write)
-            with suppress(TypeError, ArithmeticError):  # they have no order of their own
+            with suppress(TypeError, ArithmeticError):  # unorderable values
                 items = sorted(items)
         with suppress(TypeError):  # they cannot be hashed
             converted = cls(items)
@@ -310,7 +310,7 @@ class Collection(Type):
 
 
 class Row(Collection):
-    """`tuple[int, str]`."""
+    """A fixed-length tuple: `tuple[int, str]`."""
 
     def check(self, value: Any) -> None:
         if not isinstance(value, tuple | list) or len(value) != len(self.parts):
@@ -392,7 +392,7 @@ class Record(Type):
             raise self._misfit(value)
 
     def _may_lack(self, value: Any, name: str) -> bool:
-        """Whether None passes for a field: it has a default, or it is not set, which the codec explains."""
+        """Whether a field may read as None: it has a default, or is unset, which the codec reports."""
         return (self._layout is not None and name in self._layout.optional) or not hasattr(value, name)
 
     def _check_typed_dict(self, value: Any) -> None:
@@ -441,7 +441,7 @@ class Record(Type):
         return layout is not None and (layout.has_own_constructor or not items.keys() <= self.fields.keys())
 
     def _with(self, layout: Layout, value: Any, fields: dict[str, Any]) -> Any:
-        """The record with these fields that takes the place of *value*, wherever that is."""
+        """Return *value* as a record with these fields, preserving shared references to it."""
         if type(value) is self.cls and layout.is_mutable:
             for name in self.fields.keys() & fields.keys():
                 (setattr if isinstance(value, msgspec.Struct) else object.__setattr__)(value, name, fields[name])
@@ -459,7 +459,7 @@ class Record(Type):
 
 
 def check_classes(value: Any, scope: Scope) -> None:
-    """Raise Misfit if a value that was read, and converted since, still has a record that has lost its class."""
+    """Raise Misfit if a converted value still holds a record without a matching class."""
     if problem := codec.read_and_judge(codec.write(value), scope)[1]:
         raise Misfit(problem)
 
@@ -473,7 +473,7 @@ def _check_all(declared: Type, values: Iterable[Any], step: str) -> None:
             declared.check(value)
         except Misfit as misfit:
             misfits.append(misfit)
-    if misfits:  # not the first, as a set has none
+    if misfits:  # sets are unordered, so do not pick the first
         raise min(misfits, key=lambda misfit: misfit.args).inside(step)
 
 

@@ -1,6 +1,6 @@
-"""Instances of users' classes: how they are taken apart and put together.
+"""Decomposes and reconstructs instances of user classes.
 
-No constructor runs when an instance is put together, so `__post_init__` runs once, as in plain Python.
+Reconstruction runs no constructor, so `__post_init__` runs once, as in plain Python.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _NO_STATE: Final = frozenset({"__dict__", "__weakref__", "__orig_class__", OUTDA
 MEMBER: Final = "_name_"
 """The attribute with the name of an enum's member."""
 _IS_ITS_VALUE: Final = "_is_value_"
-"""The attribute of a member that equals its value, as those of a `StrEnum` do."""
+"""Attribute marking an enum member that equals its value, as in a `StrEnum`."""
 ITEMS: Final = "_fields"
 """The attribute with the names of a named tuple's items, so that a later version may order them otherwise."""
 _CACHED_HASH: Final = "_attrs_cached_hash"
@@ -56,7 +56,7 @@ _PLAIN_CLASS: Final = 1 << 9
 
 
 class Parts(NamedTuple):
-    """An instance, taken apart."""
+    """An instance decomposed for encoding."""
 
     name: str
     module: str
@@ -66,7 +66,7 @@ class Parts(NamedTuple):
 
 
 def module_of(cls: type) -> str:
-    """The module of a class. A script counts as the module that replicas import it as."""
+    """Return a class's module name. For a script, the name that replicas import it by."""
     cls = generic_origin_of(cls) or cls
     if cls.__module__ not in ("__main__", "__mp_main__"):
         return cls.__module__
@@ -111,22 +111,22 @@ class Layout:
         self._slots: Final = sorted(name for name in stored if isinstance(members[name], MemberDescriptorType))
         self._left_out: Final = _NO_STATE.union(self.caches)
         self.of_class: Final = _names_of_class(cls, {name: members[name] for name in own}) - {*self._slots, *makers}
-        """Its methods, properties and `ClassVar`s. No stored attribute may hide one."""
+        """The class's methods, properties and `ClassVar`s, which stored attributes must not shadow."""
         self._attributes: Final = {} if base is tuple else self.fields | (_OF_PYDANTIC if is_model(cls) else {})
         managed = () if is_model(cls) else (name for name in self._attributes if name in own - {*self._slots})
         self.descriptors: Final = {name: members[name] for name in managed if isdatadescriptor(members[name])}
         """The descriptors and properties that manage fields (`objects.descriptors`)."""
         is_constructed = issubclass(cls, msgspec.Struct) and hasattr(cls, "__post_init__")
         self.may_not_read_back: Final = bool(self.descriptors) or is_constructed
-        """Whether the user's code runs when an instance is put together."""
+        """Whether reconstructing an instance runs user code."""
         has_getter = "__getattribute__" in own or ("__getattr__" in own and not is_model(cls))
         self.has_hooks: Final = self.may_not_read_back or has_getter or bool(self.caches or self._private)
         """Whether the user's code may run when an instance is written or read."""
         self.is_plain_record: Final = base is None and not self._slots
-        """Whether it is a record without slots."""
+        """Whether the class is a record without slots."""
 
     def take_apart(self, value: Any) -> Parts:
-        """The parts of an instance. Equal ones have their attributes in equal order."""
+        """Decompose an instance. Equal instances give the same attribute order."""
         if self.base is Enum:
             mark = {_IS_ITS_VALUE: True} if isinstance(value, _IMMUTABLE_BASES) else {}
             return Parts(self.name, self.module, {MEMBER: value._name_} | mark, (value._value_,))
@@ -158,7 +158,7 @@ class Layout:
         return Parts(self.name, self.module, attributes or None, (self._base_of(value),))
 
     def refuse_unreadable(self, value: Any, parts: Parts) -> None:
-        """Raise TypeError if an instance with these parts would not be read as itself."""
+        """Raise TypeError if the instance would not survive a round trip."""
         if not self.descriptors and self.try_to_put_together(parts) is None:
             raise TypeError(f"a {self.name} would not be read back, as its `__post_init__` refuses its present values")
         twin, attributes = self.descriptors and self._assemble(parts), parts.attributes or {}
@@ -184,9 +184,9 @@ class Layout:
             return tuple(
                 tuple(equal_everywhere(one, value) if type(one) is str else one for one in each) for each in both
             )
-        if self.base in (str, bytes, int, float):  # `str(value)` would ask the subclass
+        if self.base in (str, bytes, int, float):  # `str(value)` would call an override
             return self.base.__getnewargs__(value)[0]
-        if self.base is dict:  # nor may anything else that a subclass has overridden be used
+        if self.base is dict:  # bypass subclass overrides here too
             return dict(dict.items(value))
         return self.base(value if self.base is Decimal else self.base.__iter__(value))
 
@@ -208,7 +208,7 @@ class Layout:
                 )
 
     def items_by_name(self, parts: Parts) -> tuple[Any, ...]:
-        """The items of a named tuple in the order of this class. Raises TypeError if it has lost one."""
+        """Reorder a named tuple's items for this class. Raises TypeError if a field was removed."""
         (items,), names = parts.base, (parts.attributes or {}).get(ITEMS)
         if type(items) is not tuple or names is None or names == " ".join(self.fields):
             return items  # type: ignore[no-any-return]
@@ -297,8 +297,8 @@ class Layout:
         return known | {EXTRA: (known[EXTRA] or {}) | extras}
 
     def _member(self, name: str | None, value: Any) -> Any:
-        """A member is found by its name, since a new one may renumber those of `auto()`. But a named combination of
-        flags, such as `ALL`, may not gain or lose one: that would change what somebody was allowed."""
+        """Look up an enum member by name, since additions may renumber `auto()` values. A named flag combination such
+        as `ALL` must keep the same flags, or stored permissions would change."""
         members = self.cls.__members__
         if name in members:
             is_flag = issubclass(self.cls, Flag) and type(value) is int
@@ -318,10 +318,10 @@ class Layout:
         return {name: make() for name, make in makers.items() if make is not None}
 
     def _blank(self, attributes: dict[str, Any], value: Any = None) -> Any:
-        """An instance without its attributes."""
+        """Allocate an instance, before its attributes are set."""
         cls = self.cls
         base: Any = self.base
-        if base is None and issubclass(cls, msgspec.Struct):  # only its constructor makes one: give that copies
+        if base is None and issubclass(cls, msgspec.Struct):  # needs its constructor, so pass copies
             fields = {name: attributes[name] for name in self.fields}
             return cls(**(deepcopy(fields) if hasattr(cls, "__post_init__") else fields))
         if base is None:
@@ -400,17 +400,17 @@ def _caches_of(cls: type, members: dict[str, Any]) -> dict[str, Callable[[Any], 
 
 
 def defines_equality(cls: type) -> bool:
-    """Whether its instances may equal others than themselves."""
+    """Whether the class compares by value rather than identity."""
     return any("__eq__" in vars(one) for one in cls.__mro__[:-1])
 
 
 def is_written_out(function: Any) -> bool:
-    """Whether a function stands in a file, and is neither compiled nor generated, as those of a dataclass are."""
+    """Whether a function comes from a source file: neither native nor generated, as dataclass methods are."""
     return not getattr(getattr(function, "__code__", None), "co_filename", "<").startswith("<")
 
 
 def _validate_model(made: Any, missing: set[str]) -> Any:
-    """Validators may expect a value as it is written, as those of `Json` do, or as it is held."""
+    """Validate a model's serialized form, as `Json` fields expect, or else its in-memory values."""
     try:
         dumped = made.model_dump(round_trip=True, warnings=False, **({"exclude": missing} if missing else {}))
         return made.model_validate(dumped, by_name=True)
@@ -419,13 +419,13 @@ def _validate_model(made: Any, missing: set[str]) -> Any:
 
 
 class StandIn:
-    """An instance of a class that this process does not have. It is passed on and stored as it came, so replicas keep
-    the items of a `quorate.Queue[Job]` without knowing `Job`."""
+    """A placeholder for an instance of an unknown class. It is passed on and stored as it came, so replicas keep the
+    items of a `quorate.Queue[Job]` without knowing `Job`."""
 
     parts: Parts
     is_mutable: bool
     later_names: Sequence[str] | None = None
-    """If its class has gone since it was stored: the names that it may have been given."""
+    """Possible new names of the class, if it no longer exists."""
 
     def __getattr__(self, name: str) -> NoReturn:
         if name.startswith("__") or name in ("parts", "is_mutable"):
@@ -439,7 +439,7 @@ class StandIn:
 
 
 class UnknownRecord(StandIn, dict[str, Any]):
-    """Stands in for a record. It is the dictionary of its fields."""
+    """A placeholder for a record: a dictionary of its fields."""
 
     def __eq__(self, other: object) -> bool:
         is_of_other_class = isinstance(other, StandIn) and other.parts.name != self.parts.name
@@ -478,7 +478,7 @@ for _visible in (Parts, StandIn, UnknownRecord, _UnknownValue, *_STAND_INS.value
 
 
 def member_name(value: Any) -> str | None:
-    """The name of the member of an enum that a stand-in stands for."""
+    """Return the enum member name that a placeholder represents."""
     name = (value.parts.attributes or {}).get(MEMBER) if isinstance(value, StandIn) else None
     return name if type(name) is str else None
 
@@ -498,7 +498,7 @@ def stand_in(parts: Parts, *, is_mutable: bool = False) -> StandIn:
 
 
 def parts_of(value: Any) -> Parts | None:
-    """The parts of an instance or of its stand-in. None: it is neither."""
+    """Decompose an instance or placeholder. Return None for other values."""
     if isinstance(value, StandIn):
         return value.parts._replace(attributes=_attributes_of(value)) if isinstance(value, dict) else value.parts
     layout = layout_of(type(value))
@@ -506,8 +506,8 @@ def parts_of(value: Any) -> Parts | None:
 
 
 def _attributes_of(record: Any) -> dict[str, Any]:
-    """The attributes to store for a dictionary that `plain` made. That left out pydantic's private attributes and
-    mixed a model's extra fields with the others, and this undoes both."""
+    """Return the attributes to store for a dictionary from `plain`, restoring pydantic's private attributes and
+    separating its extra fields again."""
     fields = dict(record)
     hidden = {name: one for name, one in (record.parts.attributes or {}).items() if name in _OF_PYDANTIC}
     if isinstance(hidden.get(EXTRA), dict) and EXTRA not in fields:
@@ -516,14 +516,14 @@ def _attributes_of(record: Any) -> dict[str, Any]:
 
 
 def has_names(parts: Parts) -> bool:
-    """Whether the value is stored by names: those of a record's fields, of a named tuple's items, or of an enum's
-    member. A new version may change these names, so a migration gets such a value without its class."""
+    """Whether the value is stored by field, item or enum member names. A new version may change them, so migrations get
+    it as plain data."""
     return not parts.base or not {ITEMS, MEMBER}.isdisjoint(parts.attributes or ())
 
 
 def plain(parts: Parts) -> Any:
-    """An instance without its class: the dictionary of a record, the value of an enum. That dictionary may be in a set,
-    and becomes an instance again when it is stored. So do a named tuple and a member, which go by their names."""
+    """Convert an instance to plain data: a dictionary for a record, the value for an enum. The dictionary is hashable,
+    and is stored as an instance again, as are named tuples and enum members, matched by name."""
     if parts.base and has_names(parts) and type(parts.base[0]) in _STAND_INS:
         named: Any = _STAND_INS[type(parts.base[0])](parts.base[0])
         named.parts, named.is_mutable = parts, False

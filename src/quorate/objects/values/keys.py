@@ -43,8 +43,8 @@ _COMPARED_BY: Final[dict[type, Callable[[Any], tuple[Any, ...]]]] = {
 
 
 def place_of(key: Any) -> bytes:
-    """The place of a key. Keys of different types may have the same one, as an enum and its value do. Raises TypeError
-    for a key whose equality cannot be told from its parts."""
+    """Return a Map key's canonical storage key. Different types may share one, as an enum and its value do. Raises
+    TypeError if the key's equality does not follow from its parts."""
     if type(key) not in OWN_PLACE:
         return encode(_normal(key, DEPTH_MAX // 2))
     try:
@@ -82,14 +82,14 @@ def marks_of(key: Any) -> Iterator[Mark]:
 
 
 def _named_in(key: Any) -> Iterator[tuple[str, Enum]]:
-    """A member under all its names, as an alias may be its former name. So too each flag of a combination."""
+    """Yield all names of an enum member and of its component flags, as an alias may be a former name."""
     members = [key, *key] if isinstance(key, Flag) else [key]
     names = type(key).__members__.items() if isinstance(key, Enum) else ()
     return ((name, member) for name, member in names if any(member is one for one in members))
 
 
 def changed_classes(marks: Sequence[Mark], stored: Mapping[str, int], renamed: Renamed) -> Iterator[str]:
-    """The classes of a key that have changed since keys were stored with these marks, if only in their names."""
+    """Yield the key's classes that were changed or renamed since the *stored* checksums were taken."""
     for mark in marks:
         if stored.get(mark.name, mark.checksum) != mark.checksum or (
             mark.name not in stored
@@ -99,8 +99,8 @@ def changed_classes(marks: Sequence[Mark], stored: Mapping[str, int], renamed: R
 
 
 def lookalikes(marks: Sequence[Mark], stored: Mapping[str, int]) -> Iterator[str]:
-    """The classes of a key that are new, while another one with their fields or members is stored. Replicas do not hear
-    when a client renames a class, so it may be that one."""
+    """Yield the key's new classes that have the same fields or members as a stored class. They may be renames by a
+    client, which replicas cannot see."""
     for mark in marks:
         if mark.name not in stored and not _has_class(stored, mark.cls):
             member = mark.name.removeprefix(mark.cls)
@@ -156,7 +156,7 @@ def _moment(moment: datetime | time) -> Any:
         return [_OTHER, "time", datetime.combine(date.min, moment, None) - datetime.min - offset]
     if (
         offset != moment.replace(fold=1 - moment.fold).utcoffset()
-    ):  # while clocks change, only in its own zone (PEP 495)
+    ):  # an ambiguous time is equal only within its zone (PEP 495)
         return [_OTHER, "datetime", str(moment.tzinfo), moment.replace(tzinfo=None)]
     try:
         return moment.astimezone(UTC)
@@ -176,7 +176,7 @@ def _number(number: Any) -> Any:
 
 
 def _is_equal_by_parts(key: Any) -> bool:
-    """Whether its class has the usual `__eq__`, and none of the user's."""
+    """Whether the key's class has no user-defined `__eq__`."""
     equals: Any = type(key).__eq__
     if isinstance(key, StandIn | Enum):
         return True

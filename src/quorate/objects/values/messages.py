@@ -12,8 +12,8 @@ _FOLDER: Final = r"/(?:[^/\n']{0,255}+/){0,64}?(?=[\w.-]{1,255}\.(?:py|pyc|so)['
 _FOLDER_OF_MODULE: Final = re.compile(rf"(<module '[\w.]{{1,255}}' from '){_FOLDER}")
 _FOLDER_IN_ERROR: Final = re.compile(rf"( \(| from '|renaming '){_FOLDER}")
 _TOKEN: Final = re.compile(r"""(?<=[{(\[ =:<])b?(?:'(?:\\.|[^'\\\n])*+'|"(?:\\.|[^"\\\n])*+")|, |:|[][(){}]""")
-"""What gives a `repr` its structure. Brackets inside quotes do not count. Python 3.11.2 would match a lookahead inside
-`*+` wrongly."""
+"""Matches the structural tokens of a `repr`. Brackets inside quotes do not count. Python 3.11.2 would match a lookahead
+inside `*+` wrongly."""
 _BRACE: Final = re.compile("{")
 _CLOSING: Final = {"(": ")", "[": "]", "{": "}"}
 _DEPTH_MAX: Final = 500
@@ -42,7 +42,7 @@ def equal_everywhere(text: str, error: BaseException) -> str:
 
 
 class _Brackets:
-    """A pair of brackets that has begun, with the items inside it so far."""
+    """An open bracket and the items parsed inside it so far."""
 
     def __init__(self, opening: str) -> None:
         self.opening: Final = opening

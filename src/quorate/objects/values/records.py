@@ -14,12 +14,12 @@ import msgspec
 
 
 def is_model(cls: type[Any]) -> bool:
-    """Whether it is a model of pydantic, which need not be installed."""
+    """Whether *cls* is a pydantic model. Works without pydantic installed."""
     return hasattr(cls, "__pydantic_fields_set__") and hasattr(cls, "model_validate")
 
 
 def allows_extras(cls: type[Any]) -> bool:
-    """Whether it is a pydantic model that keeps unknown fields."""
+    """Whether *cls* is a pydantic model that keeps unknown fields."""
     return is_model(cls) and cls.model_config.get("extra") == "allow"
 
 
@@ -96,5 +96,5 @@ def annotations_of(cls: type) -> dict[str, Any]:
 
 
 def class_variables_of(cls: type) -> set[str]:
-    """The names that its own body annotates with `ClassVar`."""
+    """Return the `ClassVar` names declared directly in *cls*."""
     return {name for name, annotation in annotations_of(cls).items() if "ClassVar" in str(annotation)}

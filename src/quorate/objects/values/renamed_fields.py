@@ -9,7 +9,7 @@ from quorate.objects.values.records import namespace_of
 
 
 def has_renamed_field(layout: Layout, parts: Parts) -> bool:
-    """Whether a record lacks a field of this class, and has an attribute that the class knows nothing of."""
+    """Whether a stored record both lacks a declared field and has an unknown one."""
     names = (parts.attributes or {}).keys()
     if layout.base is not None or names >= layout.fields.keys():
         return False

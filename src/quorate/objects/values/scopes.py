@@ -1,4 +1,4 @@
-"""How the class of an instance is found by its name. Nothing is ever imported because a value names it."""
+"""Resolves class names in stored values, without ever importing anything."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ _EXACT: Final = " (of another module)"
 
 
 def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[type]:
-    """The classes among the names of a module, with those inside them and those of the modules that it imports. One
-    whose metaclass defines `==` is left out, as some of `typing` are: to look it up may warn or raise."""
+    """Yield a module namespace's classes, including nested ones and those of imported modules. Skip any whose metaclass
+    defines `==`, as in `typing`: a lookup may warn or raise."""
     for key, value in list(names.items()):
         if isinstance(value, type) and (defines_equality(type(value)) or _is_there_by_chance(key, value, names)):
             continue
@@ -35,28 +35,28 @@ def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[
 
 
 def _is_there_by_chance(key: str, cls: type, names: dict[str, Any]) -> bool:
-    """Whether pydantic has put a library's generic model among the names, as this module asked for it first."""
+    """Whether pydantic injected a library's generic model into this module, which parametrized it first."""
     origin = generic_origin_of(cls)
     return origin is not None and not key.isidentifier() and origin.__module__ != names.get("__name__")
 
 
 Homes = dict[str, list[list[str]]]
-"""By name, for each class of that name, the modules that it has been in (`objects.evolution.moves`)."""
+"""Maps a class name to the module history of each class so named (`objects.evolution.moves`)."""
 Renamed = dict[str, list[str]]
-"""For the name of a class that is gone, those that it may have had since, if any (`objects.evolution.moves`). One that
-had a namesake is under `module:name`."""
+"""Maps a removed class's name to its possible new names (`objects.evolution.moves`). An ambiguous name is keyed as
+`module:name`."""
 _NAMED_IN_REPLIES: Final = (
     "quorate.batteries",
     "quorate.objects.hints",
     "quorate.objects.instances",
     "quorate.objects.upgrade",
 )
-"""A client may not have imported these: `import quorate` leaves out the first, and the others are former paths."""
+"""Modules named in replies that a client may not have imported: one omitted by `import quorate`, and former paths."""
 
 
 class Scope:
-    """The classes that values may name. At a replica they follow from the source of the service alone, so all replicas
-    find the same ones."""
+    """The classes that encoded values may refer to. At a replica they depend only on the service's source, so all
+    replicas agree."""
 
     def __init__(
         self,
@@ -104,7 +104,7 @@ class Scope:
         return parts
 
     def admit(self, layout: Layout) -> None:
-        """Raise TypeError unless an instance of this class would be read back as one."""
+        """Raise TypeError unless the class can be found again by name."""
         found = self.find(layout.name, layout.module)
         if found is not layout:
             raise TypeError(
@@ -114,7 +114,7 @@ class Scope:
 
 
 class OpenScope(Scope):
-    """The classes of a client, which need not be those of any other process: all that it has sent or imported."""
+    """A client's scope: every class that it has sent or imported. May differ between processes."""
 
     def find(self, name: str, module: str) -> Layout | None:
         """The class of this name."""
@@ -138,7 +138,7 @@ class OpenScope(Scope):
 
 
 class MarkingScope(Scope):
-    """Finds no class, and marks the values of those that have a namesake, or had one."""
+    """An empty scope that marks values whose class name is or was ambiguous."""
 
     def of_stand_in(self, parts: Parts) -> Parts:
         """Return the stand-in's parts, marked for exact lookup if the class name is ambiguous."""
@@ -154,7 +154,7 @@ class MarkingScope(Scope):
 
 
 class NotingScope(Scope):
-    """Finds no class, and notes the names and modules of those that values name."""
+    """An empty scope that records the class names and modules looked up."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -55,7 +55,7 @@ _Mutables = dict[int, Any]
 
 
 def have_types_in_python(values: Iterable[Any], types: frozenset[type]) -> bool:
-    """Whether the exact type of each value is one of these. It is a quarter of the cost of a large `dict`."""
+    """Whether every value's exact type is in *types*. This check is a quarter of a large `dict`'s cost."""
     return types.issuperset(map(type, values))
 
 
@@ -76,11 +76,11 @@ class _Converter(msgspec.Struct, frozen=True):
     """Converts between the values of one annotation and what msgpack can represent."""
 
     atoms: frozenset[type] = frozenset()
-    """Values of these types need no conversion. The functions get all others."""
+    """Types that need no conversion, and so bypass the functions."""
     lower: Callable[[Any, _Mutables], Any] = _unsupported
     lift: Callable[[Any], Any] = _unsupported
     schema: Any = Any
-    """Unless it is `Any`, msgspec checks and decodes the value by itself with this type."""
+    """The type with which msgspec validates and decodes directly, or `Any` if it cannot."""
     is_immutable: bool = False
     """Whether no value that it lifts can change in place."""
     frozen_fields: tuple[str, ...] = ()
@@ -98,7 +98,7 @@ class _Converter(msgspec.Struct, frozen=True):
 
 
 _NOTHING: Final = _Converter()
-"""For an annotation whose values all need the general codec."""
+"""The converter that leaves every value to the general codec."""
 
 
 class TypedCodec:
@@ -111,7 +111,7 @@ class TypedCodec:
         self.frozen_fields: Final = converter.frozen_fields
 
     def read(self, written: bytes | msgspec.Raw) -> Any:
-        """The value, which fits the annotation, or UNHANDLED."""
+        """Decode a value matching the annotation, or return UNHANDLED."""
         if (converter := self._converter) is _NOTHING:
             return UNHANDLED
         try:
@@ -241,7 +241,7 @@ class _Converters:
         return _NOTHING if layout is None else _enum(layout)
 
     def _layout(self, cls: Any) -> Layout | None:
-        """None: instances of this class need the general codec."""
+        """Return the layout, or None if the class needs the general codec."""
         layout = layout_of(cls)
         if layout is None or layout.has_hooks or self._scope.find(layout.name, layout.module) is not layout:
             return None
@@ -335,8 +335,8 @@ def _union(parts: list[_Converter]) -> _Converter:
 
 
 def _first_of(functions: list[Callable[..., Any]]) -> Callable[..., Any]:
-    """A function that tries these in turn. A failed attempt needs no rollback: the next function declines the parts
-    that it has noted as mutable or changed in place."""
+    """Return a function that tries *functions* in turn. Failures need no rollback: the next function declines parts
+    already marked mutable or changed in place."""
     *others, last = functions
 
     def convert(*arguments: Any) -> Any:

@@ -1,7 +1,7 @@
-"""Repeats the checks of an argument's constructor at a replica, as a client need not have run them.
+"""Reruns argument constructors' checks at a replica, as a client may have skipped them.
 
-Constructors are written for clients, where they may well look at the clock. At a replica the verdict would then differ
-from that of the others, or of a replay. So a check ends, and counts as passed, where it begins to do that.
+Constructors are written for clients and may read the clock, which would make replicas or replays disagree. So a check
+stops, and passes, at its first non-deterministic call.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def validate(layout: Layout, made: Any, missing: Collection[str]) -> Any:
             "itself: let it accept that"
         ) from None
     except (ValueError, TypeError) as error:
-        if isinstance(error, ValueError) and type(error).__module__.startswith("pydantic"):  # its text has its version
+        if isinstance(error, ValueError) and type(error).__module__.startswith("pydantic"):  # version-dependent text
             raise ValueError(f"an argument is no valid {layout.name}: make it with its constructor") from None
         error.add_note(f"replicas check a {layout.name} again: let its constructor accept what it has made itself")
         raise
@@ -72,5 +72,5 @@ def _watch(frame: Any, event: str, function: Any) -> None:
 
 
 def _is_importing(frame: Any) -> bool:
-    """Only the first import of a module reads files, so that must not count."""
+    """Whether *frame* is inside an import. Only a first import reads files, so those reads are ignored."""
     return any(one.f_code.co_filename.startswith("<frozen importlib") for one, _ in walk_stack(frame))

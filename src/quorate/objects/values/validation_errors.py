@@ -1,5 +1,5 @@
-"""How pydantic's `ValidationError` travels. It has no `args`, and its text names the version of pydantic. So its errors
-travel as data, and the caller's pydantic puts them into words."""
+"""Serializes pydantic's `ValidationError`. It has no `args`, and its text includes pydantic's version. So the errors
+are sent as data, and the caller's pydantic formats them."""
 
 from __future__ import annotations
 
@@ -17,9 +17,8 @@ def is_validation_error(name: str, module: str) -> bool:
 
 
 def arguments_of(error: Any, sendable: Callable[[Any], Any]) -> tuple[str, list[Any]]:
-    """The title, and the type, place, input and context of each error, with its message if a validator has made it up.
-
-    A position may be that in a set, which differs from replica to replica. So none is named, and the order is fixed."""
+    """Return the title, and each error's type, location, input, context and any custom message. Indexes into a set
+    differ between replicas, so all indexes are masked and the order is fixed."""
     errors = []
     for one in error.errors():
         place = tuple("*" if type(step) is int else sendable(step) for step in one["loc"])
@@ -34,7 +33,7 @@ def _in_context(value: Any, sendable: Callable[[Any], Any]) -> Any:
 
 
 def validation_error(title: str, errors: list[Any]) -> Exception | None:
-    """The exception of these arguments; None if this program has not imported pydantic."""
+    """Rebuild a `ValidationError`, or return None if pydantic is not imported."""
     core = sys.modules.get("pydantic_core")
     if core is None:
         return None

@@ -38,7 +38,7 @@ def range_argument(text: bytes, lowest: int, highest: int) -> int:
 
 
 def random_count_argument(text: bytes, options: list[bytes], pairs_option: bytes) -> tuple[int, bool]:
-    """The count of HRANDFIELD or ZRANDMEMBER, and whether the one option that may follow asks for pairs."""
+    """Parse the count of HRANDFIELD or ZRANDMEMBER, and whether *pairs_option* follows."""
     count = range_argument(text, -INTEGER_MAX, INTEGER_MAX)
     if len(options) > 1 or (options and options[0].upper() != pairs_option):
         raise CommandError(SYNTAX)

@@ -47,7 +47,7 @@ class Changes:
     def track(self, milliseconds: int) -> int:
         """Start or extend change logging, and return the log's current position."""
         if not self.are_tracked(milliseconds):
-            self._rows.interrupt()  # there may have been others meanwhile
+            self._rows.interrupt()  # changes may have gone untracked
         self._table.put(_UNTIL, milliseconds + TRACKED_MILLISECONDS)
         return self._rows.last
 
@@ -57,7 +57,7 @@ class Changes:
         self._rows.add(_encode(Change(source, None if is_much else keys)))
 
     def after(self, number: int, prefixes: tuple[bytes, ...]) -> Changed:
-        """The changes after this number, of keys that begin with one of the prefixes. Without prefixes, of all keys."""
+        """Return the changes after operation *number* to keys matching *prefixes*, or to all keys if empty."""
         if self._rows.are_missing(number):
             return Changed(self._rows.last, True, [])
         last = self._rows.last

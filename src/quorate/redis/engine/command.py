@@ -83,7 +83,7 @@ class Call:
         self.work = keyspace.work
         self.work.begin(limits.work if self.is_counted else UNLIMITED)
         self.denied: frozenset[str] = frozenset()
-        """The commands and subcommands that its scripts may not call."""
+        """Commands and subcommands that the caller's scripts may not run."""
         self.scripts = 0
         """Number of scripts that the operation has run."""
         self.refusal: bytes | None = None
@@ -125,7 +125,7 @@ class Call:
         """Raise CommandError if *reply* exceeds the remaining reply bytes. A write whose reply is more than a number or
         an id calls this before changing anything."""
         if len(reply) > self.room and self.keyspace.clock.state_format >= features.PIECES:
-            self.room = 0  # what follows was meant for a client that has this reply
+            self.room = 0  # later commands assume that the client got this reply
             raise ReplyTooLarge
 
 
@@ -185,8 +185,7 @@ class Command(NamedTuple):
     kind: Kind
     keys: Keys = ONE_KEY
     state_format: int = 1
-    """The first format of the replicated state in which the command exists. In older formats, replicas of version 0.1
-    may take part."""
+    """The first state format with this command. Older formats may include 0.1 replicas."""
     subcommands: Mapping[bytes, Command] | None = None
     """Subcommands with their own table entry, because they differ from the rest in whether they write."""
 
@@ -196,5 +195,5 @@ class Command(NamedTuple):
 
     @property
     def is_query(self) -> bool:
-        """Whether it can be answered without being ordered, as long as no key expires."""
+        """Whether the command can skip ordering, provided that no key expires."""
         return self.kind == Kind.READ

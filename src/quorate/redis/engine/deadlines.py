@@ -26,7 +26,7 @@ class Deadlines:
         self._old: list[tuple[int, int, bytes]] = []
         """A heap that is being cleaned. Its valid deadlines move to `_heap` a few at a time."""
         self._most = _VOID_DEADLINES
-        """The heap is cleaned once it is larger than this."""
+        """Heap size that triggers compaction."""
 
     def __bool__(self) -> bool:
         return bool(self._heap or self._old)

@@ -13,7 +13,7 @@ Matcher = Callable[[bytes], object]
 _A_BYTE = 3000
 _A_CLASS = 50_000
 _A_RANGE = 500_000
-"""The work of compiling a pattern. A range may stand for 256 bytes."""
+"""Cost of compiling a pattern, whose ranges may span 256 bytes each."""
 
 
 def paid_matcher(pattern: bytes, work: Work) -> Matcher:

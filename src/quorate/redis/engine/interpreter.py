@@ -33,7 +33,7 @@ _POSTPONED: Final = CommandError(POSTPONED).reply
 _WITHOUT_ROOM: Final = ReplyTooLarge().reply
 _AGGREGATES: Final = b"*%~"
 _A_REFUSED_REPLY: Final = 200_000_000
-"""The work of building a reply until it turns out too large."""
+"""Cost of building a reply that turns out too large."""
 
 
 def run_pipeline(call: Call, commands: list[list[bytes]], may_be_large: bool, done: int = 0) -> bytes:

@@ -16,7 +16,7 @@ Step = tuple[Any, ...]
 
 
 class _Place(Protocol):
-    """A database or another table."""
+    """A database or table that can be rolled back."""
 
     def restore(self, key: bytes, value: Any, /) -> None:
         """Restore a key's saved value, or delete the key for None."""

@@ -314,8 +314,8 @@ class Database:
         return len(self.table) - expired, len(self.deadlines) - expired
 
     def _own(self, key: bytes) -> Entry:
-        """The entry of an existing key, to be changed in place. It gets its new version here, and a container that
-        has grown large is split."""
+        """Return an existing key's entry for mutation, bumping its version and paging a container that has grown
+        large."""
         if (
             self._clock.state_format >= features.PAGED_VALUES
             and (present := self._get(key)) is not None

@@ -37,7 +37,7 @@ class Limits(NamedTuple):
     largest_reply: int = LARGEST_REPLY
     """Maximum total reply size of one operation."""
     work: int = OPERATION_WORK_MS * A_MILLISECOND
-    """The budget of one operation (`work`)."""
+    """The work budget per operation (`work`)."""
 
 
 def limits_for(request_bytes_max: int, reply_bytes_max: int, operation_work_ms: int = OPERATION_WORK_MS) -> Limits:

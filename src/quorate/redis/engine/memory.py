@@ -52,7 +52,7 @@ _IN_A_GROUP: Final = 300
 """Overhead in bytes per consumer group, and per consumer or pending entry."""
 _A_COUNTED_ELEMENT: Final = 50
 _A_COUNTED_GROUP: Final = 300
-"""The work of counting the bytes of a value."""
+"""Work cost of measuring a value's size."""
 _LOOKED_AT: Final = 5
 """Number of elements sampled to estimate a value's size, as in Redis's MEMORY USAGE."""
 
@@ -106,7 +106,7 @@ def _work_of_counting(value: Any) -> int:
 
 
 def _elements(value: Any) -> Iterable[Iterable[bytes]]:
-    """The strings of each element."""
+    """Yield each collection element's byte strings."""
     match value:
         case dict() | LargeHash():
             return value.items()
@@ -178,7 +178,7 @@ class Memory:
             self._changed[database, key] = self._count(database, key)
 
     def settle(self) -> None:
-        """Count the keys that have changed. No change may be under way."""
+        """Update memory usage for changed keys. Call only between changes."""
         for (database, key), size in self._changed.items():
             self._sizes[database.number] += self._count(database, key) - size
         self._changed.clear()
@@ -203,7 +203,7 @@ class Memory:
         """Load the accounting state from a checkpoint."""
         sizes, frequencies, *more = plain or ([0] * len(self._tables), None)
         self.counts_all = bool(more)
-        self.limit = int(plain is not None)  # `apply` knows the right one
+        self.limit = int(plain is not None)  # `apply` sets the real limit
         self._sizes = list(sizes)
         self._changed.clear()
         self.frequencies = None if frequencies is None else Frequencies(frequencies)

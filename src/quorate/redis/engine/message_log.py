@@ -44,7 +44,7 @@ class _Head(msgspec.Struct, array_like=True, gc=False):
     size: int = 0
     """The size of all blocks."""
     loose: int = 0
-    """How many of the newest messages are in no block yet."""
+    """Number of recent messages not yet packed into a block."""
     loose_size: int = 0
 
 
@@ -101,7 +101,7 @@ class MessageLog:
         self._table.put(_HEAD, _encode(head))
 
     def after(self, number: int) -> Iterator[Message]:
-        """The messages after this one, which has to be within `span`."""
+        """Yield the messages after *number*, which must be within `span`."""
         head = _decode_head(self._row(_HEAD))
         packed = head.last - head.loose
         if number < packed:

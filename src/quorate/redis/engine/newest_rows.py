@@ -77,7 +77,7 @@ class NewestRows:
         self._table.put(self._key, _encode(_Kept(kept.last + skipped + 1, kept.last + skipped)))
 
     def are_missing(self, after: int) -> bool:
-        """Whether some of the rows after this number are forgotten, or the number does not exist yet."""
+        """Whether rows after *after* were discarded, or that row does not exist yet."""
         kept = self._kept()
         return after != kept.last and not kept.first <= after + 1 <= kept.last
 

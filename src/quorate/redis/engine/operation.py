@@ -77,7 +77,7 @@ class Message(msgspec.Struct, array_like=True, frozen=True, gc=False):
 
     number: int
     is_sharded: bool
-    """Whether SPUBLISH has sent it."""
+    """Whether the message came from SPUBLISH."""
     channel: bytes
     text: bytes
 
@@ -98,14 +98,14 @@ class Heard(msgspec.Struct, array_like=True, frozen=True):
     position: int
     """The cursor for the next `Messages` query."""
     are_missing: bool
-    """Whether the replicas have already forgotten some of the messages that were asked for."""
+    """Whether some requested messages were already discarded."""
     messages: list[Message]
     forgotten: list[Forgotten] | None = None
     """The channels of the dropped messages, or None if they are unknown."""
 
 
 class Track(msgspec.Struct, tag="K", array_like=True, forbid_unknown_fields=True, frozen=True):
-    """Asks the replicas to note for a minute which keys change. Use `decode_position` for the result."""
+    """Asks replicas to track key changes for a minute. Use `decode_position` for the result."""
 
 
 class Changes(msgspec.Struct, tag="C", array_like=True, forbid_unknown_fields=True, frozen=True):
@@ -115,7 +115,7 @@ class Changes(msgspec.Struct, tag="C", array_like=True, forbid_unknown_fields=Tr
 
 
 class Change(msgspec.Struct, array_like=True, frozen=True, gc=False):
-    """What one operation has changed."""
+    """The keys changed by one operation."""
 
     source: bytes
     """The sender's tag from `Sourced`, or empty."""
@@ -129,7 +129,7 @@ class Changed(msgspec.Struct, array_like=True, frozen=True):
     position: int
     """The cursor for the next `Changes` query."""
     are_missing: bool
-    """Whether the replicas have forgotten some of the changes, or have not noted them."""
+    """Whether some changes were discarded or never tracked."""
     changes: list[Change]
 
 
@@ -162,7 +162,7 @@ class Waiting(msgspec.Struct, tag="W", array_like=True, forbid_unknown_fields=Tr
     """When the line's next client began to wait: 0 if there is none, or None if this client is not first in the
     line."""
     pipeline: Pipeline
-    """The command."""
+    """The blocking command."""
 
 
 class Leave(msgspec.Struct, tag="L", array_like=True, forbid_unknown_fields=True, frozen=True):
@@ -238,7 +238,7 @@ def decode_sourced(data: bytes, state_format: int = 2) -> tuple[bytes, Operation
 
 
 def unwrap_restricted(data: bytes, state_format: int) -> tuple[frozenset[str], bytes]:
-    """The commands that scripts may not call, usually none, and the operation itself. Raises MalformedMessage."""
+    """Return the commands denied to scripts (usually none) and the inner operation. Raises MalformedMessage."""
     if state_format < features.SCRIPT_PERMISSIONS or not data.startswith(_RESTRICTED):
         return frozenset(), data
     try:

@@ -64,7 +64,7 @@ class CommandParser:
         commands: list[list[bytes]] = []
         while True:
             command = reader.gets()
-            # Joining is the cheapest way to have a TypeError when not all of it is bytes.
+            # Joining is the cheapest check that all items are bytes.
             if type(command) is not list or not command or _join(command) is None:
                 raise ValueError("not commands only, or not the whole of one")
             commands.append(command)

@@ -47,8 +47,8 @@ def check_keys(keys: Iterable[bytes], prefixes: tuple[bytes, ...]) -> None:
 
 
 def keys_of(command: Command, arguments: list[bytes]) -> list[bytes]:
-    """The keys among the arguments. If their number cannot be read there are none: such a command fails before it looks
-    at any key."""
+    """Return a command's key arguments. Empty if the key count is malformed, as the command then fails before touching
+    a key."""
     if command.name in SUBCOMMANDS_ON_KEYS:
         return arguments[2:3]
     if command.name in ("sort", "georadius", "georadiusbymember"):

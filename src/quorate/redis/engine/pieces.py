@@ -44,7 +44,7 @@ Number = Annotated[int, msgspec.Meta(ge=0, lt=2**32)]
 
 
 class Piece(msgspec.Struct, tag="p", array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
-    """A piece of an operation. The result is empty, or an error reply."""
+    """Uploads a chunk of a large operation. The result is empty, or an error."""
 
     name: Name
     """The transfer's id, unique per client."""
@@ -68,7 +68,7 @@ class Generous(msgspec.Struct, tag="g", array_like=True, forbid_unknown_fields=T
 
 
 class Fetch(msgspec.Struct, tag="f", array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
-    """Ask for a piece of a reply. If that is ordered, the reply is kept for another minute (since format 3)."""
+    """Fetches a chunk of a large reply. An ordered fetch keeps the reply another minute (since format 3)."""
 
     name: Name
     number: Number
@@ -171,13 +171,13 @@ class Pieces:
         return b"".join(pieces)
 
     def can_pin(self, client: bytes, largest: int) -> bool:
-        """Whether there is room for one more pinned reply, of any size. One client alone cannot take all of it."""
+        """Whether another pinned reply of any size fits. No single client may take all the space."""
         taken = _room_taken(transfer for transfer in self._transfers() if transfer.is_pinned)
         return taken[client] <= largest and taken.total() <= 2 * largest
 
     def make_room_for_reply(self, client: bytes, size: int, largest: int, state_format: int) -> None:
-        """Make room for a reply that is not pinned, or raise CommandError. In format 2 it may be that of a write, so
-        the text is not `NO_ROOM`, after which a gateway would send again what was executed."""
+        """Free space for an unpinned reply, or raise CommandError. In format 2 it may answer a write, so the error is
+        not `NO_ROOM`, which would make a gateway resend an executed operation."""
         try:
             self._make_room(
                 self._transfers(), client, size, AT_ONCE * largest, spares_own=state_format >= features.PINNED_REPLIES

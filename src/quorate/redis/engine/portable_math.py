@@ -16,7 +16,7 @@ _ONE: Final = 1 << _BITS
 _MORE_BITS: Final = 1100
 """Extra bits of pi, for range reduction of the largest double."""
 _TINY: Final = 2.0**-30
-"""Below this, sin(x) and its kin round to x."""
+"""Threshold below which sin(x) and the like round to x."""
 _EXPONENT_MAX: Final = 800
 """Clamp for exponents: exp overflows at this value, and underflows at its negative."""
 _EXACT_POWERS: Final = 64

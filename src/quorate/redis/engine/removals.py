@@ -59,6 +59,6 @@ class Removals:
         return self._table.get(b"exchanged %c" % database) or 0
 
     def version(self, database: int, key: bytes) -> int:
-        """The version of an absent key. 0: nothing was removed that could have been this key."""
+        """Return an absent key's version, or 0 if no recorded removal could match it."""
         get = self._table.get
         return max(get(_names[(crc32(key) + _DATABASE_STEP * database) % GROUPS]) or 0, get(b"%c" % database) or 0)

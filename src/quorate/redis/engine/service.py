@@ -155,7 +155,7 @@ class RedisService:
             return error.reply
 
     def _execute_generously(self, operation: bytes, context: Context, largest: int) -> bytes:
-        """Execute an operation whose reply may have *largest* bytes, and keep that in pieces if it needs them."""
+        """Execute an operation with a reply limit of *largest* bytes, storing a large reply in chunks."""
         pieces, client, state_format = self._keyspace.pieces, context.client, context.state_format
         if not pieces.can_pin(client, largest) and self._needs_pin(operation, state_format):
             raise CommandError(NO_ROOM)
@@ -195,7 +195,7 @@ class RedisService:
                 return self._keyspace.denied_scripts.execute(operation, context)
             denied, operation = unwrap_restricted(operation, context.state_format)
             source, decoded = decode_sourced(operation, context.state_format)
-            operation = b""  # a large one is not needed in memory twice
+            operation = b""  # avoid keeping two copies of a large operation
             if not isinstance(decoded, (Pipeline, Transaction, Waiting)):
                 return self._serve_gateway(decoded, context.prefixes)
             waiting, decoded = (decoded, decoded.pipeline) if isinstance(decoded, Waiting) else (None, decoded)
@@ -271,14 +271,14 @@ class RedisService:
             clock.querying = False
 
     def _answer_part(self, operation: bytes, client: bytes) -> bytes | None:
-        """A piece of a large reply. None: it is not here, or the operation asks for something else."""
+        """Return a chunk of a large reply, or None if it is missing or the operation is not a fetch."""
         with suppress(MalformedMessage):
             part = decode_part(operation)
             return (self._keyspace.pieces.piece(client, part) or None) if isinstance(part, Fetch) else None
         return None
 
     def only_reads(self, operation: bytes, state_format: int = 3) -> bool:
-        """Whether the operation only reads, whatever its answer depends on."""
+        """Whether the operation is read-only, even if it needs ordering."""
         if self.compiled is not None and self.compiled.only_reads(operation):
             return True
         if is_part(operation):
@@ -332,7 +332,7 @@ class RedisService:
         return None if has_own_state(self, RedisService) else self._keyspace.tracker
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
-        """Hold the present contents as a checkpoint. Returns its digest. None: there is too much to hash at once."""
+        """Take a checkpoint. Return its digest, or None if hashing is unfinished."""
         self._keyspace.freeze(sequence_number)
         return self.digest(sequence_number)
 
@@ -377,7 +377,7 @@ class RedisService:
         return b""
 
     def _answer(self, question: Question, prefixes: tuple[bytes, ...]) -> bytes:
-        """The answer to a question of a gateway."""
+        """Answer a gateway's internal query."""
         if isinstance(question, Messages):
             return encode_heard(self._keyspace.publications.after(question.after, prefixes))
         if isinstance(question, Changes):
@@ -386,7 +386,7 @@ class RedisService:
         check_keys(keys, prefixes)
         if isinstance(question, Turn):
             return answer_turn(self._keyspace, question)
-        named = dict.fromkeys(question.keys)  # each look may copy a long string
+        named = dict.fromkeys(question.keys)  # each lookup may copy a long string
         if isinstance(question, Tails):
             tails = {each: self._tail(*each) for each in named}
             return encode_tails([tails[each] for each in question.keys])

@@ -17,7 +17,7 @@ class SortedSet:
     __slots__ = ("ordered", "scores")
 
     def __init__(self, members: Iterable[tuple[bytes, float]] = ()) -> None:
-        # Adding zero makes the negative zero positive: as two encodings of equal scores they would be two contents.
+        # Adding zero normalizes -0.0, so that equal scores have one encoding.
         self.scores = {member: score + 0.0 for member, score in members}
         """The scores by member. Never iterate over it, since its order may differ between replicas."""
         self.ordered = sorted((score, member) for member, score in self.scores.items())
@@ -64,7 +64,7 @@ class SortedSet:
         return None if score is None else self.count_before((score, member))
 
     def count_before(self, bound: tuple[float, bytes]) -> int:
-        """How many members are before this score and member."""
+        """Count the members that sort before the (score, member) *bound*."""
         return bisect_left(self.ordered, bound)
 
     def count_names_before(self, member: bytes) -> int:

@@ -1,4 +1,4 @@
-"""When a value is split into `pages`, and which keys hold such values."""
+"""Decides when to split a value into `pages`, and tracks paged keys."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ LARGE: Final[dict[type, type[Paged]]] = {
     each.kind: each for each in (LargeString, LargeList, LargeHash, LargeSet, LargeSortedSet, LargeStream)
 }
 A_SPLIT_ELEMENT: Final = 2000
-"""The work of putting an element into a page, and of writing that at the next checkpoint."""
+"""Cost of paging one element and writing it at the next checkpoint."""
 _A_PART: Final = 2000
 """Work per part of moving a paged value to another key. Each group of a stream has three."""
 

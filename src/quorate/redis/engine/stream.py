@@ -41,7 +41,7 @@ class Pending(NamedTuple):
 
     consumer: bytes
     delivered: int
-    """When it was delivered last, in milliseconds."""
+    """Last delivery time, in milliseconds."""
     deliveries: int
 
 

@@ -161,7 +161,7 @@ _RESTORE: dict[int, Any] = {
 
 
 def type_name(value: object) -> bytes:
-    """What TYPE answers for a value."""
+    """Return the TYPE reply for a value."""
     return _TYPE_NAMES[kind_of(value)]
 
 

@@ -50,7 +50,7 @@ class Watcher:
 
     @property
     def why_full(self) -> str:
-        """The error of a command that `is_full` refuses."""
+        """Return the out-of-disk or out-of-memory error."""
         return OUT_OF_DISK if self._is_disk_full else OUT_OF_MEMORY
 
     def note(self, database: Database, key: bytes) -> None:

@@ -15,7 +15,7 @@ from quorate.redis.engine.errors import OutOfHeadroom
 A_MILLISECOND: Final = 1_000_000
 A_COMMAND: Final = 1500
 AN_ARGUMENT: Final = 300
-"""What every command costs, besides one unit for each byte of its arguments and of its reply."""
+"""Base costs per command and argument. Each argument or reply byte adds one unit."""
 A_WATCHED_ARGUMENT: Final = 1000
 """Extra work per argument while a `Watcher` is active."""
 AN_ADDITION: Final = 5000
@@ -27,8 +27,7 @@ A_NEW_BYTE: Final = 8
 LONG_STRING: Final = 64 << 10
 """String length above which a lookup costs one unit per byte, because the native table copies the value."""
 A_QUERY: Final = 50 * A_MILLISECOND
-"""The budget of a query. One that needs more is ordered, so that all replicas do that work at the same point, and none
-looks slow for it."""
+"""A query's work budget. A costlier query is ordered, so that all replicas do the work together and none seems slow."""
 UNLIMITED: Final = 1 << 200
 
 POSTPONED: Final = (
@@ -71,7 +70,7 @@ class Work:
         self.request_budget: Final = new_budget()
         self.headroom: Final = new_headroom()
         self.looked_at = 0
-        """The bytes of the long strings that the present command has looked at."""
+        """Bytes of long strings accessed by the current command."""
         self.largest_split = 0
 
     def begin(self, budget: int) -> None:
@@ -95,8 +94,8 @@ class Work:
             self.headroom[0] -= size
 
     def owe_for_split(self, work: int) -> None:
-        """Pay for splitting a key into pages. The largest one of an operation is free: else a script could never write
-        to a key that was large before the state got format 3."""
+        """Charge for splitting a key into pages. An operation's largest split is free, or a script could never write a
+        key that was large before format 3."""
         self.left -= min(work, self.largest_split)
         self.largest_split = max(work, self.largest_split)
 

@@ -21,7 +21,7 @@ from quorate.redis.gateway.scanner import Command
 
 _MOVING: Final = frozenset({b"blmove", b"brpoplpush"})
 _READING: Final = frozenset({b"xread", b"xreadgroup"})
-"""These commands wait only with the option BLOCK."""
+"""Commands that block only with the BLOCK option."""
 _TIMEOUT_PLACES: Final = {
     **dict.fromkeys((b"blmpop", b"bzmpop"), 1),
     **dict.fromkeys((b"blmove", b"blpop", b"brpop", b"brpoplpush", b"bzpopmax", b"bzpopmin"), -1),

@@ -117,7 +117,7 @@ class Client(asyncio.Protocol):
         self._answer: asyncio.Future[bytes] | None = None
         """The result of the operation in progress, unless the fast path submitted it."""
         self._is_handing_over = False
-        """Whether the reply to a pop is held back until it is known that the client still reads."""
+        """Whether a pop's reply is withheld until the client is known to be reading."""
         self._is_read_paused = False
         self._is_write_paused = False
         self._on_answer = self._receive_answer

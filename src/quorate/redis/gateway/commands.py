@@ -34,7 +34,7 @@ _HELLO_WITHOUT_AUTH: Final = replies.error(
     b"option can be used to authenticate the client and select the RESP protocol version at the same time"
 )
 AUTH_INSIDE_MULTI: Final = replies.error(b"ERR AUTH inside MULTI is not allowed: send it before MULTI")
-"""One client of the cluster executes the whole transaction, so no command in it can change the user."""
+"""The error for AUTH in MULTI: one cluster client runs the whole transaction, so the user cannot change."""
 NOT_INSIDE_MULTI: Final = replies.error(b"ERR quorate: a transaction cannot change what its client subscribed to")
 BEFORE_AUTH: Final = frozenset({b"auth", b"hello", b"quit", b"reset"})
 """The commands that a client may send before AUTH."""

@@ -148,7 +148,7 @@ class Connection:
         self.is_generous = False
         """Whether the replies to the operation in progress may be too large for one message."""
         self.is_closing = False
-        """Whether nothing more is read. The connection is closed when the output is written."""
+        """Whether reading has stopped. The connection closes once output is flushed."""
         self.complaint = ""
         """The protocol violation for which the connection is being closed, if any."""
 
@@ -491,7 +491,7 @@ class Connection:
         return encode_versions(keys)
 
     def _finish_watch(self, keys: Sequence[WatchedKey], was_lost: bool, result: bytes) -> bytes:
-        """Remember the versions. Until this has happened, the WATCH counts as lost."""
+        """Record the watched keys' versions. Until then, the WATCH counts as lost."""
         if result.startswith(b"-"):
             return self.session.audible(result)  # the service refuses it
         versions = decode_versions(result, len(keys))
@@ -521,7 +521,7 @@ class Connection:
         return self._in_turn(line, None if line in self._roster.lines else 0)
 
     def _finish_asking_for_ids(self, blocked: BlockingCommand, result: bytes) -> bytes:
-        """Put the newest ids into the command. `next_operation` sends it then."""
+        """Substitute the latest stream ids into the command, for `next_operation` to send."""
         if result.startswith(b"-"):
             return self.session.audible(result)
         self._blocked = blocked.after(decode_tails(result))

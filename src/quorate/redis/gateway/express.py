@@ -43,7 +43,7 @@ _END_OF_TOO_LARGE: Final = f"{RESEND_SUFFIX}\r\n".encode()
 _PAUSE_SECONDS: Final = 1.0
 """How long the fast path is suspended after a command that concerns all clients."""
 _NOT_PLAIN: Final = SPECIAL_NAMES | {b"publish", b"spublish"}
-"""The reply to PUBLISH counts the subscribers at this gateway."""
+"""Commands that cannot be forwarded as is. PUBLISH's reply counts this gateway's subscribers."""
 
 
 @runtime_checkable

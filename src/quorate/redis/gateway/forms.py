@@ -38,11 +38,11 @@ _LEAVING_OTHERS_ALONE: Final = BLOCKING | {
     *(b"command", b"client|getname", b"client|id", b"client|setinfo", b"client|setname"),
     *(b"config|get", b"lastsave", b"pubsub", b"slowlog", b"wait", *COUNTING, *SUBSCRIBING, *UNSUBSCRIBING),
 }
-"""The special commands that neither show nor change another connection."""
+"""Gateway-handled commands that neither inspect nor affect other connections."""
 
 
 def concerns_others(command: Command) -> bool:
-    """Whether a command may show another connection, or change how it is served."""
+    """Whether a command may inspect or affect another connection."""
     name = command.name
     if name in (b"client", b"config") and command.argument_count > 1:
         name += b"|" + command.arguments()[1].lower()

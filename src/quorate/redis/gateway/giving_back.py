@@ -27,7 +27,7 @@ class PopUndoer:
         """Pops in flight for disconnected clients, and the tasks that undo them."""
 
     def expect(self, pop: asyncio.Future[Any]) -> None:
-        """Let `finish` wait for a pop whose client is gone, or may be."""
+        """Track a pop whose client may have disconnected, so `finish` awaits it."""
         self._open.add(pop)
         pop.add_done_callback(self._open.discard)
 
@@ -37,7 +37,7 @@ class PopUndoer:
         The first is sent at once, so that it precedes other clients' next commands.
         """
         first = None
-        with suppress(RequestFailed):  # it was not sent, so the task does that
+        with suppress(RequestFailed):  # not sent: the task will send it
             first = send(commands[0])
         self.expect(asyncio.create_task(_give_back(deque(commands), send, first)))
 
@@ -53,7 +53,7 @@ class PopUndoer:
 
 
 async def _give_back(commands: deque[list[bytes]], send: Send, first: Awaitable[bytes] | None) -> None:
-    """Send one command after the other. *first* is the reply to the first, if that is sent already."""
+    """Send the commands that undo a pop, in order. *first* is the first one's reply, if already sent."""
     key = commands[0][1]
     try:
         while commands:

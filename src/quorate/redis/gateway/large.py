@@ -31,7 +31,7 @@ from quorate.redis.engine.pieces import (
 AROUND_A_PIECE: Final = 128
 """Upper bound on the encoding overhead of a piece, in bytes."""
 ALWAYS_FITS: Final = 48 << 10
-"""An operation of this size fits into one message however far `request_bytes_max` is lowered."""
+"""Operation size that fits one message under any `request_bytes_max`."""
 _AT_ONCE: Final = 2
 """Maximum number of concurrent large operations. The replicas store the pieces of only a few."""
 _IN_FLIGHT: Final = 4
@@ -39,7 +39,7 @@ _ATTEMPTS: Final = 12
 _PAUSE_SECONDS: Final = 0.5
 """Step of the linear backoff between attempts, which total about half a minute."""
 RENEW_SECONDS: Final = 15.0
-"""The replicas drop a reply a minute after the last ordered fetch. On a slow link one fetch is ordered this often."""
+"""Interval between ordered fetches on a slow link. Replicas drop a reply a minute after the last one."""
 _REPLY_LOST: Final = "the command was executed, but its large reply could not be fetched"
 _NOT_EXECUTED: Final = tuple(f"-{text}\r\n".encode() for text in (GONE, NO_ROOM))
 
@@ -122,8 +122,8 @@ class LargeInvoker:
 
 
 class WholeOrInPieces:
-    """Sends an operation in one message, and through *large* if `request_bytes_max` is lowered below its size before it
-    is executed. Satisfies `Invoker`."""
+    """An `Invoker` that sends an operation whole, falling back to *large* if `request_bytes_max` drops below its size
+    before execution."""
 
     def __init__(self, invoker: Invoker, large: LargeInvoker) -> None:
         self._invoker = invoker

@@ -51,7 +51,7 @@ class Topic(NamedTuple):
 
     @property
     def command(self) -> list[bytes]:
-        """The command that subscribes to it."""
+        """The command that subscribes to this topic."""
         return [self.kind + b"subscribe", self.name]
 
     def may_begin_with(self, start: bytes) -> bool:
@@ -78,7 +78,7 @@ class Audience:
         self._listeners: dict[Topic, dict[int, tuple[Subscriber, int]]] = {}
         """Maps topic and session number to the session and the number of the last message before it subscribed."""
         self._patterns: dict[bytes, Callable[[bytes], object]] = {}
-        """The patterns among the topics, as functions that match a channel."""
+        """A channel matcher for each subscribed pattern."""
 
     def __bool__(self) -> bool:
         return bool(self._listeners)

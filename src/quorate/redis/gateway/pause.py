@@ -45,7 +45,7 @@ class Pause:
         only_reads: bool,
         is_allowed: Callable[[], bool],
     ) -> asyncio.Future[bytes]:
-        """Submit an operation at once; or when the pause is over, if the rules of its user still allow it then."""
+        """Submit an operation now, or after the pause if the user's ACL still allows it."""
         if not self.holds(only_reads):
             return invoker.submit(operation, timeout, only_reads=only_reads)
 

@@ -103,9 +103,9 @@ def _one_of(size: int, names: frozenset[bytes]) -> bytes:
 
 
 def _tree_of_lengths(longest: int, body: Callable[[int], bytes], number: int = 0) -> bytes:
-    """Alternatives for the lengths up to *longest* whose digits begin with *number*, each with its body.
+    """Build a regex for each length up to *longest* with the digit prefix *number*, followed by its body.
 
-    A tree, not a list: the matcher tries at most ten branches a digit instead of one a length.
+    It is a trie, so the matcher tries at most ten branches per digit instead of one per length.
     """
     alternatives = [_CRLF + body(number)] if number else [b"0" + _CRLF + body(0)]
     for longer in range(max(1, number * 10), min(number * 10 + 9, longest) + 1):

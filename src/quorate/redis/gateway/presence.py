@@ -20,7 +20,7 @@ _LOOK_SECONDS: Final = 0.002
 async def acknowledges(transport: asyncio.Transport) -> bool:
     """Whether the client acknowledges all that was written to it, within a few seconds."""
     connected: socket.socket = transport.get_extra_info("socket")
-    with suppress(OSError):  # TimeoutError is one
+    with suppress(OSError):  # includes TimeoutError
         async with asyncio.timeout(_PATIENCE_SECONDS):
             while True:
                 await asyncio.sleep(_LOOK_SECONDS)

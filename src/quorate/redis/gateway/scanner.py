@@ -142,7 +142,7 @@ class Scanner:
         self._name = b""
         self._is_canonical = True
         self._refusal = b""
-        """If the first command is too large: the error. It is read to its end and not kept."""
+        """The error for an oversized first command, which is read and discarded."""
 
     @property
     def buffered_bytes(self) -> int:

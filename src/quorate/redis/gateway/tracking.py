@@ -33,13 +33,13 @@ class Tracking:
     prefixes: list[bytes] = field(default_factory=list)
     """The key prefixes for BCAST. Empty means all keys."""
     choice: bytes = b""
-    """OPTIN: only what is read after CLIENT CACHING YES. OPTOUT: all but what is read after CLIENT CACHING NO."""
+    """OPTIN tracks only reads after CLIENT CACHING YES; OPTOUT all but reads after CLIENT CACHING NO."""
     source: bytes = b""
     """For NOLOOP, the tag on the client's own writes (`operation.Sourced`), for which it is not notified."""
     redirect: int = 0
     """The id of the client that receives the invalidations instead, or 0."""
     is_redirect_broken: bool = False
-    """Whether that client is gone."""
+    """Whether the redirect target has disconnected."""
     is_next_chosen: bool = False
     """Whether CLIENT CACHING was the last command."""
 

@@ -50,7 +50,7 @@ def enqueue(queue: Queue, command: Command, bytes_max: int) -> bytes:
 
 
 def judge_again(session: Session, roster: Roster, queue: Queue) -> None:
-    """Refuse the queued commands that the rules of the user no longer allow. As in Redis, the others are executed."""
+    """Refuse queued commands that the user's ACL no longer allows. As in Redis, the rest are executed."""
     if session.user.rules is None:
         return
     for place, command in enumerate(queue.commands):

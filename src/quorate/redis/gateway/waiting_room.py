@@ -116,7 +116,7 @@ class WaitingRoom:
             if answers:
                 await asyncio.wait(answers)
             is_shared_out = trying[0] not in line.waiters and not condition.is_for_all
-            tried = None if is_shared_out else answer  # there may be something for the next one too
+            tried = None if is_shared_out else answer  # the next waiter may be served too
 
     async def _changes(self, invoker: Invoker, question: bytes, answer: bytes) -> bool:
         """Wait for earlier waiters in other queues to pop. Return False on timeout."""

@@ -35,7 +35,7 @@ def wrong_with_queue(records: Sequence[OperationRecord]) -> list[str]:
     unknown = sum(1 for record in records if record.verb == "pop" and record.returned is None)
     problems = [f"{text} was never pushed, and somebody got it" for text in taken if text not in pushed]
     problems += [f"{text} was delivered {count} times" for text, count in taken.items() if count > 1]
-    if len(lost) > unknown:  # whoever never learnt what it got may have got one
+    if len(lost) > unknown:  # each pop of unknown outcome may explain one loss
         problems.append(
             f"{len(lost)} elements were pushed and reached nobody, and only {unknown} callers do not know what they "
             f"got: {' '.join(lost[:_PROBLEMS_MAX])}"
@@ -71,7 +71,7 @@ def _received(records: Sequence[OperationRecord], verb: str) -> dict[str, list[s
 
 
 def _left_out(published: dict[str, OperationRecord], texts: Sequence[str]) -> list[str]:
-    """Messages that were surely published between the first and the last one that a subscriber heard."""
+    """Return the messages that a subscriber missed, though certainly published between its first and last."""
     first, last = (published.get(text) for text in (texts[0], texts[-1]))
     if first is None or last is None or first.returned is None:
         return []

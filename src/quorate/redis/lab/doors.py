@@ -42,7 +42,7 @@ class Door(Protocol):
 
 
 class DirectDoor:
-    """Uses this library's client. Several callers may share it, since each request has a session of its own."""
+    """Sends commands through the Quorate client. Callers may share it, as each request has its own session."""
 
     def __init__(self, client: AsyncClient, seconds: float) -> None:
         self._client = client

@@ -20,7 +20,7 @@ from quorate.redis.lab.doors import GatewayDoor, Reply, as_list, read_reply
 _QUEUE: Final = "queue"
 _CHANNEL: Final = "news"
 _WAIT: Final = b"1"
-"""How many seconds BLPOP waits. Then the caller asks again, if it has not been told to stop."""
+"""BLPOP timeout in seconds. The caller then retries until stopped."""
 _LOOK_SECONDS: Final = 0.5
 """Interval at which an idle subscriber checks whether to stop."""
 _THINK_SECONDS: Final = 0.1
@@ -72,7 +72,7 @@ class WaitingCallers(BaseWorkload):
             await asyncio.sleep(_THINK_SECONDS)
 
     async def touch(self) -> None:
-        """Push one more element, after the end."""
+        """Advance the log by one extra write."""
         await next(iter(self._doors.values())).run([b"RPUSH", b"touched", b"x"])
 
     async def close(self) -> None:

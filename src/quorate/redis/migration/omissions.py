@@ -21,7 +21,7 @@ class Omissions:
     def __init__(self) -> None:
         self.count = 0
         self.libraries = 0
-        """How many of them are libraries that the target has refused."""
+        """Number of function libraries that the target refused."""
         self.named: list[rdb.Skipped] = []
 
     def add(self, skipped: rdb.Skipped) -> None:

@@ -12,7 +12,7 @@ from quorate.redis.rdb.values import Value
 from quorate.redis.rdb.writing import write_string
 
 VERSION: Final = 10
-"""The version that Redis 7.0 writes. Older ones can read the values, but refuse the number."""
+"""Redis 7.0's RDB version. Older servers reject it, though they could read the values."""
 NEWEST: Final = 14
 """The newest fully known RDB version, that of Redis 8.8."""
 VALKEY: Final = 80

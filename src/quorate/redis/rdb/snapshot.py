@@ -47,7 +47,7 @@ class Key(NamedTuple):
     name: bytes
     value: Value
     deadline: int | None = None
-    """When it expires, in milliseconds since 1970."""
+    """Expiry time, in Unix milliseconds."""
 
 
 class Library(NamedTuple):
@@ -63,7 +63,7 @@ class Skipped(NamedTuple):
     name: bytes | None
     """The key, or None if the record does not belong to one."""
     reason: str
-    """What it is, for example "a hash with fields that expire"."""
+    """The skipped record's description, such as "a hash with fields that expire"."""
     deadline: int | None = None
 
     def __str__(self) -> str:

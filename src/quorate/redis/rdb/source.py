@@ -33,7 +33,7 @@ class TooLarge(MalformedData):
 
 
 class TooSlow(Exception):
-    """Reading needs more steps than the reader allows."""
+    """Parsing exceeded its step limit."""
 
 
 class UnknownForm(MalformedData):

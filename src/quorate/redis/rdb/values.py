@@ -38,7 +38,7 @@ class Pending(NamedTuple):
     identity: Identity
     consumer: bytes
     delivered: int
-    """When it was delivered last, in milliseconds since 1970."""
+    """Last delivery time, in Unix milliseconds."""
     deliveries: int
 
 

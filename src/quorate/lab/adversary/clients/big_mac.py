@@ -10,8 +10,8 @@ from quorate.lab.adversary.traitor import spoil_macs
 
 
 class BigMac(LiarStrategy):
-    """Makes requests that only one replica finds authentic, or that all but one find authentic. The replica stays the
-    same, or is another one each time."""
+    """Sends requests whose MACs are valid at only one replica, or at all but one. That replica is fixed or varies per
+    request."""
 
     row = "C1"
 

@@ -10,7 +10,7 @@ from quorate.client.session import SendRequest
 from quorate.lab.adversary.liar import LiarStrategy, LiarTools, request_of
 
 SESSIONS = 130
-"""How many sessions it uses: more than a client may have waiting with `sessions_per_client = 4`."""
+"""Number of sessions used: above a client's pending limit with `sessions_per_client = 4`."""
 
 
 class Crowd(LiarStrategy):

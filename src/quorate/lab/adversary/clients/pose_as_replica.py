@@ -13,8 +13,7 @@ from quorate.messages.protocol import Checkpoint, Commit, Message, Request, Stat
 
 
 class PoseAsReplica(LiarStrategy):
-    """Signs with the keys of traitors that it knows, which replicas believe, and with its own key, which they must not
-    believe."""
+    """Signs with traitors' keys, which replicas accept, and with its own key, which they must reject."""
 
     row = "C11"
 

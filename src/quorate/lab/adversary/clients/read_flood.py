@@ -10,7 +10,7 @@ from quorate.messages.digests import answer_digest
 from quorate.messages.reads import Await, Read
 
 COUNT = 12
-"""How many READs it sends with each request. It sends as many AWAITs."""
+"""Number of READs, and of AWAITs, sent per request."""
 OPERATIONS = 64
 """How many operations a READ has."""
 

@@ -12,7 +12,7 @@ from quorate.messages.protocol import SEPARATE_BYTES
 
 
 class TwoFaced(LiarStrategy):
-    """Sends each replica another operation, with the same session and timestamp."""
+    """Sends each replica a different operation under one session and timestamp."""
 
     row = "C5"
 
@@ -21,7 +21,7 @@ class TwoFaced(LiarStrategy):
         request = request_of(sent.frame)
         if request is None or not request.operations:
             return (sent,)
-        # As large as what it stands for: then the primary orders one of them by its digest (SEP-2).
+        # Pad like the original, so that the primary orders one variant by digest (SEP-2).
         padding = b"~" * SEPARATE_BYTES if len(sent.frame) > SEPARATE_BYTES else b""
         faces = [(b"append liar %d." % replica + padding,) for replica in self.tools.replicas]
         return [

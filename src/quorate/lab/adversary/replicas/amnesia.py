@@ -29,7 +29,7 @@ class Amnesia:
         return self._process.settle(now, wall)
 
     def next_deadline(self) -> int | None:
-        """The next deadline of the replica inside."""
+        """Return the wrapped replica's next deadline."""
         return self._process.next_deadline()
 
     def report(self) -> Any:

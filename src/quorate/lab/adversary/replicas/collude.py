@@ -92,8 +92,7 @@ class Collude(BatchForger):
         return client.seal(replace(request, operations=(b"append liar rival.",) * len(request.operations)))
 
     def _testify(self, message: ViewChange) -> ViewChange:
-        """A VIEW-CHANGE that claims, for every number with two batches, that the batch of the smaller group was
-        prepared."""
+        """Forge a VIEW-CHANGE claiming that the minority's batch prepared at each equivocated sequence number."""
         rivals = {
             number: (rivals.other, view)
             for (view, number), rivals in sorted(self.tools.conspiracy.rivals.items())

@@ -15,7 +15,7 @@ class DuplicateSenders(NewViewForger):
     row = "P16"
 
     def forge(self, message: NewView) -> NewView:
-        """A NEW-VIEW whose VIEW-CHANGEs come from one or two senders, and which chooses nothing."""
+        """Forge a NEW-VIEW with VIEW-CHANGEs from one or two senders, and no reproposals."""
         own = next((vc for frame in message.view_changes if (vc := self._own(frame)) is not None), None)
         if own is None:
             return message

@@ -14,13 +14,12 @@ from quorate.messages.codec import without_attachments
 from quorate.messages.protocol import Prepare, PreparedClaim, PrePrepare, ViewChange
 
 KEPT = 512
-"""How many votes of others it remembers."""
+"""Maximum number of peers' votes kept."""
 
 
 class ForgeCertificates(Strategy):
-    """Makes certificates with the right number of frames. They hold votes of the traitors for their digest, and votes
-    of correct replicas for it if there are any. The rest are votes for other digests, or the traitors' votes once
-    more."""
+    """Forges certificates of the right size from the traitors' votes and any matching honest votes, padded with
+    duplicates or votes for other digests."""
 
     row = "B7"
 
@@ -49,7 +48,7 @@ class ForgeCertificates(Strategy):
         return (self.tools.instead(effect, replace(message, prepared=tuple(forged))),)
 
     def _claim(self, vote: PrePrepare | Prepare, message: ViewChange) -> PreparedClaim:
-        """The claim that the digest of this vote, or another digest, was prepared in its view."""
+        """Forge a claim that *vote*'s digest, or another, prepared in its view."""
         digest = self.tools.random.choice((vote.digest, self.tools.digest()))
         view = min(vote.view, message.view - 1)
         return PreparedClaim(vote.sequence_number, digest, view, self._certificate(view, vote.sequence_number, digest))
@@ -70,4 +69,4 @@ class ForgeCertificates(Strategy):
 
 
 REPEATED = 64
-"""How often one vote may be repeated: more often than any quorum needs."""
+"""Maximum copies of one vote: more than any quorum needs."""

@@ -20,7 +20,7 @@ from quorate.messages.protocol import (
 )
 
 KEPT = 1024
-"""For how many sequence numbers it remembers the votes."""
+"""Number of sequence numbers whose votes are kept."""
 
 
 class ForgePrepared(Strategy):
@@ -70,7 +70,7 @@ class ForgePrepared(Strategy):
                 return self._claim(
                     message, {c.sequence_number: (self.tools.digest(), latest) for c in message.prepared}
                 )
-            case 3:  # what others voted for prepared here: of two digests, the one that did not
+            case 3:  # claim that the competing digest, which others voted for, prepared
                 return self._claim(message, self._rivals(message))
             case 4:  # a checkpoint that nobody has
                 low, interval = message.low_watermark, self.tools.settings.checkpoint_interval

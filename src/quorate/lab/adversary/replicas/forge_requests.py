@@ -30,7 +30,7 @@ class ForgeRequests(BatchForger):
 
     def _forged(self, frame: bytes) -> bytes:
         if len(frame) == DIGEST_BYTES:
-            return self.tools.random.randbytes(DIGEST_BYTES)  # nobody has the request that it is of
+            return self.tools.random.randbytes(DIGEST_BYTES)  # a digest of no known request
         envelope = decode_envelope(frame)
         request = decode(envelope.payload)
         if not isinstance(request, Request) or not request.operations:

@@ -16,7 +16,7 @@ HUGE = 20_000
 
 
 class HeavyFlood(ViewChanger):
-    """Sends VIEW-CHANGEs full of claims, NEW-VIEWs full of VIEW-CHANGEs, and messages with a huge load beside them."""
+    """Floods with maximal VIEW-CHANGEs and NEW-VIEWs, and messages with huge attachments."""
 
     row = "B20"
 

@@ -49,7 +49,7 @@ class Improvise(Strategy):
         """The mutations to apply, in order. If empty, each peer gets a different valid variant instead."""
         self._habits: dict[type, MutationPolicy] = {}
         self._passes_on = self._random.random() < 0.25
-        """Whether it passes on the messages of other replicas. These often repair what its lies did."""
+        """Whether to forward other replicas' messages, which often undo the lies' effect."""
 
     def hears(self, opened: Opened, now: int) -> Opened | None:
         """Remember the values in the message."""
@@ -88,7 +88,7 @@ class Improvise(Strategy):
         return said
 
     def _once(self, said: Said, change: Change, random: Random) -> Said:
-        """The message with one change at one place. Each field is as likely as any other, however often it occurs."""
+        """Mutate one value in the message. All fields are equally likely, however often they occur."""
         options = {place.name: (place, values) for place in self._variants.places(said) if (values := change(place))}
         if not options:
             return said

@@ -16,9 +16,8 @@ AHEAD_MAX = 8
 
 
 class InflateTimeouts(Delaying, ViewChanger):
-    """Supports every replica that wants a new view: with f + 1 of them all others follow. When it is the primary
-    itself, it is silent in its first views, so that the time-out doubles once more. In later views it says what a
-    primary has to say just before the time-out ends."""
+    """Inflates timeouts by joining every view change, since f + 1 VIEW-CHANGEs make all replicas follow. As primary it
+    is silent in its first views, doubling the timeout again. Later it sends just before the timeout."""
 
     row = "P9"
 
@@ -36,7 +35,7 @@ class InflateTimeouts(Delaying, ViewChanger):
         self._seconded: list[ViewChange] = []
 
     def hears(self, opened: Opened, now: int) -> Opened | None:
-        """Compute the time-out of the others, and support whoever wants a new view."""
+        """Track the peers' timeout, and join any view change."""
         message = opened.message
         if isinstance(message, ViewChange) and self._view < message.view <= self._view + AHEAD_MAX:
             self._leave(message.view)

@@ -25,7 +25,7 @@ class Mutate(Strategy):
         super().__init__(tools)
         self._share = tools.random.choice((0.05, 0.3, 1.0))
         self._earlier: dict[tuple[str, str], Any] = {}
-        """For each field a value that it had before."""
+        """An earlier value of each field."""
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
         """Sometimes mutate one field of an outgoing message."""

@@ -9,7 +9,7 @@ from quorate.messages.protocol import Chosen, NewView
 
 
 class OmitPrepared(NewViewForger):
-    """Sends NEW-VIEWs whose choice is too short, empty or too long."""
+    """Sends NEW-VIEWs whose reproposal list is too short, empty or too long."""
 
     row = "P15"
 

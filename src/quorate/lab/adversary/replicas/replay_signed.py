@@ -12,13 +12,12 @@ from quorate.messages.protocol import Checkpoint, Message, NewKey, NewView, Requ
 
 SIGNED = (Checkpoint, ViewChange, NewView, NewKey)
 AHEAD = 3
-"""For how many later checkpoints it signs false digests in advance."""
+"""Number of future checkpoints to sign false digests for."""
 
 
 class ReplaySigned(Strategy):
-    """Gives all signed messages that it heard and sent to the traitors after it. It also signs CHECKPOINTs for later
-    numbers with false digests. All replicas with this strategy use the same digests, so CHECKPOINTs that were signed at
-    different times would make a certificate."""
+    """Hands all signed messages to later traitors for replay, and signs false CHECKPOINTs in advance. All such traitors
+    use the same digests, so CHECKPOINTs signed at different times could form a certificate."""
 
     row = "B22"
 

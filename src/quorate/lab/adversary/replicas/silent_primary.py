@@ -10,7 +10,7 @@ from quorate.messages.protocol import Message, PrePrepare
 
 
 class SilentPrimary(Strategy):
-    """Sends no PRE-PREPARE, from the first one on or from a later one on."""
+    """Stops sending PRE-PREPAREs, at once or after a while."""
 
     row = "P1"
 

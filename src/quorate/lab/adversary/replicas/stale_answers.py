@@ -11,20 +11,20 @@ from quorate.messages.reads import Answer, Read, ReadReply
 
 FOREVER = 2**62
 OPERATIONS_MAX = 256
-"""For how many operations it remembers the results."""
+"""Maximum number of operations whose results are kept."""
 RESULTS_MAX = 8
 
 
 class StaleAnswers(Strategy):
-    """Answers at once, even where an honest replica would wait. Each client gets another old result, with numbers that
-    seem to fit the answers of the others."""
+    """Answers READs at once, even where an honest replica would wait. Each client gets a different stale result, with
+    plausible sequence numbers."""
 
     row = "B13"
 
     def __init__(self, tools: Tools) -> None:
         super().__init__(tools)
         self._known: dict[bytes, list[bytes]] = {}
-        """For each operation its results, the oldest first."""
+        """Past results of each operation, oldest first."""
         self._asked: list[Read] = []
 
     def hears(self, opened: Opened, now: int) -> Opened | None:

@@ -9,7 +9,7 @@ from quorate.messages.protocol import NewView
 
 
 class TooFewSenders(NewViewForger):
-    """Sends NEW-VIEWs that lack one or more VIEW-CHANGEs. Their choice is empty, or as it was."""
+    """Sends NEW-VIEWs with too few VIEW-CHANGEs, and empty or unchanged reproposals."""
 
     row = "P16"
 

@@ -9,11 +9,11 @@ from quorate.core.ports import Opened
 from quorate.lab.adversary.traitor import MakeProcess, Process, Tools
 
 ROUND = 200_000
-"""How long the group stays divided in the same way, in microseconds."""
+"""Duration of one partition, in microseconds."""
 
 
 class Twins:
-    """Two processes with the same keys. Which replicas talk to which of the two is drawn again every now and then."""
+    """Two processes with the same keys. Peers are periodically reassigned between them at random."""
 
     def __init__(self, make: MakeProcess, tools: Tools) -> None:
         self._twins: tuple[Process, Process] = (make(), make())
@@ -44,7 +44,7 @@ class Twins:
         return effects + moves
 
     def next_deadline(self) -> int | None:
-        """The earlier deadline of the two."""
+        """Return the twins' earliest deadline."""
         deadlines = [deadline for twin in self._twins if (deadline := twin.next_deadline()) is not None]
         return min(deadlines, default=None)
 

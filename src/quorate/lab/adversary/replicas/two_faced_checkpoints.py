@@ -12,13 +12,12 @@ from quorate.lab.adversary.traitor import Strategy, Tools
 from quorate.messages.protocol import Checkpoint
 
 LIES: Final = 5
-"""How many false CHECKPOINTs go with each true one: one more than a replica keeps of a sender."""
+"""False CHECKPOINTs sent per true one: one above the receivers' per-sender limit."""
 
 
 class TwoFacedCheckpoints(Strategy):
-    """Sends f replicas CHECKPOINTs with another digest, for this number and for later ones, before they can hear the
-    truth from others; or for numbers that nobody will reach. The other replicas hear the truth, so checkpoints become
-    stable for them."""
+    """Sends f replicas false CHECKPOINTs: wrong digests for current and future sequence numbers, ahead of the true
+    ones, or unreachable sequence numbers. The rest get true CHECKPOINTs, which become stable for them."""
 
     row = "B11"
 

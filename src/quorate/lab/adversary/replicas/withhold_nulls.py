@@ -10,7 +10,7 @@ from quorate.messages.protocol import Batch, PrePrepare
 
 
 class WithholdNulls(BatchForger):
-    """Sends no proposals without requests. It proposes everything else."""
+    """Withholds only the proposals of empty batches."""
 
     row = "P19"
 

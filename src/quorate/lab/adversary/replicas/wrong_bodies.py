@@ -13,7 +13,7 @@ BODIES = (Batches, StatePieces, BackupPieces)
 
 
 class WrongBodies(Strategy):
-    """Falsifies, exchanges or leaves out what travels with BATCHES, STATE-PIECES and BACKUP-PIECES."""
+    """Corrupts, swaps or omits the attachments of BATCHES, STATE-PIECES and BACKUP-PIECES."""
 
     row = "B15"
 

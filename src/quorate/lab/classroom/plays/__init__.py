@@ -17,7 +17,7 @@ ORDER: Final = (
     "equivocation",
     "two-traitors",
 )
-"""The names of all plays, as one would show them in a lecture."""
+"""The scripted lessons, in teaching order."""
 
 
 def script_of(name: str) -> str:

@@ -17,7 +17,7 @@ class TimeFormat(NamedTuple):
     """The unit and origin of a command's time argument."""
 
     unit: int
-    """In milliseconds."""
+    """The time unit, in milliseconds."""
     relative: bool
     """Whether the time is relative to now rather than to the Unix epoch."""
 

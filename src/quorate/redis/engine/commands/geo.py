@@ -109,7 +109,7 @@ class _Search:
 
     def __init__(self, members: SortedSet | None) -> None:
         self.members = members
-        """None: there is no such key."""
+        """The searched set, or None if absent."""
         self.centre: Place | None = None
         self.size: tuple[float, float, bool] | None = None
         """Width and height in metres, and whether it is a circle."""

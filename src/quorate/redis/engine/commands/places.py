@@ -19,7 +19,7 @@ EARTH_RADIUS: Final = 6372797.560856
 """In metres, as Redis has it."""
 LONGITUDE_MAX: Final = 180.0
 LATITUDE_MAX: Final = 85.05112878
-"""Places nearer to a pole cannot be stored."""
+"""Maximum storable latitude."""
 _STEPS: Final = 26
 _RADIAN: Final = pi / 180.0
 _MARGIN: Final = 1e-6
@@ -111,7 +111,7 @@ class Area(NamedTuple):
         return distance(self.centre, place, self.trigonometry)
 
     def candidates(self, members: SortedSet) -> list[range]:
-        """The ranks of the members that may be inside."""
+        """Return the rank ranges that may lie in the search area."""
         return [range(*(members.count_before((float(end), b"")) for end in ends)) for ends in self._ranges()]
 
     def members(self, members: SortedSet, candidates: list[range]) -> Iterator[tuple[float, bytes, float]]:

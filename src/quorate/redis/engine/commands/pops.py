@@ -27,7 +27,7 @@ class _Source(NamedTuple):
 
     kind: type[Any]
     ends: dict[bytes, bool]
-    """The names of the two ends, and whether an end is the first one."""
+    """Maps each end's keyword to whether it means the front."""
     at_end: Callable[[Any, int, bool], list[Any]]
     remove: Callable[[Call, bytes, int, bool], None]
     one: Callable[[Call, Any], list[bytes]]

@@ -96,7 +96,7 @@ class _Plan:
         self.replies: list[tuple[bytes, bytes]] = []
         self._reply_bytes = 0
         self._additions = 0
-        """How many consumers and pending entries it creates."""
+        """Number of consumers and pending entries created."""
 
     def ask(self, key: bytes, stream: Stream, known: Identity | None) -> None:
         """Plan to deliver new entries if *known* is None, or else the consumer's pending entries after that id."""

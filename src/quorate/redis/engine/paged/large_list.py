@@ -245,7 +245,7 @@ class LargeList(Paged):
         return self._chain
 
     def page(self, number: int) -> Any:
-        """The number of the next page, and the elements."""
+        """Return a page as (next page number, elements)."""
         return (self._following[number], self._pages[number]) if number in self._pages else None
 
     def copy(self) -> deque[bytes]:

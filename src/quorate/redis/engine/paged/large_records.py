@@ -30,7 +30,7 @@ class Records(Paged):
     names: list[Any]
     positions: dict[Any, int]
     contents: dict[Any, Any]
-    """Never iterate over it, since its order may differ between replicas."""
+    """The records by name. Never iterate: the order may differ between replicas."""
     index: Any
 
     def __len__(self) -> int:
@@ -126,7 +126,7 @@ class Records(Paged):
     # Pages
 
     def head(self) -> Any:
-        """The number of records."""
+        """Return the header: the record count."""
         return len(self.names)
 
     def page_numbers(self) -> Iterable[int]:

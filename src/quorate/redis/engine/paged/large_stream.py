@@ -142,7 +142,7 @@ class LargeStream(Records, Stream):
             yield from group.parts()
 
     def head(self) -> Any:
-        """The number of entries, the counters, and the number of each group."""
+        """Return the header: entry count, counters and group numbers."""
         groups = sorted((name, group.number) for name, group in self._groups.items())
         return len(self), self._last, self._deleted, self._added, groups
 

@@ -54,7 +54,7 @@ class LargeString(Paged):
         self._pages[number] = page
 
     def head(self) -> Any:
-        """The number of pages."""
+        """Return the header: the page count."""
         return len(self._pages)
 
     def page_numbers(self) -> Iterable[int]:

@@ -67,7 +67,7 @@ class Pages:
         self._journal = journal
         self._has_all_steps = True
         self.table = table
-        """Changes only at checkpoints."""
+        """The page table, written only at checkpoints."""
         self.work = work
         self.steps: list[Step] = []
         """The undo log since the latest checkpoint. It is applied in reverse."""
@@ -204,11 +204,11 @@ class Paged:
             self.dirty.add(page)
 
     def parts(self) -> Iterator[Paged]:
-        """The value, and all parts of it that have numbers of their own."""
+        """Yield this value and its separately paged parts."""
         yield self
 
     def numbers(self) -> list[int]:
-        """The numbers of all its parts."""
+        """Return the ids of all `parts`."""
         return [part.number for part in self.parts()]
 
     def head(self) -> Any:

@@ -28,8 +28,8 @@ class Op(IntEnum):
 
 
 Padding = tuple[tuple[int, int], ...]
-"""Slow instructions, and how many no-ops precede each. Lua counts all instructions alike, and a no-op adds to that
-count in much less time than a guard would."""
+"""Pairs of a slow instruction and the no-ops inserted before it. Lua counts all instructions alike, and no-ops raise
+the count much more cheaply than a guard."""
 
 _JUMPS: Final = frozenset({Op.JMP, Op.FORLOOP, Op.FORPREP})
 _HEADER_BYTES: Final = 12
@@ -51,7 +51,7 @@ Lua 5.1 reserves no stack for omitted arguments, and overruns its stack if they 
 
 
 class Unsafe(Exception):
-    """The code cannot be guarded."""
+    """The bytecode cannot be instrumented with guards."""
 
 
 def guarded(bytecode: bytes, is_trusted: bool = False, padding: Padding = ()) -> bytes:

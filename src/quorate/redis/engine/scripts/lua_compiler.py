@@ -58,8 +58,8 @@ def _dump(source: bytes, name: bytes) -> tuple[bytes, bytes]:
 
 
 def _as_released(source: bytes) -> bytes:
-    """Formats 2 and 3 count the sandbox's own instructions, so looking up a value would change where a script ends.
-    For them `PRICE.name` becomes its number, and `SINCE_4 and new or old` becomes `old`. `new` must have no `or`."""
+    """Rewrite sandbox source for formats 2 and 3, which count its instructions, so that no extra lookup changes where a
+    script stops. `PRICE.name` is inlined, and `SINCE_4 and new or old` becomes `old`. `new` must have no `or`."""
     source = re.sub(rb"SINCE_4 and .*? or ", b"", source)
     return re.sub(rb"PRICE\.(\w+)", lambda found: b"%r" % getattr(FORMAT_3, found[1].decode()), source)
 

@@ -15,7 +15,7 @@ _LIBRARIES: Final = ("replies", "redis", "strings", "tables", "numbers", "basics
 
 
 class Prices(NamedTuple):
-    """The prices that differ between formats. The defaults are those of format 3."""
+    """Script work costs that vary by state format. The defaults are format 3's."""
 
     # Charged by the Lua files
     acl_byte: float = 3

@@ -149,10 +149,9 @@ _ANSWERS: Final[dict[bytes, Callable[..., object]]] = {
 
 
 def _work_of_equal_hashes(texts: set[bytes], prices: Prices) -> int:
-    """The work of giving these keys and arguments to Lua, which hashes at most 32 bytes of a string and compares it
-    with all earlier ones of the same hash. A comparison is short if they differ early, and else may read them whole.
-
-    Strings that a script makes are charged by `guard made` (lua/guards.lua), at rates of its own."""
+    """Return the cost of hash collisions when Lua interns these strings. Lua hashes at most 32 bytes, and compares a
+    string with all earlier ones of that hash: briefly if they differ early, else perhaps in full. Strings that a script
+    creates are charged separately by `guard made` (lua/guards.lua)."""
     by_hash: dict[tuple[int, bytes], list[bytes]] = {}
     for text in texts:
         if (step := len(text) // _HASHED_BYTES + 1) > 1:

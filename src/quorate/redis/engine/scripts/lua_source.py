@@ -16,13 +16,13 @@ _KEPT_BYTES_MAX: Final = 64 << 10
 """Limits of the cache of translated scripts: their number, and the size of each."""
 _BYTECODE: Final = b"\x1b"
 _NAMED_MAX: Final = 3
-"""How many named parameters may stand before `...`. Lua 5.1 reserves no room for those that a caller leaves out, and
-writes beyond its stack if there are more than its few spare places."""
+"""Maximum named parameters before `...`. Lua 5.1 reserves no stack for omitted ones, and overflows its few spare slots
+if there are more."""
 _FUNCTION: Final = re.compile(rb"\bfunction\b([\w\s.:]*\(?[\w\s,]*)(\.\.\.)?")
 ZERO_BYTE: Final = "a zero byte may stand only in a string or a comment"
 _REFUSED_ZERO: Final = re.compile(rb"(?<![0-9.eE])\0")
-"""Lua refuses a zero byte here. In a number or behind a dot it takes one for whatever it looks for: `1<zero>--1` is a
-subtraction, and no comment begins."""
+"""Matches a zero byte that Lua rejects. In a number or after a dot, Lua treats it as any expected character:
+`1<zero>--1` is a subtraction, not a comment."""
 _next_token: Final = re.compile(
     rb"""
     --\[(=*)\[.*?(?:\]\1\]|\Z)                # a long comment
@@ -90,7 +90,7 @@ def translate(source: bytes) -> bytes:
 
 def _translate(source: bytes) -> bytes:
     if source.startswith(_BYTECODE):
-        return source.replace(_BYTECODE, b"\\", 1)  # no bytecode: it could do anything. This is a syntax error
+        return source.replace(_BYTECODE, b"\\", 1)  # bytecode is unsafe: force a syntax error
     if b"..." in source and _most_named_before_dots(source) > _NAMED_MAX:
         return b'"a function with ... may have at most %d named parameters"' % _NAMED_MAX  # the syntax error quotes it
     if has_misread_zero(source):
@@ -123,7 +123,7 @@ def _translate_token(guard: bytes, opened: list[bytes], found: bytes) -> bytes:
 
 
 def _most_named_before_dots(source: bytes) -> int:
-    """The most named parameters of a function that takes `...`. `function t:f(a, ...)` has two: `self` and `a`."""
+    """Return the most named parameters of any vararg function. `function t:f(a, ...)` has two: `self` and `a`."""
     heads = _FUNCTION.findall(_code_of(source))
     return max((head.count(b",") + head.count(b":") for head, dots in heads if dots), default=0)
 

@@ -13,11 +13,11 @@ from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.users import DEFAULT
 
 ENTRIES_MAX: Final = 128
-"""How many refusals are kept, as in Redis."""
+"""Maximum ACL LOG entries, as in Redis."""
 _TOGETHER_SECONDS: Final = 60.0
 """Repeats of a refusal within this interval increment its count instead of adding an entry."""
 _DENIALS: Final = {b"key": f"-{NO_PERMISSION_FOR_KEY}".encode(), b"channel": f"-{NO_PERMISSION_FOR_CHANNEL}".encode()}
-"""Replies without their line ending, because a script appends its name and line number."""
+"""Denial reply prefixes. They omit the line ending, as a script appends its name and line number."""
 
 
 @dataclass(slots=True)
@@ -45,7 +45,7 @@ class AccessLog:
         self._refusals: deque[_Refusal] = deque(maxlen=ENTRIES_MAX)
 
     def note(self, session: Session, commands: Iterable[list[bytes]], results: Iterable[bytes]) -> None:
-        """Keep the refusals among the replies to these commands."""
+        """Log the ACL denials among these commands' replies."""
         for words, result in zip(commands, results, strict=False):
             name = words[0].lower()
             if result.startswith(b"-WRONGPASS") and name in (b"auth", b"hello"):
@@ -74,7 +74,7 @@ class AccessLog:
         self._refusals.clear()
 
     def describe(self, count: int, protocol: int) -> bytes:
-        """The newest refusals as a reply."""
+        """Return the ACL LOG reply."""
         return replies.array([self._described(refusal, protocol) for refusal in list(self._refusals)[:count]])
 
     def _described(self, refusal: _Refusal, protocol: int) -> bytes:

@@ -64,7 +64,7 @@ class CommandFacts(NamedTuple):
     """The metadata of one command: a line of `commands.txt`."""
 
     name: str
-    """With its container if it is a subcommand: `config|get`."""
+    """The command name; `config|get` for a subcommand."""
     arity: int
     keys: tuple[int, ...]
     """The indexes of the first and the last key, and the step."""

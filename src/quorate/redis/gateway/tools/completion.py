@@ -17,7 +17,7 @@ from quorate.redis.gateway.tools.information import with_gateway_facts
 from quorate.redis.gateway.tools.settings import with_settings
 
 COMPLETED: Final = {b"command": -1, b"config": -2, b"info": -1}
-"""The arities of these commands."""
+"""Arities of the commands answered jointly."""
 _ARITIES: Final = {b"get": -3, b"help": 2, b"resetstat": 2, b"rewrite": 2, b"set": -4}
 _HELP: Final = (
     b"CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
@@ -76,7 +76,7 @@ def finish_item(session: Session, roster: Roster, arguments: list[bytes], reply:
 
 
 def _set(roster: Roster, words: list[bytes]) -> Completion:
-    """CONFIG SET. The gateway's own settings change only if the replicas accept the others."""
+    """CONFIG SET. Gateway settings change only if the replicas accept the replicated ones."""
     if len(words) % 2:
         raise wrong_arity("config|set")
     pairs = list(zip(words[::2], words[1::2], strict=True))

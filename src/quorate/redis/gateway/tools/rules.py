@@ -30,7 +30,7 @@ _CHANNELS: Final = {
     **dict.fromkeys(("publish", "spublish"), slice(1, 2)),
     **dict.fromkeys(("subscribe", "psubscribe", "ssubscribe"), slice(1, None)),
 }
-"""The arguments of these commands that are channels."""
+"""Positions of each command's channel arguments."""
 SCRIPTS: Final = frozenset({"eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"})
 _WRITING: Final = frozenset({"update", "insert", "delete"})
 _digest: Final = re.compile(rb"[0-9a-f]{64}").fullmatch
@@ -59,7 +59,7 @@ class Rules:
     commands: frozenset[str] = frozenset()
     """The names of all commands and subcommands that are allowed."""
     wording: tuple[bytes, ...] = (b"-@all",)
-    """The rules about commands, as they were given."""
+    """The ACL command rules, verbatim."""
     keys: tuple[KeyPattern, ...] = ()
     channels: tuple[bytes, ...] = ()
 

@@ -72,8 +72,8 @@ def answer_server_command(session: Session, roster: Roster, arguments: list[byte
 
 
 def _wait(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    """WAIT numreplicas timeout. Every write that was answered has reached a quorum of replicas already. One of them
-    counts as the master that Redis has, so the reply is one less."""
+    """WAIT numreplicas timeout. Acknowledged writes have already reached a quorum, so reply with the quorum size minus
+    one for Redis's master."""
     if parse_integer(arguments[1]) is None:
         raise CommandError(NOT_AN_INTEGER)
     timeout = parse_integer(arguments[2])

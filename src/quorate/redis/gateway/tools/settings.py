@@ -57,7 +57,7 @@ _FIXED: Final = {
     **dict.fromkeys(_OF_ENCODINGS, "it has no effect here"),
     b"tls-port": "start the gateway with --tls-cert and --tls-key",
 }
-"""What cannot be changed with CONFIG SET, and what to do instead."""
+"""Settings that CONFIG SET rejects, each with an alternative."""
 _STEADY: Final = {
     b"appendfsync": b"everysec",
     b"appendonly": b"no",

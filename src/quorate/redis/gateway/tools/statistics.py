@@ -55,7 +55,7 @@ class Statistics:
         self._names = frozenset(names)
         """The known command names. Only these are counted, which bounds memory use."""
         self._spellings: dict[bytes, Usage] = {}
-        """The same as `usage`, by name as clients write it."""
+        """The `usage` entries, keyed by the client's spelling."""
         self.reset()
 
     def reset(self) -> None:
@@ -132,7 +132,7 @@ class Statistics:
 
 def names_of(commands: bytes) -> list[bytes]:
     """The names of canonical commands, as they were written."""
-    if b"\r\n*" not in commands:  # there is only one
+    if b"\r\n*" not in commands:  # a single command
         start = commands.index(b"\n", commands.index(b"\n") + 1) + 1
         return [commands[start : commands.index(b"\r", start)]]
     return [words[0] for words in words_of(commands)]
