@@ -177,7 +177,7 @@ def _tries(
 
 
 def _retries(opened: Any, attempt: Pending[Any], end: float, otherwise: str | None) -> Steps[tuple[Any, float]]:
-    """Wait in the object's queue. If it has none, or the state format is below 4, race the other waiters."""
+    """Retry from the object's wait queue. If it has none, or the state format is below 4, race the other waiters."""
     cluster, result, sent = cluster_of(opened), None, end
     if isinstance(opened, Queued):
         try:
@@ -303,7 +303,7 @@ class Held:
             if monotonic(self._cluster) < sent + self._seconds:
                 self.token, self.until, self._sure_until = grant.token, grant.until, sent + self._seconds
                 return
-            yield from _give_back(self._opened, grant)  # somebody else may be inside by now
+            yield from _give_back(self._opened, grant)  # another client may hold the lock by now
         raise LeaseLost(f"each lease on {self._opened!r} had ended when its answer came: hold it for longer")
 
     def _renew_by_clock(self) -> bool:
@@ -338,7 +338,7 @@ class Held:
         try:
             grant = yield call(self._opened.renew, self.token, self._seconds)
         except RequestFailed:
-            return  # the next one may get through, and `check` notices if none does
+            return  # the next renewal may succeed, and `check` notices if none does
         except LookupError:
             self._renews = False  # a semaphore of format 1 or 2
             return

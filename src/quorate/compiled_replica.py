@@ -129,7 +129,7 @@ class CompiledReplica(Replica):
         return super().settle(now, wall) if effects is None else effects
 
     def next_deadline(self) -> int | None:
-        """When `settle` has to be called at the latest."""
+        """The deadline for the next call of `settle`."""
         deadline = self.rules.next_deadline()
         return super().next_deadline() if deadline is None else deadline
 

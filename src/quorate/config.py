@@ -285,7 +285,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     approvals: ApprovalCount = 1
     """Initial number of administrators who must approve a change."""
     has_dealer: bool = True
-    """Whether `quorate init` made its first keys and its certificate authority. Otherwise `quorate found` wrote it."""
+    """Whether a trusted dealer (`quorate init`) made the first keys and the CA. False after `quorate found`."""
     beginning: Beginning | None = None
     endorsements: dict[HexKey, Annotated[str, Meta(pattern=r"^[0-9a-f]{128}\Z")]] = {}
     """Signatures, by public key, with which replicas of the backup's cluster endorse this one as its successor."""
@@ -437,7 +437,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         return len(self.replicas)
 
     def grants(self) -> tuple[Grant, ...]:
-        """The clients with which the access table begins."""
+        """The initial entries of the access table."""
         return tuple(client.grant() for client in self.clients)
 
     def member_keys(self) -> frozenset[bytes]:

@@ -143,7 +143,7 @@ PLACES: Final = {
 
 
 def present_name(name: str) -> str | None:
-    """What a module of an earlier release is called now; None if it has not moved."""
+    """Return the current name of a moved module, or None if it has not moved."""
     package, rest = name, ""
     while package not in PLACES:
         package, dot, last = package.rpartition(".")

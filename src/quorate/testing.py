@@ -93,7 +93,7 @@ class _Service(ObjectsService):
         own = [] if isinstance(source, ModuleType) else [kind_of(source)]
         found = [*kinds_in(getattr(module, "__dict__", {})).values(), *own]
         classes = self._classes | dict.fromkeys(kind.cls for kind in found)
-        service_of(getattr(module, "__name__", ""), {kind.full_name: kind for kind in found})  # refuses what is wrong
+        service_of(getattr(module, "__name__", ""), {kind.full_name: kind for kind in found})  # validates the classes
         self._classes, self._kinds = classes, kinds_in({str(number): cls for number, cls in enumerate(classes)})
         self._served = None
         self._note_force(0)
@@ -104,7 +104,7 @@ class _Service(ObjectsService):
         return answer
 
     def find_differences(self, steps: list[Step]) -> list[str]:
-        """Replay steps with these classes, unless all come with Quorate."""
+        """Replay steps to find non-determinism, unless all classes are built in."""
         return [] if all(kind.is_built_in for kind in self._kinds.values()) else find_differences(self._kinds, steps)
 
     def allow_patches(self) -> None:
@@ -114,7 +114,7 @@ class _Service(ObjectsService):
 
 
 class _Replica:
-    """What all clients of a `LocalCluster` share: the state and the clock."""
+    """The state and clock shared by all clients of a `LocalCluster`."""
 
     def __init__(self, time: int, seed: int, settings: Settings) -> None:
         members = tuple(Member("localhost", number, f"{number:064x}") for number in range(1, 5))
@@ -231,7 +231,7 @@ class LocalCluster:
         if not isinstance(now, datetime) or now.utcoffset() is None:
             raise ValueError("the time needs a time zone: datetime(2030, 1, 1, tzinfo=UTC)")
         self.clock: Final = _Replica((now - _BEGINNING) // _MICROSECOND, seed, Settings(**settings or {}))
-        """What blocking calls use in place of the machine's clock."""
+        """The simulated clock for blocking calls."""
         self._key = sha256(b"").digest()
         self._is_closed = False
         for source in served:

@@ -27,7 +27,7 @@ class DivergenceWatch:
         self._examined: list[Divergence] = []
         self._after = 0
         self._blamed = 0
-        """The newest batch that was reported. A stable checkpoint above it ends its follow-ups."""
+        """The latest batch reported as divergent. A stable checkpoint above it ends the follow-up reports."""
         self._reported: deque[tuple[str, bool]] = deque(maxlen=_REMEMBERED_MAX)
 
     async def news(self, client: AsyncClient, answers: Sequence[Answer | NoAnswer]) -> list[Divergence]:

@@ -38,9 +38,9 @@ class Change:
         self._file = PendingChangeFile(options.directory, command)
         self._watcher = Watcher(options)
         self.leavers: tuple[str, ...] = ()
-        """The ids or names that the command gives for replicas that are to leave."""
+        """Ids or names of the replicas to remove, as given to the command."""
         self.starts_newcomers = False
-        """Whether the newcomers are started once their change is accepted. Otherwise they have to run before."""
+        """Whether new replicas start after the change is accepted. If not, they must already be running."""
         self.when_left: Callable[[Member], object] = lambda member: None
 
     async def run(self, make_wish: Callable[[ClusterStatus], DesiredChange]) -> ClusterConfiguration:
@@ -72,14 +72,14 @@ class Change:
         configuration = standing.configuration
         if pending.wished_in == configuration.identity():
             return pending if await self._is_still_open(client, standing, pending) else None
-        if not (made := pending.last_made(configuration)):  # another change has come first, or a restore
+        if not (made := pending.last_made(configuration)):  # superseded by another change or a restore
             self._file.remove()
             if pending.means_the_same(configuration):
                 return None
             raise _other_meaning(pending)
         if any(one.public_key in pending.wish.leaving for one in configuration.replicas):
             self._watcher.tell("going on with the change that an earlier run of this command began")
-        elif pending.proposal:  # that run was not interrupted
+        elif pending.proposal:  # the earlier run was not interrupted
             return None
         elif made == configuration.number:
             self._watcher.tell(
@@ -96,7 +96,7 @@ class Change:
 
     async def _is_still_open(self, client: AsyncClient, standing: ClusterStatus, pending: PendingChange) -> bool:
         """Whether a change with no completed step can resume: it is not cancelled, and has its proposal and folders."""
-        if standing.change is not None:  # its own, or one that it has to wait for
+        if standing.change is not None:  # this command's change, or one to wait for
             return True
         if pending.accepted_at:
             return not standing.has_given_up(pending.accepted_at)
@@ -108,7 +108,7 @@ class Change:
         return all(identify(folder).can_run(one) for one, folder in folders.items())
 
     async def _take_steps(self, client: AsyncClient, standing: ClusterStatus, pending: PendingChange) -> None:
-        """Take the steps that are left, if any, and wait until the cluster works."""
+        """Submit the remaining reconfiguration steps, and wait until the cluster works."""
         wish, newcomers = pending.wish, [one.public_key for one in pending.wish.joining]
         while steps := _steps_of(standing, wish):
             await self._take(client, steps[0], standing.change, pending)
@@ -161,7 +161,7 @@ class Change:
     async def _take(
         self, client: AsyncClient, step: Membership, under_way: AcceptedChange | None, pending: PendingChange
     ) -> None:
-        """Submit one step unless it is under way, and wait until the client is in its configuration."""
+        """Submit a step unless it is in progress, and wait until the client has the new configuration."""
         if under_way is None:
             await in_time(pin_version(client), self._options.timeout)
             step = await in_time(_as_proposed(client, step), self._options.timeout)

@@ -87,7 +87,7 @@ def as_founded(configuration: ClusterConfiguration) -> ClusterConfiguration | No
 
 
 def first_of(configuration: ClusterConfiguration, path: Path) -> ClusterConfiguration:
-    """The configuration before its first change. Raises ConfigurationError if the file at *path* does not prove it."""
+    """Return the cluster's initial configuration. Raises ConfigurationError if the file at *path* does not prove it."""
     if (first := as_founded(configuration)) is None:
         raise ConfigurationError(
             f"{path} is from after a change, and does not show how the cluster began: use the file of a member who has "
@@ -136,7 +136,7 @@ def _statement(old: ClusterConfiguration, new: ClusterConfiguration) -> bytes:
 def refuse_former_replicas(
     old: ClusterConfiguration, replicas: Sequence[Member], earlier: Sequence[Member] = ()
 ) -> None:
-    """Raise ConfigurationError if a key that has left would count again. It may have been stolen. *earlier* are
+    """Raise ConfigurationError if a removed replica's key would be readmitted. It may have been stolen. *earlier* are
     replicas from before a restore, which the chain does not know."""
     former = {one.public_key for one in (*old.former_replicas(), *earlier)} - {one.public_key for one in old.replicas}
     if names := ", ".join(one.name for one in replicas if one.public_key in former):
@@ -144,8 +144,8 @@ def refuse_former_replicas(
 
 
 def endorse(folder: ReplicaFolder, successor: ClusterConfiguration) -> ClusterConfiguration:
-    """Sign that a restored cluster takes the place of this replica's. The replica never runs the old one again, and
-    signs for no other successor. Raises OSError and ConfigurationError."""
+    """Sign this replica's approval of a restored cluster as the successor of its own. The replica never runs the old
+    one again, and signs for no other successor. Raises OSError and ConfigurationError."""
     path, old = folder.path / ENDORSED_FILE, folder.configuration
     text = tomli_w.dumps({"ended": old.incarnation, "successor": fingerprint(successor)})
     if folder.has_endorsed and path.read_text(encoding="utf-8", errors="replace") != text:

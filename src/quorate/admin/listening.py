@@ -19,7 +19,7 @@ from quorate.services.registry import Gateway
 
 
 class Listener(NamedTuple):
-    """A service's gateway, and where its clients connect."""
+    """A service's gateway and its listening address."""
 
     gateway: Gateway
     host: str

@@ -33,7 +33,7 @@ from quorate.messages.protocol import REPLICAS_MAX
 from quorate.runtime.lifetime import is_running
 
 RESERVED_NAMES: Final = (CLIENT_FOLDER, APPLICATION_FOLDER, AUTHORITY_FOLDER)
-"""The other folders in a cluster's folder."""
+"""Folder names that a replica may not take."""
 
 
 async def change_members(
@@ -57,7 +57,7 @@ async def change_members(
 
     def make_wish(standing: ClusterStatus) -> DesiredChange:
         present = {one.public_key for one in standing.configuration.replicas}
-        adds_some = count or any(one.public_key not in present for one in joining)  # it would grow, and not replace
+        adds_some = count or any(one.public_key not in present for one in joining)  # the cluster would grow instead
         gone = [] if adds_some else [name for name in leaving if has_left(standing.configuration, name)]
         for name in gone:
             options.ui.tell(f"{name} has left already")

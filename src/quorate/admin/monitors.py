@@ -48,7 +48,7 @@ def copy_monitors(source: Path, newcomer: Path) -> None:
     """Give a new replica the monitors of the replica in *source*, or of one in that cluster's folder."""
     directory = source.parent if source.name == CLIENT_FOLDER else source
     for folder in _present(replica_folders(directory) if (directory / CLIENT_FOLDER).is_dir() else [source]):
-        with suppress(OSError):  # most have none
+        with suppress(OSError):  # most replicas have no monitors
             shutil.copyfile(folder / MONITORS_FILE, newcomer / MONITORS_FILE)
             return
 

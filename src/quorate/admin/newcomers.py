@@ -71,7 +71,7 @@ def _unused_names(directory: Path, configuration: ClusterConfiguration) -> Itera
 
 
 def is_made_beside(configuration: ClusterConfiguration, member: Member) -> bool:
-    """Whether a newcomer is one of `make_newcomers`. These are started only once their change is accepted."""
+    """Whether `make_newcomers` created this replica. If so, it starts only once the change is accepted."""
     return member.name.removeprefix("replica-").isdecimal() and member.host == _shared_host(configuration)
 
 
@@ -96,15 +96,15 @@ def need_usable_address(directory: Path, member: Member, host: str, port: int) -
     if not (folder / REPLICA_FILE).exists() or not (is_running(folder) or is_running(directory)) or is_elsewhere(host):
         return
     reason = why_not_free(host, port)
-    if reason and not (reason.errno == errno.EADDRINUSE and port == member.port):  # by the replica itself
+    if reason and not (reason.errno == errno.EADDRINUSE and port == member.port):  # in use by this replica
         raise ConfigurationError(
             f"{member.name} cannot listen on {Address(host, port)}: {reason}; name another address"
         )
 
 
 def retire(directory: Path, member: Member) -> bool:
-    """Destroy the key of a replica that has left and does not run; one that runs does that itself. Returns whether a
-    key was destroyed."""
+    """Destroy the key of a removed, stopped replica; a running one destroys its own. Returns whether a key was
+    destroyed."""
     folder = directory / member.name
     with suppress(OSError, ConfigurationError):
         if all((folder / name).exists() for name in (REPLICA_FILE, KEY_FILE)) and not is_running(folder):
@@ -120,7 +120,7 @@ def retiring_former(directory: Path) -> Iterator[None]:
     A new incarnation forgets who has left. The folder of a replica that missed its own removal would then look like
     a member's."""
     former: list[Member] = []
-    with suppress(ConfigurationError):  # the caller will say what is wrong with it
+    with suppress(ConfigurationError):  # the caller reports the error
         former = named_former_replicas(latest_configuration(directory, load_configuration(directory / CLIENT_FOLDER)))
     yield
     for member in former:

@@ -28,11 +28,11 @@ class PendingChange(msgspec.Struct):
 
     wish: DesiredChange
     wished_in: bytes
-    """The identity of the configuration whose ids the command named."""
+    """Identity of the configuration that the command's replica ids refer to."""
     leaving: dict[str, Member]
     """The replicas that are to leave, by the ids or names that the command gave."""
     steps: dict[int, Membership] = {}
-    """The configurations that it has submitted, by their numbers."""
+    """The configurations submitted so far, by number."""
     accepted_at: int = 0
     """The sequence number at which the last step was accepted, or 0."""
     proposal: int = 0

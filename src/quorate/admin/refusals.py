@@ -21,12 +21,12 @@ _LOOKUP_SECONDS: Final = 3.0
 
 
 def another_change() -> RequestFailed:
-    """The error for a command that has to wait: there is one change at a time."""
+    """Return the error for a reconfiguration attempted while another is in progress."""
     return RequestFailed(f"another change is under way, which `{own_name()} member list` shows: wait, or cancel it")
 
 
 def refuse_old_format(standing: ClusterStatus) -> None:
-    """Raise RequestFailed unless the format of the state allows changes."""
+    """Raise RequestFailed unless the state format supports reconfiguration."""
     if (state_format := standing.report.state_format) is None:
         raise RequestFailed(f"nothing was changed: too few replicas answer; `{own_name()} status` says more")
     if state_format < features.RECONFIGURATION:
@@ -64,7 +64,7 @@ async def _addresses_if_known(member: Member) -> set[tuple[str, int]]:
 
 
 def refuse_outdated_clients(standing: ClusterStatus, ignore: bool) -> None:
-    """Raise RequestFailed if a client is connected that would stop with the next change."""
+    """Raise RequestFailed if a connected client is too old to follow a reconfiguration."""
     if not ignore and (names := standing.outdated_clients):
         raise RequestFailed(
             f"nothing was changed: that would shut out {', '.join(names)}, whose version of Quorate cannot follow a "

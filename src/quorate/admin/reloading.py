@@ -29,7 +29,7 @@ class SourceWatcher:
         self._reported = self._current = self._read()
 
     def poll(self) -> str | None:
-        """A new version, once it has lasted for two polls, so that a half-written file is skipped."""
+        """Return a new source version once two polls have seen it, so half-written files are skipped."""
         previous, stats = self._current, {path: _stat(path) for path in self._paths}
         if stats != self._stats or previous != self._reported:
             self._stats, self._current = stats, self._read()

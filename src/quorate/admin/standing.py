@@ -32,7 +32,7 @@ _Answer = TypeVar("_Answer")
 
 
 class AcceptedChange(NamedTuple):
-    """A change that f + 1 replicas have accepted."""
+    """A reconfiguration accepted by f + 1 replicas."""
 
     since: int
     membership: Membership
@@ -86,14 +86,14 @@ class ClusterStatus:
         values = msgspec.structs.asdict(self.configuration.settings)
         for name, own in values.items():
             told = (settings.get(name, own) for settings in self.told_settings)
-            valid = (value for value in told if type(value) is type(own))  # a liar's 1 would pass for True
+            valid = (value for value in told if type(value) is type(own))  # a faulty replica's 1 would equal True
             [(value, count)] = Counter(valid).most_common(1) or [(own, 0)]
             values[name] = value if count > self.report.f else own
         return msgspec.convert(values, Settings)
 
     @property
     def change(self) -> AcceptedChange | None:
-        """The change that is under way."""
+        """The reconfiguration in progress."""
         told = [answer.change for answer in self._answers if answer.change]
         for one in told:
             alike = [other for other in told if (other.since, other.membership) == (one.since, one.membership)]

@@ -21,7 +21,7 @@ class Obstacle(NamedTuple):
 LOST: Final = Obstacle("its folder is missing", f"put the folder back, or see {MANUAL}/operations/trouble.md")
 EXITED: Final = Obstacle("it has exited", "see its log")
 LocalReplicas = Mapping[str, Obstacle | None]
-"""The replicas whose folders are on this machine, by public key. None: it can run."""
+"""Local replicas by public key, each with its obstacle, or None if it can run."""
 
 
 class StartPlan(NamedTuple):

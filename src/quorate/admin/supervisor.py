@@ -47,7 +47,7 @@ from quorate.wording import printable
 PROGRESS_SECONDS: Final = 10.0
 """Interval between progress messages during startup."""
 STRAGGLER_SECONDS: Final = 15.0
-"""Once a quorum is up, the others get this long, plus the time that the quorum needed."""
+"""Extra wait for the remaining replicas once a quorum is up, added to the quorum's startup time."""
 REPLICA_COMMAND: Final = "replica"
 LAB_COMMAND: Final = "lab-replica"
 _POLL_SECONDS: Final = 0.1
@@ -63,7 +63,7 @@ class Emit(Protocol):
     """Callback for the supervisor's events. `quorate up --help` lists them and their fields."""
 
     def __call__(self, event: str, text: str, **fields: object) -> None:
-        """*text* describes the event for people, in one or more lines."""
+        """Report an event. *text* describes it in one or more lines."""
 
 
 class Supervisor:
@@ -110,7 +110,7 @@ class Supervisor:
         return quorums_of(self._cluster.configuration.replica_count)
 
     def _plan(self) -> StartPlan:
-        """The plan for the present members, in which those that have exited are blocked."""
+        """Return the start plan for the current members, treating exited ones as blocked."""
         started = {key: None if child.is_running else EXITED for key, child in self._replicas.items()}
         return plan_start(self._cluster.configuration, {**self._local, **started})
 
@@ -130,13 +130,13 @@ class Supervisor:
             either: set[asyncio.Future[Any]] = {work, self._end}
             await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
             if work.done():
-                work.result()  # it ends by itself only when it failed
+                work.result()  # the task ends only on failure
             return await self._end
         finally:
             work.cancel()
             stuck.cancel()
             await asyncio.wait([work, stuck])
-            await self._children.stop(first=self._gateway)  # it needs the replicas for what is in progress
+            await self._children.stop(first=self._gateway)  # the gateway needs the replicas to drain
             self._emit("stopped", "all processes have stopped")
 
     async def _work(self) -> None:
@@ -398,7 +398,7 @@ class Supervisor:
             self._emit("stuck", f"PROBLEM: {printable(text)}")
 
     async def _pass_on_output(self, replica: Child) -> None:
-        """Show what methods print and log."""
+        """Relay the output and logs of replicated methods."""
         assert replica.process.stdout is not None
         async for line in self._output.new_lines(replica.pid, replica.process.stdout):
             with suppress(OSError, UnicodeError):  # keep reading, or the replica would block on its pipe
@@ -497,7 +497,7 @@ def _stored_bytes(folder: Path) -> int:
     try:
         return sum(file.stat().st_size for file in (folder / STORAGE_FOLDER).rglob("*"))
     except OSError:
-        return 0  # there are none yet
+        return 0  # no files yet
 
 
 def _role(answer: Answer) -> str:

@@ -86,7 +86,7 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
         async with asyncio.timeout(timeout):
             if await _ask(client, VERSION) == version:
                 if pending := await pending_version(client, await standing_of(client, timeout / 2)):
-                    await client.access.permit_version(version)  # this takes the other's approval back
+                    await client.access.permit_version(version)  # revokes the other version's approval
                 return Switched(module, version, is_new=False, taken_back=pending or None, plan=plan)
             await refuse_unless_staged(client, version, timeout / 2)
             plan = await _plan(client, kinds, version, timeout) or plan
@@ -125,12 +125,12 @@ async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float
 
 
 async def running_version(client: AsyncClient) -> str:
-    """The version that is in force."""
+    """Return the active version of the classes."""
     return str(await _ask(client, VERSION))
 
 
 async def pending_version(client: AsyncClient, standing: ClusterStatus) -> str | None:
-    """The version that enough administrators have approved, if it is not in force."""
+    """Return the version that is approved but not yet active, if any."""
     approved = standing.approved_version
     return approved if approved and approved != await _ask(client, VERSION) else None
 
@@ -158,7 +158,7 @@ async def _needs_approvals(client: AsyncClient) -> bool:
 
 
 async def put_into_force(client: AsyncClient, version: str) -> None:
-    """Have all replicas change to a version. Raises PermissionDenied and RequestFailed."""
+    """Activate a version on all replicas. Raises PermissionDenied and RequestFailed."""
     try:
         await _ask(client, SWITCH, version)
     except PermissionError as error:
@@ -174,7 +174,7 @@ async def pin_version(client: AsyncClient) -> None:
     """
     if has_versions(client.configuration.service):
         operation, _ = written((call_of_service(client, VERSION, ()),))
-        with suppress(PermissionDenied):  # the change itself says why
+        with suppress(PermissionDenied):  # the upgrade itself reports the reason
             await client.invoke(operation)
 
 

@@ -43,7 +43,7 @@ class Options(NamedTuple):
 
 
 class Watcher:
-    """Waits for a change and its newcomers, and shows its progress."""
+    """Waits for a reconfiguration and its new replicas, showing progress."""
 
     def __init__(self, options: Options, after_timeout: str = "repeat the command to continue waiting") -> None:
         self._options = options
@@ -75,13 +75,13 @@ class Watcher:
         return await probe(Identity(self._key_pair, configuration), member.host, member.port, credentials)
 
     async def watch(self, client: AsyncClient, step: Membership, since: int) -> None:
-        """Wait for a change that was accepted at a sequence number, until its newcomers vote."""
+        """Follow the reconfiguration accepted at sequence number *since* until its new replicas vote."""
         before = {member.public_key for member in client.configuration.replicas}
         await self.until_begun(client, step, since)
         await self.until_all_vote(client, [one.public_key for one in step.replicas if one.public_key not in before])
 
     async def until_begun(self, client: AsyncClient, step: Membership, since: int) -> None:
-        """Wait until the client is in the configuration of a step that was accepted at a sequence number."""
+        """Wait until the client has the configuration of *step*, accepted at sequence number *since*."""
         while client.configuration.number < step.number:
             standing = await standing_of(client, GLANCE_SECONDS)
             if standing.configuration.number < step.number and standing.has_given_up(since):

@@ -70,12 +70,12 @@ MACS_OF_DIGEST: Final = 3
 DIGEST_PREFIX: Final = 0xC1
 """Prefix of an authenticated digest. msgpack never uses this byte, so a digest cannot be confused with a message."""
 DIRECT_BYTES_MAX: Final = 1024
-"""Up to this size a client authenticates the bytes of a request. Its digest would save nothing."""
+"""Largest request that is authenticated directly, because a digest would save nothing."""
 VERIFIED_MAX: Final = 4096
 """Maximum number of cached signature checks. A request arrives from its client, and again from each backup."""
 
 Check = Callable[[Any, Envelope], bool]
-"""Checks whether an envelope's authentication is that of the sender whom the message names."""
+"""Verifies that an envelope comes from the sender named in its message."""
 Question = Inspect | FetchBackup | ForProofs
 """Messages that a client sends to a single replica."""
 _FROM_CLIENTS: Final = frozenset({Inspect, FetchBackup, Read, Await, Attest, FetchEvidence, Complaint})
@@ -156,7 +156,7 @@ def _mac(key: bytes, payload: bytes) -> bytes:
 
 
 def _digest_mark(authentication: bytes) -> int | None:
-    """The last byte of an authentication that covers a request's digest; None: it covers the bytes."""
+    """Return the trailing byte that marks authentication by digest, or None if it is absent."""
     is_marked = len(authentication) % MAC_BYTES == 1 and authentication[-1] in (SIGNED_DIGEST, MACS_OF_DIGEST)
     return authentication[-1] if is_marked else None
 
@@ -255,7 +255,7 @@ def _make_room(table: dict[bytes, Any]) -> None:
 
 
 class ReplicaAuthenticator:
-    """Seals and opens the frames of one replica."""
+    """Authenticates a replica's outgoing frames and verifies incoming ones."""
 
     def __init__(self, replica_id: int, key_pair: KeyPair, configuration: ClusterConfiguration) -> None:
         self.replica_id = replica_id
@@ -475,7 +475,7 @@ class RequestForms:
 
 
 class ClientAuthenticator:
-    """Seals a client's requests and opens the replies to it."""
+    """Authenticates a client's requests and verifies the replies."""
 
     def __init__(self, key_pair: KeyPair, configuration: ClusterConfiguration) -> None:
         self.client_id = key_pair.public_key

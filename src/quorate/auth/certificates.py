@@ -54,7 +54,7 @@ class Authority:
 
     @property
     def pem(self) -> str:
-        """Its own certificate, which the others have in `authority.pem`."""
+        """The CA certificate, which members keep in `authority.pem`."""
         return _pem(self._certificate)
 
     def issue(self, name: str, host: str | None, key_pair: KeyPair | None, days: int = MEMBER_DAYS) -> str:

@@ -1,4 +1,4 @@
-"""The chain of configurations: what it proves, and when a replica that has left may exit. Pure.
+"""Verification of the configuration chain, and the exit rule for removed replicas. Pure.
 
 Replicas, clients, backups and the simulator all decide with these rules, which need only public keys.
 """
@@ -45,7 +45,7 @@ def _is_certified(configuration: ClusterConfiguration, transition: Transition) -
         if not isinstance(message, NewConfiguration) or message.digest != digest or message.replica in signers:
             return False
         if envelope.attachments or len(frame) > len(envelope.payload) + 2 * len(envelope.authentication):
-            return False  # the chain is kept and passed on, so nobody may inflate it
+            return False  # the chain is stored and forwarded, so padding is refused
         if not is_signed_in(configuration, frame):
             return False
         signers.add(message.replica)
@@ -63,8 +63,8 @@ def is_signed_in(configuration: ClusterConfiguration, frame: bytes) -> bool:
 
 
 def must_leave(public_key: bytes, before: ClusterConfiguration, after: ClusterConfiguration) -> bool:
-    """Whether a replica leaves when it goes from one configuration to a later one. A newcomer may have missed its
-    whole membership."""
+    """Whether a replica was removed between configurations *before* and *after*. A newcomer may have missed its whole
+    membership."""
     was_member = public_key in before.member_keys() or after.has_admitted(public_key)
     return was_member and public_key not in after.member_keys()
 

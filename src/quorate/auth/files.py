@@ -85,7 +85,7 @@ def new_folder(path: Path, last: str) -> Iterator[Path]:
         if exists:
             _move_content(temporary, path, last)
         else:
-            temporary.rename(path)  # fails if a filled folder stands there by now
+            temporary.rename(path)  # fails if a non-empty folder has appeared there
     except BaseException:
         shutil.rmtree(temporary, ignore_errors=True)
         raise

@@ -21,5 +21,5 @@ def fingerprint(configuration: ClusterConfiguration) -> str:
     """Return a hex digest of a cluster's identity, replicas and settings. It does not depend on the incarnation."""
     part = msgspec.structs.replace(public_part(configuration), incarnation=_NO_INCARNATION, restored=False)
     transition = configuration.transition
-    begun = b"" if transition is None else transition.digest()  # members may have other signatures of it
+    begun = b"" if transition is None else transition.digest()  # members may hold different signatures
     return sha256(b"quorate cluster" + msgspec.structs.replace(part, chain=()).as_json() + begun).hexdigest()

@@ -169,7 +169,7 @@ def _parse(path: Path, text: str) -> _EncryptedKey:
             )
         return msgspec.convert(content, _EncryptedKey)
     except (ValueError, RecursionError, msgspec.ValidationError):
-        # What is wrong is not quoted: it may be a part of a key.
+        # The error omits the content, which may be part of a key.
         raise ConfigurationError(f"{path} is not a key file; restore its copy") from None
 
 

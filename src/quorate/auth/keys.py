@@ -99,7 +99,7 @@ class PublicKey:
         self._verify_key = nacl.signing.VerifyKey(data)
 
     def verify(self, data: bytes, signature: bytes) -> bool:
-        """Whether *signature* is that member's signature of *data*."""
+        """Whether *signature* over *data* is valid for this key."""
         if len(signature) != SIGNATURE_BYTES:
             return False
         try:

@@ -33,7 +33,7 @@ class Epochs:
 
 
 class Voucher:
-    """Checks CHECKPOINTs of one cluster in one incarnation."""
+    """Verifies the CHECKPOINT messages of one cluster incarnation."""
 
     def __init__(self, configuration: ClusterConfiguration) -> None:
         self.quorum: Final = quorums_of(configuration.replica_count).quorum

@@ -124,7 +124,7 @@ def begin_with(service: ObjectsService, sources: Sequence[bytes], version: str |
 
 
 def upgrade(service: ObjectsService, name: str, context: Context) -> None:
-    """Switch to the present files as a running cluster would. Raises ConfigurationError if it would refuse them."""
+    """Upgrade to the class files on disk, as a running cluster would. Raises ConfigurationError if refused."""
     if (version := present_version(name)) is None:
         return
     operation = encode_plain([Call("", "", SWITCH, msgspec.Raw(encode_plain([version])))])

@@ -42,7 +42,7 @@ class Gathering:
 
     @property
     def is_complete(self) -> bool:
-        """Whether every node is here."""
+        """Whether all tree nodes have arrived."""
         return not self._vouched
 
     def take(self, count: int) -> tuple[Path, ...]:

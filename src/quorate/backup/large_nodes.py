@@ -25,7 +25,7 @@ PAUSE_SECONDS: Final = 0.1
 """Delay before retrying a busy replica."""
 
 Ask = Callable[[tuple[Path, ...]], Awaitable[Pieces]]
-"""Asks the replica that sent the list."""
+"""Fetches parts from the replica that listed them."""
 
 
 async def complete(pieces: Pieces, ask: Ask) -> Pieces:

@@ -19,7 +19,7 @@ class Absent(NamedTuple):
     """A member of the latest configuration that has not entered it. It may sign a backup like any member."""
 
     replica: ReplicaFolder
-    """Its folder, with the latest configuration."""
+    """The member's folder, with the latest configuration."""
     has_its_votes: bool
 
     def is_witness(self, records: Sequence[Record]) -> bool:

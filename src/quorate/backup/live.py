@@ -35,7 +35,7 @@ from quorate.messages.tree import Path
 
 ANSWER_SECONDS: Final = 2.0
 GRACE_SECONDS: Final = 0.3
-"""How long, once a checkpoint is found, the other replicas may take to say what they hold."""
+"""Time to wait for the other replicas' checkpoints after the first is found."""
 PAUSE_SECONDS: Final = 0.1
 """Delay before retrying a busy replica."""
 STRIKES_MAX: Final = 5
@@ -72,7 +72,7 @@ class Result(NamedTuple):
     """Replicas that sent invalid data."""
     written: int
     remarks: tuple[str, ...] = ()
-    """What an operator should know of the folders that were read."""
+    """Notes for the operator about the folders that were read."""
     folder: FilePath | None = None
     """The folder whose checkpoint was taken."""
     makers: Sequence[KeyPair] = ()
@@ -102,7 +102,7 @@ class LiveBackup:
         self._slow: set[int] = set()
         """Replicas that timed out repeatedly. Checkpoints that only they hold are chosen last."""
         self._refusing: set[int] = set()
-        """Replicas that say that this client is no administrator."""
+        """Replicas that deny this client administrator access."""
         self._unreadable: set[int] = set()
         """Replicas whose checkpoint has a form that this version does not know."""
         self._changed = asyncio.Event()

@@ -61,11 +61,11 @@ class _Kept(NamedTuple):
     replica: ReplicaFolder
     log: Log
     notes: bytes
-    """The checksums of its results (DISK-7)."""
+    """The replica's result checksums (DISK-7)."""
     executed: int
-    """The highest batch that it executed, by the files beside its log."""
+    """The highest executed batch, according to the files beside the log."""
     is_outdated: bool = False
-    """Whether the others hold a signature of this replica that its folder knows nothing of."""
+    """Whether the folder is stale: peers hold a signature of this replica that it lacks."""
 
     @property
     def has_run(self) -> bool:
@@ -79,7 +79,7 @@ class _Kept(NamedTuple):
         return self.has_run and not self.log.is_recovering and not self.is_outdated
 
     def is_witness(self, checkpoint: int, last: int) -> bool:
-        """Whether it has voted for nothing that is missing in a backup from *checkpoint* to *last*.
+        """Whether a backup from *checkpoint* to *last* covers all of this replica's votes.
 
         A log whose end was zeroed looks whole, so what the replica executed is compared too. It executes a batch
         before its vote is on disk, and answers afterwards: one batch more is usual after a crash. But all batches
@@ -209,7 +209,7 @@ def _checkpoints_of(kept: _Kept) -> dict[int, CheckpointRecord]:
 
 
 def last_batch_of(replica: ReplicaFolder) -> int | None:
-    """The last batch that a client may have been told of by a stopped replica. None: it has lost its votes."""
+    """Return the last batch that a stopped replica may have acknowledged, or None if it lost its votes."""
     log = whole_log(replica)
     if not log.records or not (kept := _kept_by(replica, log, [])).has_its_votes:
         return None

@@ -1,7 +1,7 @@
 """A restore without a dealer: each member restores its own replica (docs/operations/founding.md).
 
-Nobody has all keys, so nobody can sign a certificate for the first checkpoint. `cluster.toml` names its digest instead.
-Each member computes that state from the backup by itself, and compares.
+No party has all keys, so nobody can sign a certificate for the first checkpoint. `cluster.toml` names its digest
+instead. Each member computes that state from the backup by itself, and compares.
 """
 
 from __future__ import annotations

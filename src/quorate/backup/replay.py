@@ -48,7 +48,7 @@ class State(NamedTuple):
     service_digest: bytes
     leaves: MutableMapping[Path, bytes]
     tree: Tree | None = None
-    """The store that has the leaves instead, if the service has one."""
+    """The store that holds the leaves, for a disk-backed service."""
 
 
 def load_state(service: Service, state: State) -> Service:
@@ -62,7 +62,7 @@ def load_state(service: Service, state: State) -> Service:
 
 
 def first_tables(configuration: ClusterConfiguration) -> TablesSnapshot:
-    """The tables with which a cluster begins that was not restored."""
+    """Return the initial replicated tables of a new, unrestored cluster."""
     access = AccessTable(configuration.grants())
     sessions = configuration.settings.sessions_per_client
     needed = configuration.approvals
@@ -88,7 +88,7 @@ class _Notes(Replay):
         super().__init__(memoryview(bytearray(ring) + bytes(-len(ring) % ring_bytes(window))), stored=stored)
 
     def has_note(self, sequence_number: int, seed: bytes) -> bool:
-        """Whether the replica noted any results for this batch."""
+        """Whether the replica recorded a result checksum for this batch."""
         return sequence_number in self._earlier and seed.startswith(self._earlier[sequence_number][0])
 
 

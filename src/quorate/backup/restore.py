@@ -84,15 +84,15 @@ class Choices(NamedTuple):
     """Restore options that depart from the history in the backup."""
 
     is_certified_only: bool = False
-    """The batches after the checkpoint are left out."""
+    """Whether to omit the batches after the checkpoint."""
     skipped: tuple[int, ...] = ()
     """The numbers of batches that are not executed, as after `quorate skip`."""
     adopts: bool = False
-    """The present code of the service is put into force, even if it gives the batches other results."""
+    """Whether to activate the service's current code even if replay then gives different results."""
     time: int = 0
     """The restore time in microseconds since 1970, fixed so that members get the same state. 0: use the local clock."""
     checks_upgrade: bool = False
-    """Adopted classes have to fit the stored objects, as in `quorate upgrade`."""
+    """Whether adopted classes must match the stored objects, as in `quorate upgrade`."""
 
 
 class Restored(NamedTuple):
@@ -113,7 +113,7 @@ class Restored(NamedTuple):
     skipped: tuple[int, ...] = ()
     """The batches skipped at the operator's request."""
     different: Sequence[Difference] = ()
-    """The batches that have other results than replicas had."""
+    """Batches whose replayed results differ from the replicas'."""
 
 
 class Restorer:
@@ -443,8 +443,8 @@ def read_back(replica: ReplicaFolder, number: int, digest: bytes) -> None:
 
 
 def _list_clients(tables: TablesSnapshot) -> tuple[tuple[ClientEntry, ...], list[str]]:
-    """The clients that may use the cluster, for `cluster.toml`, so that an old client needs this file alone; and the
-    names of those that cannot be written there."""
+    """Return the authorised clients to list in `cluster.toml`, so that an old client needs only that file, and the
+    names of those that cannot be listed."""
     entries: list[ClientEntry] = []
     left_out: list[str] = []
     for row in decode_rows(tables.access):

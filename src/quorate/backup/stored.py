@@ -30,7 +30,7 @@ class Filling:
         self.service: Final = service
         self.tree: Final = tree
         self._count = 0
-        tree.install(0, {(): b""})  # without what its constructor has put in
+        tree.install(0, {(): b""})  # drop the rows written by the service's constructor
 
     def take(self, path: Path, data: bytes) -> None:
         """Write one leaf to the store."""
@@ -53,10 +53,10 @@ class Filling:
 
 @contextmanager
 def filling(configuration: ClusterConfiguration, near: FilePath) -> Iterator[Filling | None]:
-    """The cluster's service on a temporary store, on the disk of *near*. None: it has its state in memory."""
+    """Open the service on a temporary store on the disk of *near*. Yields None for an in-memory service."""
     service = None
     if not has_versions(configuration.service):
-        with suppress(ConfigurationError):  # that is told once the backup is verified
+        with suppress(ConfigurationError):  # reported after the backup is verified
             service = load_service(configuration.service, configuration.settings)
     tree = None if service is None else tree_of(service)
     if service is None or tree is None:

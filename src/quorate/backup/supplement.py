@@ -1,4 +1,4 @@
-"""What a backup holds besides its checkpoint. No quorum certifies it, so whoever made the backup signs it. Pure."""
+"""The backup supplement: data beyond the checkpoint. No quorum certifies it, so the backup's creator signs it. Pure."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ class Ordered(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
 
 
 class Tail(Struct, frozen=True, forbid_unknown_fields=True):
-    """What the folders of stopped replicas hold beyond the checkpoint."""
+    """Log contents above the checkpoint, read from stopped replicas."""
 
     batches: tuple[Ordered, ...]
     """The consecutive batches that follow the checkpoint."""
     witnesses: tuple[ReplicaId, ...]
-    """The replicas of which every vote above the checkpoint was read."""
+    """Replicas whose votes above the checkpoint were all read."""
     highest: Natural
-    """The highest sequence number of which a folder knew. It may lie behind a gap."""
+    """The highest sequence number found in any folder, possibly after a gap."""
     notes: tuple[bytes, ...] = ()
     """Each replica's ring of result checksums (DISK-7)."""
 
@@ -41,7 +41,7 @@ class Supplement(Struct, frozen=True, forbid_unknown_fields=True):
     sources: tuple[bytes, ...] = ()
     """The versions of the module with the replicated classes."""
     first_version: str | None = None
-    """The version that is in force as long as the state names none."""
+    """The class version to use until the state names one."""
     authorities: str = ""
     """The text of `authority.pem`: the CA certificates that the members trusted."""
 
@@ -59,7 +59,7 @@ def statement(description: bytes, supplement: bytes) -> bytes:
 
 
 def sign(description: bytes, supplement: Supplement, key_pairs: Iterable[KeyPair]) -> Signed:
-    """The supplement of the backup with this encoded description, signed by each of the keys."""
+    """Sign a supplement and the backup's encoded description with each key."""
     encoded = msgspec.msgpack.encode(supplement)
     said = statement(description, encoded)
     return Signed(encoded, tuple((key_pair.public_key, key_pair.sign(said)) for key_pair in key_pairs))

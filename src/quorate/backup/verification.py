@@ -35,9 +35,9 @@ class Anchor(NamedTuple):
 
     configuration: ClusterConfiguration
     source: str
-    """Whose keys they are, in words."""
+    """A description of the keys' origin."""
     folder: FilePath | None = None
-    """The member's folder in which they were found."""
+    """The member folder that supplied the keys."""
 
 
 class Uncertified(NamedTuple):
@@ -50,15 +50,15 @@ class Uncertified(NamedTuple):
     witnesses: list[int]
     """The replicas in `read_from` whose vote logs were complete."""
     highest: int
-    """The highest sequence number of which a folder knew."""
+    """The highest sequence number found in any folder."""
     versions: list[str]
     """The versions of the replicated classes that the batches put into force."""
     copies: list[int]
-    """Further whole folders that were read, as the signers say. They had no keys."""
+    """Replicas whose complete folders were read as keyless copies, according to the signers."""
 
 
 class Summary(NamedTuple):
-    """What a backup holds, and who vouches for it."""
+    """A backup's contents and signers."""
 
     configuration: ClusterConfiguration
     """The configuration stored in the backup."""
@@ -102,7 +102,7 @@ class Summary(NamedTuple):
 
     @property
     def may_be_missing(self) -> str | None:
-        """What a backup from too few folders may lack, in words."""
+        """Describe what a backup made from too few folders may lack."""
         if self.tail is None:
             return None
         needed = witnesses_needed(self.configuration.replica_count)
@@ -171,7 +171,7 @@ def _compare(reader: BackupReader, configuration: ClusterConfiguration, keys: Fi
 
 
 def vouches_for(known: ClusterConfiguration, other: ClusterConfiguration) -> bool:
-    """Whether a configuration has the same replicas, or a chain leads from one of the two to the other."""
+    """Whether two configurations have the same replicas, or are linked by the configuration chain."""
     if [one.public_key for one in other.replicas] == [one.public_key for one in known.replicas]:
         return True
     earlier = {membership.previous for membership in known.memberships()}
@@ -242,7 +242,7 @@ def _successors_of(reader: BackupReader) -> tuple[Member, ...]:
 
 
 def administrators_of(tables: TablesSnapshot) -> set[bytes]:
-    """The public keys of those who may make a backup."""
+    """Return the administrators' public keys, which may make backups."""
     rows = decode_rows(tables.access)
     return {row.grant.public_key for row in rows if row.grant.is_administrator and not row.revoked_at}
 

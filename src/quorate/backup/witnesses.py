@@ -19,7 +19,7 @@ from quorate.messages.records import Record, RecoveryRecord, StableRecord, curre
 
 
 class Log:
-    """The records of a folder that count under its `cluster.toml`."""
+    """A folder's log records that are valid under its `cluster.toml`."""
 
     def __init__(self, configuration: ClusterConfiguration, records: Iterable[Record]) -> None:
         self.configuration = configuration
@@ -75,6 +75,6 @@ def may_have_gone_on(
 ) -> bool:
     """Whether a quorum of the next configuration may have voted without the witnesses.
 
-    If that one has begun, a quorum had its border stable (MEMBER-6), so enough folders always show the border."""
+    If it has begun, the border was stable at a quorum (MEMBER-6), so enough folders always show the border."""
     read = {member.public_key for at, member in enumerate(configuration.replicas) if at in witnesses}
     return bool(successors) and sum(one.public_key in read for one in successors) < witnesses_needed(len(successors))

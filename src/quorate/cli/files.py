@@ -48,7 +48,7 @@ _DANGLING: Final = "This symbolic link leads nowhere; remove it, or name another
 
 
 class _Name(click.ParamType):  # type: ignore[type-arg]
-    """A path as bytes. An empty one, as from a variable that is not set, must not pass for the root or for `.`."""
+    """A path as bytes. An empty path, as from an unset variable, must not be taken for the root or for `.`."""
 
     name = "path"
 

@@ -260,7 +260,7 @@ def _join_replica(folder: Path, key_pair: KeyPair, configuration: ClusterConfigu
 
 
 def _join_as_founder(folder: Path, key_pair: KeyPair, present: ClusterConfiguration, file: Path) -> None:
-    """Give a founder the first configuration. It learns of later ones from the others."""
+    """Write the initial configuration for a founding member, which learns later ones from its peers."""
     first = founding.first_of(present, file)
     founding.refuse_unless_assembled(first, file)
     if key_pair.public_key not in first.member_keys():
@@ -276,8 +276,8 @@ def _install_for_first_start(folder: Path, first: ClusterConfiguration, present:
 
 
 def _follow_changes(folder: Path, configuration: ClusterConfiguration, file: Path) -> None:
-    """Write a later configuration into a stopped member's folder. One that cannot listen at its old address does not
-    start, and so never hears of its new one."""
+    """Write a later configuration into a stopped member's folder. A replica that cannot listen at its old address does
+    not start, and so never hears of its new one."""
     if not (replica := load_replica(folder, ask_passphrase)).is_member:
         raise ConfigurationError(f"{file} is from after a change. Start the replica: it learns that from the others")
     latest = follow(replica.configuration, configuration.chain)

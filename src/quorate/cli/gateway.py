@@ -236,7 +236,7 @@ def _limits(configuration: ClusterConfiguration, timeout: float) -> GatewayLimit
     settings = configuration.settings
     longest_argument = limits_for(settings.request_bytes_max, settings.reply_bytes_max).longest_argument
     scan = ScanLimits(max(settings.request_bytes_max, SHORT_COMMAND_BYTES), longest_argument)
-    # clients may come before the cluster has told its setting
+    # clients may connect before the cluster's setting is known
     if configuration.state_format >= features.CONFIGURABLE_STRING_LIMIT:
         scan.allow(LONGEST_STRING_BY_DEFAULT)
     return GatewayLimits(answer_seconds=timeout, scan=scan, message_bytes=largest_operation(configuration))

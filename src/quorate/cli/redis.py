@@ -155,7 +155,7 @@ class Tell:
         self._bar = progress.add_task("asking", total=1.0)
         self.step = "asking"
         self.keys = 0
-        """How many keys were dealt with in this step."""
+        """Number of keys processed in this step."""
         self.copied = 0
         """How many keys were written."""
         self.skipped = Omissions()

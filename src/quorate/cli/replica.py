@@ -106,7 +106,7 @@ async def _idle(metrics: Address | None) -> None:
 
 
 async def _serve(folder: ReplicaFolder, metrics: Address | None, fittings: _Watched) -> bool:
-    """`run_replica`, with its metrics."""
+    """Run the replica and serve its metrics."""
     if not await Startup().wait_for_addresses(metrics):
         return False
     with replica_metrics(metrics, folder, fittings.pulse, fittings.disk):

@@ -215,7 +215,7 @@ def _metrics_addresses(
 
 
 def _find_cluster(directory: Path, wanted: Wanted) -> ClusterFolder | None:
-    """The cluster in *directory*. None: there is none."""
+    """Load the cluster in *directory*, or return None."""
     try:
         if not directory.is_dir() or is_empty(directory):
             return None

@@ -96,7 +96,7 @@ class Administration:
         return _accepted(await self._execute(RequireApprovals(count, seconds)))
 
     async def permit_version(self, version: str) -> int:
-        """Let any administrator put this version of the replicated classes into force."""
+        """Allow any administrator to activate this version of the replicated classes."""
         return _accepted(await self._execute(PermitVersion(version)))
 
     async def reset_time(self) -> int:
@@ -123,7 +123,7 @@ class Administration:
         return Proposals(some.needed, some.lifetime, rows)
 
     async def audit_log(self) -> list[AuditEntry]:
-        """What administrators have changed, the oldest first."""
+        """Return the log of administrative changes, oldest first."""
         rows: list[AuditEntry] = []
         while (some := _of_kind(Audited, await self._execute(ListAudit(rows[-1].number if rows else 0)))).rows:
             rows += some.rows

@@ -1,4 +1,4 @@
-"""How many operations a throttled client puts into a message. Pure."""
+"""The limit on operations per message for a throttled client. Pure."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from quorate.messages.reads import ADVICE_LASTS, ReadReply
 
 
 class Advice:
-    """The latest advice of each replica. Times are monotonic microseconds."""
+    """Each replica's latest advised message limit. Times are monotonic microseconds."""
 
     def __init__(self, replica_count: int) -> None:
         self._needed = quorums_of(replica_count).weak

@@ -335,7 +335,7 @@ class AsyncClient:
 
     @cached_property
     def large_answers(self) -> LargeAnswers:
-        """The timeouts of large answers that are asked of one replica."""
+        """The timeout policy for large answers from a single replica."""
         return LargeAnswers(self.configuration.replica_count, self._replicas.received)
 
     @property
@@ -392,7 +392,7 @@ class AsyncClient:
 
     @asynccontextmanager
     async def again(self) -> AsyncIterator[AsyncClient]:
-        """Another client with the same key and limits, for another event loop. It does not wait for links."""
+        """Create a client with the same key and limits for another event loop. It does not wait for links."""
         client = self._twin()
         try:
             yield client
@@ -434,7 +434,7 @@ class AsyncClient:
         return self._authenticator.mailbox(needed, quorums.quorum, separate_bytes)
 
     def _let_mailbox_send(self) -> None:
-        """If all links are compiled, the mailbox reads and writes them itself."""
+        """Hand link I/O to the native mailbox if all links are native."""
         switchboard = self._replicas.switchboard
         if self._mailbox is None or switchboard is None or switchboard.has_strays:
             self._coalescer.launch = self._queries.ask = None
@@ -461,7 +461,7 @@ class AsyncClient:
         """Report outvoted replicas to the cluster, for `quorate doctor`, if the state format supports complaints."""
         forms = self._authenticator.forms
         if outvoted and not forms.may_complain and forms.when_costly is not None:
-            forms.when_costly()  # it finds out whether the cluster was upgraded
+            forms.when_costly()  # check whether the cluster was upgraded
         for accused in outvoted if forms.may_complain else ():
             for replica_id in self.connected:
                 self.inspections.send(replica_id, Complaint(self._authenticator.client_id, accused))
@@ -482,7 +482,7 @@ class AsyncClient:
             self._awaits.send_again(replica_id)
 
     def _receive_from_links(self, frames_max: int) -> list[tuple[int, list[bytes]]]:
-        """Let the mailbox read the links. Returns what it leaves to `_receive`."""
+        """Let the native mailbox read the links. Return the frames left for `_receive`."""
         assert self._mailbox is not None
         assert self._replicas.switchboard is not None
         sockets = self._replicas.switchboard.sockets

@@ -26,19 +26,19 @@ class Audit:
         self.begin(0, 0, now)
 
     def begin(self, session: int, timestamp: int, now: int) -> None:
-        """Audit this request, in place of the one before."""
+        """Start auditing this request, replacing the previous one."""
         self.request = session, timestamp
         self.next_at = now + INTERVAL
-        self._votes = Votes(self._quorums, has_read_only_path=True)  # so that it takes a quorum
+        self._votes = Votes(self._quorums, has_read_only_path=True)  # require a full quorum
         self._outvoted: set[int] = set()
 
     def awaits(self, reply: Reply) -> bool:
-        """Whether a reply, not verified yet, would be of use. A correct replica may answer with another outcome, as
+        """Whether an unverified reply is needed for the audit. A correct replica may answer with another outcome, as
         when the session has closed meanwhile."""
         return (reply.session, reply.timestamp) == self.request and reply.outcome == Outcome.EXECUTED
 
     def receive(self, reply: Reply) -> set[int]:
-        """Take in a verified reply. Returns the replicas that are outvoted now, and were not before."""
+        """Record a verified reply. Return the newly outvoted replicas."""
         self._votes.take(reply)
         newly = self._votes.outvoted() - self._outvoted
         self._outvoted |= newly

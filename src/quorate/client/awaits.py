@@ -43,13 +43,13 @@ class _Awaited:
         self.changed: set[int] = set()
         """The replicas that reported a change. The others in `answered` cannot tell."""
         self.is_over = asyncio.Event()
-        """Enough replicas have answered."""
+        """Set once enough replicas have answered."""
         self.has_changed = asyncio.Event()
         """Set once f + 1 replicas have reported a change."""
 
 
 class _Room:
-    """Finds out whether a quorum of replicas has room for many AWAITs, once that matters."""
+    """Checks on demand whether a quorum supports the higher AWAIT limit."""
 
     def __init__(self, replica_count: int, inspect: Callable[[int], Awaitable[Report]]) -> None:
         self.quorums = quorums_of(replica_count)
@@ -115,12 +115,12 @@ class Awaits:
         """
 
     def awaits(self, reply: ReadReply) -> bool:
-        """Whether an answer, not verified yet, may be of use."""
+        """Whether an unverified answer may be needed."""
         awaited = self._awaited.get(reply.nonce)
         return awaited is not None and reply.replica not in awaited.changed
 
     def receive(self, reply: ReadReply) -> None:
-        """Take in a verified answer."""
+        """Process a verified answer."""
         awaited = self._awaited[reply.nonce]
         awaited.answered.add(reply.replica)
         if not reply.answers:

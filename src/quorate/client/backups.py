@@ -12,13 +12,13 @@ from quorate.messages.tree import PARTS, ROOT_ENTRY, Path
 
 
 class Pieces(NamedTuple):
-    """The answer of a replica."""
+    """A replica's answer to FETCH-BACKUP."""
 
     sequence_number: int
     answer: int
     """A `BackupAnswer`."""
     paths: tuple[Path, ...]
-    """The nodes that it sent. If there are none, it sent the root entry, or nothing."""
+    """Paths of the returned nodes. Empty if the answer is the root entry, or nothing."""
     data: tuple[bytes, ...]
 
 
@@ -28,7 +28,7 @@ class _Pending(NamedTuple):
 
 
 def is_asked_for(path: Path, asked: tuple[Path, ...]) -> bool:
-    """Whether this is one of the nodes that were *asked* for, or the list of the parts of a large one."""
+    """Whether *path* names a node in *asked*, or the part list of such a node."""
     return path in asked or (path[-1:] == (PARTS,) and path[:-1] in (asked or (ROOT_ENTRY,)))
 
 
@@ -41,7 +41,7 @@ class BackupQuestions:
         self._pending: dict[tuple[int, int], _Pending] = {}
 
     def awaits(self, message: BackupPieces) -> bool:
-        """Whether an answer, not verified yet, is to the present question. One to an earlier question is late."""
+        """Whether an unverified answer matches the current request, and not an earlier one."""
         pending = self._pending.get((message.replica, message.nonce))
         if pending is None:
             return False
@@ -56,7 +56,7 @@ class BackupQuestions:
             future.set_result(Pieces(message.sequence_number, message.answer, message.paths, attachments))
 
     async def ask(self, replica_id: int, nonce: int, sequence_number: int, paths: tuple[Path, ...]) -> Pieces:
-        """Ask one replica as soon as it is connected. Waits until it answers. There is one question at a time."""
+        """Send FETCH-BACKUP once the replica is connected, and await its answer. One request at a time."""
         await self._replicas.until(lambda connected: replica_id in connected)
         question = FetchBackup(self._authenticator.client_id, nonce, sequence_number, paths)
         future: asyncio.Future[Pieces] = asyncio.get_running_loop().create_future()

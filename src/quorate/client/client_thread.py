@@ -22,8 +22,8 @@ _WAS_CLOSED: Final = "the client was closed: the outcome is unknown"
 _PAUSE_SECONDS: Final = 2.0
 _WAKE_ALL_SECONDS: Final = 0.01
 _of_the_parent: Final[list[object]] = []
-"""Objects that the parent's threads go on using. They must not be freed here: both processes share the connections,
-and that would end the parent's."""
+"""Objects inherited through a fork that the parent still uses. They must not be freed here: both processes share the
+connections, and that would end the parent's."""
 
 
 class Job(Outcome[_Result]):
@@ -36,7 +36,7 @@ class Job(Outcome[_Result]):
         unfinished.add(self)
         self.task: asyncio.Task[_Result] | None = None
         self.is_of_parent = False
-        """Whether it failed because this process was forked while it ran."""
+        """Whether the job failed because the process forked while it ran."""
 
     def cancel(self) -> None:
         """Cancel the job. This takes no lock and does not block, so a finalizer may call it."""

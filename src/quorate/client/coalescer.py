@@ -46,16 +46,16 @@ _STALLED_MICROSECONDS: Final = 100_000
 """Time without a request starting or finishing after which writes count as stalled."""
 _LARGE_BYTES: Final = 256 << 10
 _HOLD_MICROSECONDS: Final = 10_000
-"""The longest wait of a request behind a larger one. A request costs the replicas as much as dozens of operations,
-and callers who were split unevenly once would stay so."""
+"""Maximum time to hold a request behind a larger one. A request costs the replicas as much as dozens of operations, and
+an uneven split of callers would otherwise persist."""
 
 
 Launch = Callable[[tuple[int, int, int], int, bool, Sequence[Waiting]], bool]
-"""`quorate_native.Mailbox.launch`, with its links."""
+"""`quorate_native.Mailbox.launch`, bound to the links."""
 
 
 def error_of(completed: Completed) -> RequestFailed:
-    """Why an operation of a request has no result."""
+    """Return the error for an operation without a result."""
     if completed.is_restricted:
         return PermissionDenied(_ONLY_READS)
     return DiskFull(_DISK_FULL) if completed.is_disk_full else OperationFailed(_OPERATION_FAILED)
@@ -73,14 +73,14 @@ class _Lane:
         self.carried: Sequence[Waiting] = ()
         self.begun_at = 0
         self.writes = False
-        """Whether the present request may change something."""
+        """Whether the current request may change something."""
 
     def take_back(self) -> None:
         """Take the current request back from the native sender, if it has it."""
         self.session.take_back(tuple([waiting.operation for waiting in self.carried]))
 
     def is_deserted(self) -> bool:
-        """Whether nobody waits for the present request any more."""
+        """Whether all callers have stopped waiting for the request."""
         return all(waiting.future.done() for waiting in self.carried)
 
 
@@ -104,7 +104,7 @@ class Coalescer:
         """The native sender, which also delivers results to callers. If None, Python does both."""
         self._limits = limits
         self._reach = reach
-        """Says which replicas are connected, for the text of a timeout."""
+        """Reports the connected replicas, for timeout messages."""
         self._loop = asyncio.get_running_loop()
         self._lanes: list[_Lane] = []
         self._sessions_max = configuration.settings.sessions_per_client
@@ -117,12 +117,12 @@ class Coalescer:
         self._gathering = Gathering()
         self._do_writes_wait = False
         self._moved_at = 0
-        """When a request was begun or answered last."""
+        """Time at which a request last started or completed."""
         self._alarm = Alarm(self._ring)
         self._expiry: int | None = None
         """A lower bound on the deadlines of all operations."""
         self._refusal: RequestRefused | None = None
-        """Why the replicas do not serve this client; None: they do."""
+        """The replicas' reason for refusing this client, if any."""
         self._is_closed = False
 
     # ------------------------------------------------------------------------------------------ operations
@@ -192,11 +192,11 @@ class Coalescer:
     # -------------------------------------------------------------------------------------- from the links
 
     def awaits(self, reply: Reply) -> bool:
-        """Whether a reply, not verified yet, would be of use."""
+        """Whether an unverified reply is still needed."""
         return any(lane.session.awaits(reply.session, reply.timestamp) for lane in self._lanes)
 
     def receive(self, *replies: Reply) -> None:
-        """Take in verified replies."""
+        """Process verified replies."""
         now = microseconds_now()
         for lane in self._lanes:
             awaited = [reply for reply in replies if lane.session.awaits(reply.session, reply.timestamp)]
@@ -338,8 +338,8 @@ class Coalescer:
                 self._mailbox.audit(session, timestamp)
 
     def _free_lane(self, now: int) -> _Lane | None:
-        """A session that can send at once. If there is none, one that has to be opened first. Only one is opened at
-        a time: before state format 4, a later opening makes an earlier one stale."""
+        """Return an idle session, preferring one that is already open. Sessions open one at a time: before state format
+        4, a later opening makes an earlier one stale."""
         free = [lane for lane in self._lanes if lane.session.is_idle or self._desert(lane)]
         if len(self._lanes) - len(free) >= self._sessions_max:  # one more would close a session that is in use
             return None
@@ -353,7 +353,7 @@ class Coalescer:
         return free[0] if free else None
 
     def _desert(self, lane: _Lane) -> bool:
-        """Give up a request for which nobody waits any more."""
+        """Abandon a request whose callers have all left."""
         if lane.is_deserted():
             lane.session.abandon()
             lane.carried, lane.writes = (), False
@@ -377,7 +377,7 @@ class Coalescer:
         self._ask_if_open(lane, now)
 
     def _ask_if_open(self, lane: _Lane, now: int) -> None:
-        """Keep a quiet session in use (`client.rest`)."""
+        """Send an idle session's keep-alive (`client.rest`)."""
         if self._is_closed:
             return
         if (question := lane.session.ask_if_open(now)) is not None:
@@ -404,7 +404,7 @@ class Coalescer:
         self._end(lane, microseconds_now())
         for waiting, result in zip(carried, completed.results, strict=False):
             if waiting.future.done():
-                continue  # its time was up, or its caller gave up
+                continue  # timed out, or abandoned by its caller
             if result is None or completed.is_disk_full:
                 waiting.future.set_exception(error_of(completed))
             else:
@@ -418,8 +418,7 @@ class Coalescer:
         self._schedule()
 
     def _schedule(self) -> None:
-        """Send what waits after the callers of finished operations had their turn, so that their next operations go
-        along."""
+        """Schedule a dispatch after the callers just answered have run, so that it includes their next operations."""
         if self._dispatch_handle is None:
             self._dispatch_handle = self._loop.call_soon(self._dispatch)
 
@@ -446,7 +445,7 @@ class Coalescer:
             self._schedule()
 
     def _sweep(self, now: int) -> None:
-        """Time out operations whose time is up, and note when to look again."""
+        """Fail expired operations, and schedule the next timeout check."""
         time_out(self._queue, now, self._why_not_sent)
         for lane in self._lanes:
             time_out(lane.carried, now, partial(self._why_late, lane))

@@ -11,9 +11,9 @@ class Gathering:
 
     def __init__(self) -> None:
         self.expected = 0
-        """How many operations were answered together last. About as many come back."""
+        """Number of operations last answered together, which predicts how many will follow."""
         self._seen = 0
-        """How many operations waited in the last turn."""
+        """Queue length in the previous loop iteration."""
 
     def are_more_coming(self, waiting: int) -> bool:
         """Whether to wait one more iteration, given the number of operations now *waiting*."""

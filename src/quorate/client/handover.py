@@ -53,7 +53,7 @@ def start_real_thread(run: Callable[[], None]) -> None:
 
 
 def refuse_at_exit() -> None:
-    """Raise RequestFailed if the interpreter lets no other thread run any more: a finalizer would wait for ever."""
+    """Raise RequestFailed during interpreter shutdown, when a finalizer would wait for the thread for ever."""
     if sys.is_finalizing():
         raise RequestFailed("the interpreter is exiting: use the client earlier, for example in a handler of atexit")
 
@@ -86,7 +86,7 @@ class Outcome(Generic[_Result]):
         self.notify()
 
     def notify(self) -> bool:
-        """Wake those who wait, once it is done. It may be repeated. Returns whether anybody was waiting."""
+        """Wake the waiters once the outcome is set. Safe to repeat. Returns whether there were any."""
         listeners = self._listeners.copy()
         for listener in listeners:
             with suppress(RuntimeError):  # it is awake already, or its event loop is closed
@@ -101,7 +101,7 @@ class Outcome(Generic[_Result]):
         return self._result
 
     def wait(self, seconds: float | None = None, *, is_cooperative: bool = True) -> bool:
-        """Wait until it is done, and return whether it is. If it *is_cooperative*, other greenlets run meanwhile."""
+        """Wait for the outcome, and return whether it is set. With *is_cooperative*, other greenlets may run."""
         if self.is_done:
             return True
         refuse_at_exit()
@@ -118,7 +118,7 @@ class Outcome(Generic[_Result]):
         return self.is_done
 
     async def wait_in_task(self) -> None:
-        """Wait until it is done, while the caller's event loop goes on."""
+        """Await the outcome without blocking the event loop."""
         is_done = asyncio.Event()
         wake = partial(asyncio.get_running_loop().call_soon_threadsafe, is_done.set)
         self._listeners.append(wake)

@@ -47,12 +47,12 @@ class Inspections:
         return len(self._pending)
 
     def awaits(self, inspection: Inspection) -> bool:
-        """Whether an answer, not verified yet, is to one of the questions."""
+        """Whether an unverified answer matches a pending INSPECT."""
         replica_id, _ = self._pending.get(inspection.nonce, (None, None))
         return replica_id == inspection.replica
 
     def receive(self, inspection: Inspection) -> None:
-        """Take in a verified answer."""
+        """Process a verified answer."""
         _, future = self._pending[inspection.nonce]
         if not future.done():
             future.set_result(inspection.report)
@@ -63,7 +63,7 @@ class Inspections:
         return report
 
     async def ask_with_json(self, replica_id: int, timeout: float | None) -> tuple[Report, dict[str, object]]:
-        """The report, and the JSON object as it came, which may have fields of a later release."""
+        """Return the report and its raw JSON, which may have fields of a later release."""
         try:
             async with asyncio.timeout(timeout):
                 return _parse(replica_id, await self.fetch(replica_id, Inspect(self.client_id, new_nonce())))
@@ -100,7 +100,7 @@ class Inspections:
 def _parse(replica_id: int, report: bytes) -> tuple[Report, dict[str, object]]:
     try:
         parsed = msgspec.json.decode(report, type=dict[str, object])
-    except (ValueError, RecursionError):  # what is no JSON, no object or no text
+    except (ValueError, RecursionError):  # not JSON, not an object, or not text
         message = f"replica {replica_id} sent a report that is no JSON object: is its version the same?"
         raise RequestFailed(message) from None
     try:

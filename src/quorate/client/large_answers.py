@@ -29,7 +29,7 @@ class LargeAnswers:
 
     @asynccontextmanager
     async def timeout(self, replica: int, seconds: float) -> AsyncIterator[None]:
-        """As `asyncio.timeout`, but the time begins anew while the answer seems to be arriving."""
+        """Like `asyncio.timeout`, but restarted while the answer seems to be arriving."""
         timer: asyncio.TimerHandle
 
         def look(before: int) -> None:

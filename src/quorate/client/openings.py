@@ -14,14 +14,14 @@ NUMBER_MAX: Final = 2**63 - 1
 
 
 def opening_timestamp(wall: int, chance: int) -> int:
-    """The timestamp of an opening, in ticks: the wall clock in milliseconds, and below it the random bits *chance*.
-    So two processes that share a key and start together hardly ever use the same timestamp."""
+    """Return a session-opening timestamp in ticks: wall-clock milliseconds, with *chance* as the low bits. So two
+    processes that share a key and start together hardly ever use the same timestamp."""
     return (wall * OPENING_TICKS >> CHANCE_BITS << CHANCE_BITS) + chance
 
 
 class Openings:
-    """The timestamps of one session's openings. They follow the wall clock at the start, and then the monotonic
-    clock."""
+    """Generates timestamps for session-opening requests. They follow the wall clock at the start, and then the
+    monotonic clock."""
 
     def __init__(self, first: int, step: int, ticks: int) -> None:
         self._first = first
@@ -31,7 +31,7 @@ class Openings:
         self._least = first
 
     def next(self, now: int) -> int:
-        """The timestamp of an opening at *now*. It is larger than all before."""
+        """Return a strictly increasing session-opening timestamp."""
         if self._started is None:
             self._started = now
         timestamp = max(self._least, self._first + (now - self._started) * self._ticks)
@@ -44,7 +44,7 @@ class Openings:
 
 
 class Views:
-    """The view that the replicas are in, as far as their replies say so."""
+    """Estimates the current view from the replicas' replies."""
 
     def __init__(self, replica_count: int, first: int = 0) -> None:
         self._faults = quorums_of(replica_count).faults

@@ -24,7 +24,7 @@ class OperationQueue:
         self._is_open = False
         self._expiry: int | None = None
         self.bytes = 0
-        """How many bytes the operations need in messages."""
+        """Total encoded size of the queued operations."""
 
     def __len__(self) -> int:
         return len(self._waiting)
@@ -63,8 +63,7 @@ class OperationQueue:
         self.bytes += len(waiting.operation) + OPERATION_HEADER_BYTES
 
     def take(self, limit: int | None = None) -> Sequence[Waiting]:
-        """Take the first operations, as many as one message carries and at most *limit*, without those that nobody
-        waits for any more."""
+        """Dequeue up to *limit* operations that fit into one message, skipping abandoned ones."""
         taken: list[Waiting] = []
         operations_max, room, _, _ = self.limits
         operations_max = operations_max if limit is None else min(limit, operations_max)

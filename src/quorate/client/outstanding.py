@@ -60,9 +60,9 @@ class Outstanding:
         self.was_asked_whole = False
         """Whether all replicas were asked for the results (DIG-4)."""
         self.has_lost_primary = False
-        """Whether the primary's copy may be lost, and it has not been sent again since."""
+        """Whether the copy sent to the primary may be lost, and has not been resent."""
         self.sent_to_all: int | None = None
-        """When it was last sent to all, because it is large or was repeated."""
+        """Time of the last broadcast of this large or retransmitted request."""
         self.progress: Sequence[int] = ()
         """Each link's progress counter at the last check (LINK-8). Empty if progress is not tracked."""
         self.digest_senders: set[int] = set()

@@ -65,7 +65,7 @@ class FixedPacing:
 
     @property
     def is_far(self) -> bool:
-        """Whether the replicas are known to be far away."""
+        """Whether latency to the replicas is known to be high."""
         return False
 
     def answered(self, began: int, size: int, now: int, results: int = 0) -> None:
@@ -104,13 +104,13 @@ class Pacing(FixedPacing):
         self._requests = 0
         self._eager = EAGER_SAMPLES
         self._unsampled = 0
-        """The requests since the last sample."""
+        """Number of requests since the last sample."""
         self._largest = self._largest_until = 0
         """Size of the largest recent results, and when that record expires."""
 
     @property
     def is_far(self) -> bool:
-        """Whether the replicas are known to be far away."""
+        """Whether latency to the replicas is known to be high."""
         return self._estimator.shortest >= FAR
 
     def answered(self, began: int, size: int, now: int, results: int = 0) -> None:

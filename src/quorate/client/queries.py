@@ -43,7 +43,7 @@ READS_MAX: Final = 4
 
 
 Ask = Callable[[int, Sequence[Waiting]], None]
-"""`quorate_native.Mailbox.ask`, with its links."""
+"""`quorate_native.Mailbox.ask`, bound to the links."""
 
 
 class _Carried:
@@ -56,9 +56,9 @@ class _Carried:
         self.is_lent = is_lent
         """Whether the native mailbox sent the READ and will deliver its results."""
         self.sent = sent
-        """When it was sent, in monotonic microseconds."""
+        """Send time, in monotonic microseconds."""
         self.ordered = 0
-        """How many of its operations had to be ordered, or were given up."""
+        """Number of operations that fell back to ordering, or were abandoned."""
 
     def is_deserted(self) -> bool:
         """Whether all callers have stopped waiting."""
@@ -83,7 +83,7 @@ class Queries:
         self.ask: Ask | None = None
         """Native fast path that sends a READ and delivers its results, or None to do so in Python."""
         self._reach = reach
-        """Says which replicas are connected, for the text of a timeout."""
+        """Reports the connected replicas, for timeout messages."""
         self._send = send
         self._coalescer = coalescer
         self._limits = limits
@@ -142,7 +142,7 @@ class Queries:
         return not self._is_closed and self._reads.awaits(reply)
 
     def receive(self, reply: ReadReply) -> None:
-        """Take in a verified answer."""
+        """Process a verified answer."""
         self._reads.receive(reply, microseconds_now())
         self._settle()
 

@@ -1,4 +1,4 @@
-"""Whether to ask the replicas for reads directly, or to have them ordered at once. Pure."""
+"""Backoff from the read-only path to ordered reads. Pure."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class ReadPause:
         self._failed_at = 0
 
     def is_over(self, now: int) -> bool:
-        """Whether to ask the replicas directly."""
+        """Whether the read-only path may be tried again."""
         return now >= self._until
 
     def note(self, asked: int, ordered: int, sent: int, now: int) -> None:

@@ -169,7 +169,7 @@ class Reads:
         self._readings[nonce] = _Reading(Certificates(self._quorums), places, sent, sent + self.patience)
 
     def is_under_way(self, nonce: int) -> bool:
-        """Whether some operation of this READ has no result and is not given up."""
+        """Whether this READ still has a pending operation."""
         return nonce in self._readings
 
     def abandon(self, nonce: int) -> int:

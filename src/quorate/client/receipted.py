@@ -1,4 +1,4 @@
-"""What `with_receipt` takes: a call of a method, a transaction, or an operation of a service of bytes."""
+"""The targets of `with_receipt`: a method call, a transaction, or a raw operation."""
 
 from __future__ import annotations
 

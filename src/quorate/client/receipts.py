@@ -31,7 +31,7 @@ IN_PROGRESS_MAX: Final = 8
 """Maximum number of concurrent operations with receipts. Further ones wait."""
 CALLERS_MAX: Final = 65_536
 _PAUSE_SECONDS: Final = (0.02, 1.0)
-"""The shortest and the longest wait until the replicas are asked again."""
+"""Minimum and maximum delay between ATTEST retries."""
 _REPORT_SECONDS: Final = 2.0
 
 
@@ -65,11 +65,11 @@ class Receipts:
         """Whether a restore has cut the client off. Then its sessions raise, and nobody signs."""
 
     def awaits(self, answer: Inspection) -> bool:
-        """Whether an answer, not verified yet, would be of use."""
+        """Whether an unverified answer is still needed."""
         return answer.nonce in self._gatherings
 
     def receive(self, answer: Inspection) -> None:
-        """Take in a verified answer."""
+        """Process a verified answer."""
         signatures, is_due = self._gatherings[answer.nonce]
         if not signatures.is_over:
             signatures.take(answer.replica, answer.report)
@@ -83,7 +83,7 @@ class Receipts:
             gathering.is_due.set()
 
     def close(self) -> None:
-        """Let all operations fail."""
+        """Fail all pending operations."""
         self._is_closed = True
         for gathering in self._gatherings.values():
             gathering.is_due.set()
@@ -184,7 +184,7 @@ class Receipts:
         raise _no_receipt("the client was closed", result)
 
     async def _gather(self, signatures: Signatures, request: Request, pause: float) -> None:
-        """Ask those that signed last time, and then with growing pauses all that have not signed."""
+        """Request signatures from the previous signers, then from all missing ones with backoff."""
         question = Attest(request.client, new_nonce(), request.session, request.timestamp)
         is_due, (shortest, longest) = asyncio.Event(), _PAUSE_SECONDS
         self._gatherings[question.nonce] = _Gathering(signatures, is_due)

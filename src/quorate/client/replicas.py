@@ -54,7 +54,7 @@ _REMEDIES: Final = {
         f"`quorate init DIR --renew-certificates` makes new ones; see {MANUAL}/operations/security.md",
     ),
 }
-"""What to do about refusals that do not end by themselves."""
+"""Suggested remedies for permanent refusals."""
 _ODD_REPLICA: Final = (
     "more replicas accept this client's cluster.toml than refuse it, so a replica that refuses it probably runs from "
     "an old folder: after a restore give it the folder that `quorate restore` made, otherwise the others' cluster.toml"
@@ -128,11 +128,11 @@ class Replicas:
         self._refusing: dict[int, Code] = {}
         """Each replica's reason for refusing this client since it was last connected."""
         self.switchboard: Switchboard | None = None
-        """The links, if they are compiled."""
+        """The native link manager, if in use."""
         self.connect(configuration)
 
     def connect(self, configuration: ClusterConfiguration) -> None:
-        """Connect to the replicas of a configuration. Nothing is heard any more of the links to earlier ones."""
+        """Connect to the replicas of a configuration. Events from earlier links are ignored."""
         key_pair, limits, credentials = self._made_of
         self.close()
         self._closing, self._configuration = self._dialers, configuration
@@ -168,7 +168,7 @@ class Replicas:
         asyncio.get_running_loop().call_soon(self._follow, chain)  # not inside the handshake, which a move closes
 
     def _follow(self, chain: tuple[bytes, ...]) -> None:
-        """MEMBER-7: move at once, even if a quorum keeps its links open. More than f of a former group may lie."""
+        """MEMBER-7: switch configurations at once, even if an old quorum stays connected: over f of it may lie."""
         if (latest := follow(self._configuration, chain)) is not self._configuration:
             self._on_moved(latest)
 
@@ -182,7 +182,7 @@ class Replicas:
         return [0 if dialer.link is None else dialer.link.progress for dialer in self._dialers]
 
     def received(self, replica_id: int) -> int:
-        """How many bytes the present link to a replica has brought."""
+        """Bytes received on the current link to a replica."""
         link = self._dialers[replica_id].link if replica_id < len(self._dialers) else None
         return 0 if link is None else link.bytes_received
 

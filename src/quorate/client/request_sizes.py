@@ -38,14 +38,14 @@ def check_operation(configuration: ClusterConfiguration, operation: bytes) -> No
 
 
 def first_that_fit(configuration: ClusterConfiguration, operations: tuple[bytes, ...]) -> tuple[bytes, ...]:
-    """As many of the first operations as fit into one request."""
+    """Return the longest prefix of *operations* that fits into one request."""
     room = configuration.settings.request_bytes_max - request_overhead_bytes(configuration)
     sizes = accumulate(OPERATION_HEADER_BYTES + len(operation) for operation in operations)
     return operations[: sum(size <= room for size in sizes)]
 
 
 def largest_operation(configuration: ClusterConfiguration) -> int:
-    """The most bytes of an operation that fits into a request."""
+    """Maximum operation size that fits into a request."""
     overhead = request_overhead_bytes(configuration) + OPERATION_HEADER_BYTES
     return configuration.settings.request_bytes_max - overhead
 

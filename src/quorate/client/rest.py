@@ -48,11 +48,11 @@ class Rest:
         self._confirming.clear()
 
     def awaits(self, session: int, timestamp: int) -> bool:
-        """Whether a reply of this session and timestamp answers the question."""
+        """Whether a reply with this session and timestamp answers the keep-alive."""
         return self._asked_at is not None and (session, timestamp) == (0, self.opening.timestamp)
 
     def receive(self, reply: Reply) -> None:
-        """Take in an authentic reply that is awaited."""
+        """Record a verified reply to the keep-alive."""
         if reply.outcome == Outcome.SESSION_OPENED:
             self._confirming.add(reply.replica)
         if self._asked_at is not None and len(self._confirming) >= self._quorum:

@@ -56,8 +56,8 @@ class SendRequest(NamedTuple):
     receivers: tuple[int, ...]
     frame: bytes
     needs_primary: bool = False
-    """Whether only the primary can order this copy soon: only it got one, or the backups keep it back as it is large
-    (SEP-4)."""
+    """Whether prompt ordering depends on the primary's copy: it is the only one, or the request is large and backups
+    delay forwarding it (SEP-4)."""
 
 
 class Completed(NamedTuple):
@@ -85,7 +85,7 @@ class Loan(NamedTuple):
     """A request delegated to the native sender (`Session.lend`)."""
 
     request: tuple[int, int, int]
-    """Its session and timestamp, and the view in which the replicas probably are."""
+    """The request's session and timestamp, and the estimated current view."""
     primary: int
     goes_to_all: bool
     """Whether to send it to the backups too."""
@@ -122,15 +122,15 @@ class Session:
         self._outstanding: Outstanding | None = None
         self._effects: list[SessionEffect] = []
         self._to_sign = 0
-        """How many of the next requests are signed, whatever the policy says."""
+        """Number of upcoming requests to sign regardless of the policy."""
         self._lent_at: int | None = None
         """When the current request was delegated with `lend`."""
         self._lent_until = 0
         """When an unanswered delegated request is taken back. Only then is its size considered."""
         self._results_due: int | None = None
-        """Until when the results of that request have to come, now that enough replicas agree on their digest."""
+        """Deadline for the full results, once enough replicas agree on their digest."""
         self._unreliable: set[int] = set()
-        """Replicas that did not send the results when it was their turn last. Nobody waits for them (DIG-4)."""
+        """Replicas that failed to send full results when last designated. They are not waited for (DIG-4)."""
 
     def _use(self, configuration: ClusterConfiguration) -> None:
         self._configuration = configuration
@@ -148,7 +148,7 @@ class Session:
 
     @property
     def is_opening(self) -> bool:
-        """Whether the present request waits for its session."""
+        """Whether the session is still being opened."""
         return self._outstanding is not None and self._outstanding.step is Step.OPENING
 
     @property
@@ -165,7 +165,7 @@ class Session:
 
     @property
     def awaited(self) -> tuple[int, int]:
-        """Session and timestamp of the present request."""
+        """Session and timestamp of the current request."""
         assert self._outstanding is not None
         return self._outstanding.request.session, self._outstanding.request.timestamp
 
@@ -179,7 +179,7 @@ class Session:
         return outstanding.request.timestamp == timestamp and outstanding.request.session == session
 
     def explain(self, reach: Reach) -> str:
-        """Why the present request has no answer yet (`client.silence`)."""
+        """Why the current request has no answer yet (`client.silence`)."""
         votes = None if self._outstanding is None else self._outstanding.votes
         return explain(reach) if votes is None else explain(reach, len(votes), votes.are_alike())
 
@@ -251,7 +251,7 @@ class Session:
             self._outstanding.deadline, self._outstanding.has_lost_primary = now, True
 
     def follow(self, configuration: ClusterConfiguration, now: int) -> None:
-        """Go on in a later configuration, after the authenticator has. The session stays open, as the client table
+        """Switch to a later configuration, after the authenticator has. The session stays open, as the client table
         crosses the border. The present request goes to the new replicas, and no earlier reply counts for it."""
         self._use(configuration)
         self._pacing.follow(configuration)
@@ -267,13 +267,13 @@ class Session:
             self._send_to_next_group(sent, now)
 
     def _send_to_next_group(self, sent: Outstanding, now: int) -> None:
-        """Send the present request to the new replicas. If it has become too large, cut it, if need be to nothing.
-        It keeps its timestamp, so either the whole or the cut one is executed (REQ-2). The number of results tells
-        which operations are left (EXEC-3)."""
+        """Send the current request to the new replicas. If it has become too large, cut it, if need be to nothing. It
+        keeps its timestamp, so either the whole or the cut one is executed (REQ-2). The number of results tells which
+        operations are left (EXEC-3)."""
         request, frame = sent.request, self._authenticator.seal(sent.request, True)
         if len(frame) > self._configuration.settings.request_bytes_max:
             operations = first_that_fit(self._configuration, request.operations)
-            if not operations and sent.step is Step.ACCESS:  # it would become an opening
+            if not operations and sent.step is Step.ACCESS:  # an empty request would open a session
                 self._outstanding = None
                 self._fail("request_bytes_max was lowered while the request was on its way: outcome unknown")
                 return
@@ -283,7 +283,7 @@ class Session:
         self._effects.append(SendRequest(self._everyone, frame))
 
     def abandon(self) -> None:
-        """Give up the present request. It may still be executed; it is never sent again."""
+        """Give up the current request. It may still be executed; it is never sent again."""
         self._operations = self._lent_at = self._results_due = None
         self._outstanding = None
         self._effects.clear()
@@ -304,7 +304,7 @@ class Session:
     # -------------------------------------------------------------------------------------------- resting
 
     def next_question(self) -> int | None:
-        """When to call `ask_if_open`."""
+        """Time of the next keep-alive (`ask_if_open`)."""
         if not self._pacing.is_far or self._rest is None or self._session is None or not self.is_idle:
             return None
         return self._rest.next_question(self._last_used)
@@ -361,7 +361,7 @@ class Session:
             self._outstanding.whole_due, self._results_due = self._results_due, None
 
     def repeat(self, now: int) -> None:
-        """Send the first copy of the present request from here: the one that was lent did not reach the primary."""
+        """Resend the request from Python because the native sender's copy did not reach the primary."""
         if self._outstanding is not None:
             self._effects.append(self._first_copy(self._outstanding.step, self._outstanding.frame, now))
 
@@ -442,16 +442,15 @@ class Session:
         return SendRequest(self._everyone, frame, needs_primary=is_separate)
 
     def _goes_to_all(self, step: Step, now: int) -> bool:
-        """Whether the request that is sent now is a sample (TIMER-5), or the session's first on a link (SESS-5)."""
+        """Whether to broadcast this request: it is a sample (TIMER-5), or the session's first on a link (SESS-5)."""
         is_sample = step is Step.REQUEST and self._pacing.samples(self._views.believed, now)
         announced = self._announced_links if step is Step.REQUEST else 0
         self._announced_links = self._pacing.links_opened if step is Step.REQUEST else 0
         return announced < self._pacing.links_opened or is_sample
 
     def _ask_for_results(self, outstanding: Outstanding, now: int) -> None:
-        """DIG-4: enough replicas agree on a digest, and the replica that has to send the results has not, or has
-        sent others. Ask all replicas for them, once. The copy is not signed for that.
-        """
+        """DIG-4: ask all replicas, once, for the full results. Used when the digest is agreed but the designated
+        replier sent no results, or wrong ones. This does not force a signature."""
         if not outstanding.lacks_results(now):
             return
         designated = outstanding.designated
@@ -477,8 +476,8 @@ class Session:
         self._effects.append(SendRequest(receivers, outstanding.frame))
 
     def _retransmit_when_due(self, outstanding: Outstanding, now: int) -> None:
-        """Send the request to all replicas, with growing pauses (OSDI'99 4.1). It is signed, and so are the next
-        ones: perhaps some replicas believe nothing else of this client (REQ-3)."""
+        """Send the request to all replicas, with growing pauses (OSDI'99 4.1). It is signed, and so are the next ones:
+        some replicas may no longer accept this client's MACs (REQ-3)."""
         if now >= outstanding.deadline and outstanding.is_on_its_way(self._pacing, now):
             outstanding.deadline = now + self._pacing.interval()
         if now >= outstanding.deadline:
@@ -506,7 +505,7 @@ class Session:
         self._request(now)
 
     def _on_stale_opening(self, ballot: Ballot, now: int) -> None:
-        """The replicas know a later opening of this client. Open with a larger timestamp."""
+        """Reopen the session with a larger timestamp, because the replicas have seen a later opening."""
         if self._passed_by(ballot, now):
             self._open(now)
 
@@ -527,13 +526,12 @@ class Session:
         self._effects.append(Completed(ballot.results))
 
     def _on_stale_access(self, ballot: Ballot, now: int) -> None:
-        """Another process of this client used session 0. Ask again with a larger timestamp."""
+        """Retry with a larger timestamp, because another process with this key used session 0."""
         if self._passed_by(ballot, now):
             self._administer(now)
 
     def _passed_by(self, ballot: Ballot, now: int) -> bool:
-        """Make the next timestamps of session 0 larger than the replicas'. Returns False if they did not say which
-        that is."""
+        """Advance session 0's timestamp beyond the replicas'. Return False if they did not report theirs."""
         number = number_of(ballot.results)
         if number is None:
             self._on_unexpected(ballot, now)
@@ -573,7 +571,7 @@ class Session:
         )
 
     def _fail(self, text: str, *, results_lost: bool = False) -> None:
-        """The request fails, and its session is not used again."""
+        """Fail the request, and discard its session."""
         self._session = None
         self._operations = None
         self._effects.append(Failed(RequestRefused(text), results_lost))

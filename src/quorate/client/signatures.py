@@ -1,4 +1,4 @@
-"""The replicas' answers to ATTEST, and when they make a receipt. Pure."""
+"""Collects answers to ATTEST into a receipt. Pure."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ class Signatures:
 
     @property
     def is_over(self) -> bool:
-        """Whether there is a claim, or too many replicas will never sign."""
+        """Whether a quorum has signed, or can no longer be reached."""
         most = max(map(len, self._by_place.values()), default=0)
         return self.claim is not None or most + len(self.awaited) < self.quorum
 
     def take(self, replica: int, encoded: bytes) -> None:
-        """Take in a replica's authentic answer."""
+        """Process a replica's verified answer."""
         try:
             answer = _decode_answer(encoded)
         except (msgspec.DecodeError, UnicodeDecodeError):

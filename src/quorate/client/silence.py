@@ -1,4 +1,4 @@
-"""The text of a timeout: why an operation has no result in time. Pure."""
+"""Timeout messages that explain why an operation has no result. Pure."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ _LOOK: Final = "`quorate status` says what each of them does, and names a call t
 
 
 class Reach(NamedTuple):
-    """How many replicas a client is connected to, and why not to all."""
+    """The number of connected replicas, and why the others are unreachable."""
 
     connected: int
     total: int
     needed: int
     """Number of connected replicas needed for a trusted result."""
     failures: str = ""
-    """For example "replica 2 at 127.0.0.1:7002: Connection refused"."""
+    """Connection errors, such as "replica 2 at 127.0.0.1:7002: Connection refused"."""
     remedy: str = ""
     """What to do if replicas refuse the client; empty if none does."""
     is_throttled: bool = False

@@ -20,8 +20,8 @@ class SingleReads:
         self._asked: dict[int, tuple[int, asyncio.Future[bytes | None]]] = {}
 
     def ask(self, replica: int, operation: bytes) -> asyncio.Future[bytes | None]:
-        """The future gets the replica's answer, or None if it declines or has no link. It is not asked again, so the
-        caller cancels the future when it has waited long enough."""
+        """Send a READ to one replica. The future yields its answer, or None if it declines or has no link. There is no
+        retry, so the caller must cancel the future on timeout."""
         nonce = secrets.randbits(NONCE_BITS)
         future: asyncio.Future[bytes | None] = asyncio.get_running_loop().create_future()
         self._asked[nonce] = replica, future
@@ -32,11 +32,11 @@ class SingleReads:
         return future
 
     def awaits(self, reply: ReadReply) -> bool:
-        """Whether an answer, not verified yet, may be of use."""
+        """Whether an unverified answer may be needed."""
         asked = self._asked.get(reply.nonce)
         return asked is not None and asked[0] == reply.replica and not asked[1].done()
 
     def receive(self, reply: ReadReply) -> None:
-        """Take in a verified answer."""
+        """Process a verified answer."""
         answer = reply.answers[0] if reply.answers else None
         self._asked[reply.nonce][1].set_result(None if answer is None else answer.result)

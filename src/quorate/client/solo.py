@@ -1,4 +1,4 @@
-"""A session for requests that must not share it with others."""
+"""A dedicated session for requests that cannot share one."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class SoloSession:
         self._completed: asyncio.Future[Completed] | None = None
 
     async def complete(self) -> Completed:
-        """Send the request that was begun until it has its results. Raises RequestFailed."""
+        """Retransmit the current request until it completes. Raises RequestFailed."""
         self._completed = asyncio.get_running_loop().create_future()
         try:
             self._settle()
@@ -38,7 +38,7 @@ class SoloSession:
             self._alarm.stop()
 
     def follow(self, configuration: ClusterConfiguration) -> None:
-        """Send the present request to the replicas of a later configuration."""
+        """Send the current request to the replicas of a later configuration."""
         self.session.follow(configuration, microseconds_now())
         self._settle()
 
@@ -48,16 +48,16 @@ class SoloSession:
         self._settle()
 
     def awaits(self, reply: Reply) -> bool:
-        """Whether a reply, not verified yet, would be of use."""
+        """Whether an unverified reply is still needed."""
         return self.session.awaits(reply.session, reply.timestamp)
 
     def receive(self, reply: Reply) -> None:
-        """Take in a verified reply."""
+        """Process a verified reply."""
         self.session.receive(reply, microseconds_now())
         self._settle()
 
     def close(self) -> None:
-        """Let the present request fail."""
+        """Fail the current request."""
         if self._completed is not None and not self._completed.done():
             self._completed.set_exception(RequestFailed("the client was closed: the operation's outcome is unknown"))
 

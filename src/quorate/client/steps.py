@@ -56,7 +56,7 @@ class Wait(NamedTuple):
     is_over: Callable[[Any, Any], bool]
     seconds: float
     shared: object = None
-    """The object whose `available()` it watches, if others may wait for that too."""
+    """The object whose `available()` is watched, if other waiters may share the watch."""
 
     def line(self, loop: object, lock: object) -> _Line:
         return _Line(lock) if self.shared is None else _LINES.setdefault((os.getpid(), loop, self.shared), _Line(lock))
@@ -74,7 +74,7 @@ class Admission(NamedTuple):
 
 
 class BestEffort(NamedTuple):
-    """A step: a call that gets *seconds*, whatever `quorate.timeout` says. Its result is None if the request fails."""
+    """A step: a call with a timeout of *seconds*, overriding `quorate.timeout`. Its result is None on failure."""
 
     call: Pending[Any]
     seconds: float
@@ -89,7 +89,7 @@ Steps: TypeAlias = Generator[_Step, Any, _Result]
 
 
 class _Clock(Protocol):
-    """What a `LocalCluster` has as its `clock`, in place of the machine's clock and of threads."""
+    """The simulated clock of a `LocalCluster`, which replaces real time and threads."""
 
     def monotonic(self) -> float: ...
 
@@ -162,7 +162,7 @@ async def _call_later(step: Pending[Any]) -> Any:
 
 async def _call_or_undo(step: Pending[Any], undo: Callable[[Any], Steps[None]]) -> Any:
     async def clean_up() -> None:
-        with suppress(Exception):  # nobody is left to tell
+        with suppress(Exception):  # no caller is left to report to
             await run_steps_later(undo(await sent))
 
     sent = asyncio.create_task(_call_later(step))

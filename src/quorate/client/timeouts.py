@@ -20,14 +20,14 @@ if TYPE_CHECKING:
 
 
 class Default(float):
-    """A timeout that the caller did not name. A `quorate.timeout` block replaces it, also by a longer one."""
+    """A timeout not chosen by the caller. A `quorate.timeout` block replaces it, also by a longer one."""
 
 
 INVOKE_SECONDS: Final = Default(30.0)
 
 _blocks: Final[ContextVar[tuple[list[float], ...]]] = ContextVar("quorate.timeout", default=())
-"""The deadline of each block around the caller. It is taken out of its list when the block ends, because a task that
-was started in the block keeps a copy of this variable."""
+"""The deadlines of the enclosing `timeout` blocks. Each is removed from its list when its block ends, because a task
+that was started in the block keeps a copy of this variable."""
 
 
 @contextmanager
@@ -104,7 +104,7 @@ class WithDefault:
 
 
 def timeout_of(calls: Sequence[Pending[Any]], seconds: float | None) -> float | None:
-    """The timeout of calls that are sent together: the one that the caller named, or the shortest of their objects'."""
+    """Return the timeout for calls sent together: the caller's if given, else the shortest of their objects'."""
     if not isinstance(seconds, Default):
         return seconds
     return min([call.cluster.seconds for call in calls if isinstance(call.cluster, WithDefault)], default=seconds)

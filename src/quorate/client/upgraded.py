@@ -18,7 +18,7 @@ ASK_SECONDS: Final = 5.0
 
 
 class UpgradeWatch:
-    """Asks the replicas for the format of their state, while requests are sent in a costly way.
+    """Polls the replicas' state format while requests still use the costlier authentication.
 
     f + 1 equal answers would prove the format, which never falls. It takes a quorum, so that few replicas are left
     that have yet to execute the change."""

@@ -40,8 +40,8 @@ class Votes:
         """Replies of earlier configurations that had large results. They do not count."""
 
     def keep_results_of(self, earlier: Votes) -> None:
-        """DIG-3: keep the large results that came in an earlier configuration. Those who have them may have left, and
-        the new members know only their digest."""
+        """DIG-3: keep the large results that came in an earlier configuration. The replicas that hold them may have
+        left, and the new members know only their digest."""
         votes = (*earlier._earlier, *earlier._votes.values())
         distinct = {vote.said: vote for vote in votes if isinstance(vote.said, bytes) and vote.ballot}
         self._earlier = list(distinct.values())[:REPLICAS_MAX]

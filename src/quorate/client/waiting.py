@@ -1,4 +1,4 @@
-"""Operations of a client, and their callers."""
+"""Pending client operations."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from quorate.net.alarm import MICROSECONDS, microseconds_now
 
 
 class ClientLimits(NamedTuple):
-    """How much a client may have in progress."""
+    """A client's concurrency limits."""
 
     sessions: int = 2
-    """The requests in progress, at least one. With more than one, the next is ordered while one is executed."""
+    """Maximum number of concurrent requests, at least one. With more, ordering overlaps execution."""
     waiting_operations_max: int = 65_536
     waiting_bytes_max: int = 64 << 20
 
 
 CLOSED: Final = "the client is closed: connect again"
 _SWEEP_MICROSECONDS: Final = 10_000
-"""Time limits are checked at most this often."""
+"""Minimum interval between timeout checks."""
 _TIMEOUT_SECONDS_MAX: Final = 1e9
-"""A longer time limit counts as this one, 31 years. The native extension has 64 bits for a deadline."""
+"""Maximum timeout, 31 years; longer ones are clamped. The native extension has 64 bits for a deadline."""
 
 Operation = bytes | bytearray | memoryview
 """The accepted types of an operation."""
@@ -43,7 +43,7 @@ def bytes_of(operation: object) -> bytes:
 
 
 class Receiver(Protocol):
-    """What gets the result of an operation: a future, or something with these three of its methods."""
+    """The future-like object that receives an operation's result."""
 
     def done(self) -> bool:
         """Whether it has a result or an error, or was cancelled."""
@@ -56,12 +56,12 @@ class Receiver(Protocol):
 
 
 class Waiting(NamedTuple):
-    """An operation and its caller."""
+    """A pending operation and its receiver."""
 
     operation: bytes
     future: Receiver
     deadline: int | None
-    """When its time is up, in monotonic microseconds."""
+    """The deadline, in monotonic microseconds."""
 
 
 def deadline_after(timeout: float | None) -> int | None:
@@ -91,6 +91,6 @@ def time_out(waiting: Iterable[Waiting], now: int, why: Callable[[], str]) -> No
 
 
 def next_expiry(waiting: Iterable[Waiting], now: int) -> int | None:
-    """When to check the time limits of these again; None: there are none."""
+    """Return the time of the next timeout check, or None if none is needed."""
     deadlines = [one.deadline for one in waiting if one.deadline is not None and not one.future.done()]
     return max(min(deadlines), now + _SWEEP_MICROSECONDS) if deadlines else None

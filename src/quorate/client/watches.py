@@ -1,4 +1,4 @@
-"""What `watch` returns: an iterator over the answers to one call.
+"""Watches: iterators over the changing result of one call.
 
 A generator would end with its first timeout. A watch keeps waiting in the background instead, so its next step loses
 nothing and costs the replicas nothing. Between a result and the next step, nothing is in progress.
@@ -27,14 +27,14 @@ class _Watch(Generic[_Result]):
     def __init__(self, watched: Any, timeout: float | None) -> None:
         checked(timeout)
         self.timeout = timeout
-        """How many seconds a step waits; None: for ever. It may be changed between steps."""
+        """Seconds to wait for the next result; None: for ever. It may be changed between steps."""
         self._call = watched_call(watched)
         self._operation, _ = written((self._call,))
         self._known: bytes | None = None
         self._is_closed = False
 
     def _is_to_be_repeated(self, answer: bytes) -> bool:
-        """Whether the cluster has an older state format, and the call is sent in its form from now on."""
+        """Re-encode the call if an older state format refused it. Return whether to resend it."""
         if not refuses_types((self._call,), answer):
             return False
         self._operation, _ = written((self._call,), has_types=False)
@@ -50,7 +50,7 @@ class _Watch(Generic[_Result]):
 
 
 class Watch(_Watch[_Result], Generator[_Result, None, None]):
-    """What the blocking client's `watch` returns: an iterator, for one thread at a time. `close` ends it, and so does
+    """The iterator returned by the blocking client's `watch`, for one thread at a time. `close` ends it, and so does
     dropping it. Its attribute `timeout` may be changed between steps."""
 
     _next: Job[bytes] | None = None
@@ -88,8 +88,8 @@ class Watch(_Watch[_Result], Generator[_Result, None, None]):
 
 
 class AsyncWatch(_Watch[_Result], AsyncGenerator[_Result, None]):
-    """What the asynchronous client's `watch` returns: an asynchronous iterator, for one task at a time. `aclose` ends
-    it, and so does dropping it. Its attribute `timeout` may be changed between steps."""
+    """The asynchronous iterator returned by `AsyncClient.watch`, for one task at a time. `aclose` ends it, and so does
+    dropping it. Its attribute `timeout` may be changed between steps."""
 
     _next: asyncio.Future[bytes] | None = None
 

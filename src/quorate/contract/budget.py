@@ -11,9 +11,9 @@ from array import array
 from typing import Final, TypeAlias
 
 Budget: TypeAlias = "array[int]"
-"""An array of one number, so that native code can share it."""
+"""The remaining budget, in a one-element array shared with native code."""
 UNITS_PER_WORK_MS: Final = 100_000
-"""A request gets a tenth of `operation_work_ms`. With less, sending the rest again would cost noticeable throughput."""
+"""Units per ms of `operation_work_ms`, a tenth of that time. With less, resending the rest would cost throughput."""
 
 
 def new_budget() -> Budget:

@@ -1,4 +1,4 @@
-"""What the recent batches have executed, written and returned at one replica.
+"""A replica's local log of the calls, writes and results of recent batches.
 
 It is read only after replicas have been found to differ, to name the call. A second execution could not tell, as it
 would give yet other values. So writing is a plain copy, and all decoding is left to the reader. No result depends on
@@ -26,7 +26,7 @@ _HEADER: Final = Struct("<BIII")
 
 
 class Record(NamedTuple):
-    """An operation or a timer, or one of the writes or the result that follow it."""
+    """A call log entry: an operation, a timer, a write or a result."""
 
     kind: int
     key: bytes
@@ -63,7 +63,7 @@ class CallLog:
         self._current = self._slots[sequence_number % len(self._slots)] = batch
 
     def end(self) -> None:
-        """Record nothing until the next batch."""
+        """Stop recording until the next batch."""
         self._current = None
 
     def change(self, key: bytes, before: bytes, after: bytes) -> None:

@@ -1,4 +1,4 @@
-"""Whether an exception came from the system, or a service made it up.
+"""Tells system errors from exceptions raised by a service's own code.
 
 Only the instruction that raised it shows this: `raise OSError(ENOSPC, os.strerror(ENOSPC))` equals the error of a write
 to a full disk in type and attributes. Yet the first is a result at all replicas, and the second must never be one.

@@ -11,7 +11,7 @@ from array import array
 from typing import Final, TypeAlias
 
 Headroom: TypeAlias = "array[int]"
-"""An array of one number, so that native code can share it."""
+"""The remaining bytes, in a one-element array shared with native code."""
 NO_LIMIT: Final = 1 << 62
 
 

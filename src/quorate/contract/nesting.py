@@ -1,4 +1,4 @@
-"""A limit for how deep a service may nest its calls. It is the same at all replicas.
+"""A recursion limit for services. It is the same at all replicas.
 
 Python ends calls that are nested too deep with a RecursionError. It counts all calls in progress, those of Quorate
 and of the event loop too. Example: `json.loads` fails for lists in lists, at one replica when they are 990 deep, at
@@ -26,7 +26,7 @@ NESTED_CALLS: Final = 1000
 
 @contextmanager
 def equal_nesting() -> Iterator[None]:
-    """Inside this block calls may be nested NESTED_CALLS deep, however many are in progress already."""
+    """Allow NESTED_CALLS further stack frames inside this block, whatever the current depth."""
     before = sys.getrecursionlimit()
     sys.setrecursionlimit(_present_depth() + NESTED_CALLS)
     try:
@@ -66,8 +66,8 @@ def with_equal_nesting(function: Callable[_Parameters, _Result]) -> Callable[_Pa
 
 
 def _present_depth() -> int:
-    """How many calls are in progress, including those inside the interpreter. Python tells it only when it refuses a
-    limit that is too low: "cannot set the recursion limit to 1 at the recursion depth 42: the limit is too low"."""
+    """Return the current recursion depth, including calls inside the interpreter. Python tells it only when it refuses
+    a limit that is too low: "cannot set the recursion limit to 1 at the recursion depth 42: the limit is too low"."""
     try:
         sys.setrecursionlimit(1)
     except RecursionError as error:

@@ -88,7 +88,7 @@ class Service(Protocol):
         """
 
     def release(self, keep: Collection[int]) -> None:
-        """Forget all checkpoints except the newest, and those under the sequence numbers *keep*."""
+        """Discard all checkpoints but the newest and those whose sequence numbers are in *keep*."""
 
     def fetch(self, sequence_number: int, path: Path) -> bytes | None:
         """The bytes of one node of a held checkpoint's tree (see `quorate.messages.tree`). For an inner node these
@@ -105,7 +105,7 @@ class Service(Protocol):
 
 
 class StoredTree(Protocol):
-    """What a service has as `stored_tree` if it keeps its checkpoints on disk itself. A fetched checkpoint goes there
+    """The `stored_tree` interface of a service that keeps its own checkpoints on disk. A fetched checkpoint goes there
     node by node, and not through `install`. See `core.staging`."""
 
     @property
@@ -113,7 +113,7 @@ class StoredTree(Protocol):
         """A description of any damage found, or None. A damaged service executes nothing until `adopt`."""
 
     def scrub(self, sequence_number: int) -> None:
-        """Check a little more of a held checkpoint."""
+        """Verify the next few nodes of a held checkpoint."""
 
     def distrust(self) -> None:
         """Make the next transfer verify every node on disk."""
@@ -125,11 +125,11 @@ class StoredTree(Protocol):
         """Free disk space by discarding everything except the tree being fetched."""
 
     def find_lacking(self) -> Mapping[Path, bytes] | None:
-        """Do a little work, and return further nodes that have to be fetched, with their digests. None: there is
-        nothing to do until nodes come, or the disk catches up."""
+        """Scan a few nodes, and return the paths and digests of those to fetch. None: there is nothing to do until
+        nodes come, or the disk catches up."""
 
     def stage(self, path: Path, digest: bytes, data: bytes) -> None:
-        """Keep a node that was lacking. The caller has checked it."""
+        """Store a fetched node. The caller has checked it."""
 
     def is_gathered(self) -> bool:
         """Whether the whole tree is on disk."""

@@ -13,9 +13,9 @@ from typing import Final
 from zlib import crc32
 
 EVERYTHING: Final = -1
-"""Every watch depends on this. It changes on a rollback, a state transfer, an upgrade and the like."""
+"""The dependency that all watches share. It changes on a rollback, a state transfer, an upgrade and the like."""
 KEY_SET: Final = -2
-"""Which keys exist. Scans and counts depend on it."""
+"""The dependency of scans and counts: the set of existing keys."""
 UNTRACKED: Final = -3
 """State outside of tables and stores. It counts as changed after every batch."""
 
@@ -27,7 +27,7 @@ class Tracker:
 
     def __init__(self) -> None:
         self.reads: Final[set[int]] = set()
-        """Empty unless a watch is running."""
+        """Dependencies read by the running watch, if any."""
         self.watched: Final[set[int]] = set()
         self.changed: Final[set[int]] = set()
 

@@ -69,7 +69,7 @@ class AccessTable:
         return self._rows[client].revoked_at
 
     def is_half_full(self) -> bool:
-        """Whether half of its rows or of its bytes are used."""
+        """Whether the table has reached half its row or byte limit."""
         return 2 * len(self._rows) >= CLIENTS_MAX or 2 * len(self._encoded) >= ACCESS_BYTES_MAX
 
     def execute(self, operation: bytes, sequence_number: int) -> AccessResult:

@@ -41,7 +41,7 @@ from quorate.messages.approvals import DIGITS, subject_of_membership
 
 
 class Tables(Protocol):
-    """What administrators change of `core.tables.ReplicatedTables`."""
+    """The part of `core.tables.ReplicatedTables` that administrators change."""
 
     state_format: int
     agreed_time: AgreedTime
@@ -75,7 +75,7 @@ class _Governed(NamedTuple):
 
 
 def administer(tables: Tables, client: bytes, operation: bytes, sequence_number: int) -> AccessResult:
-    """Execute one operation of an administrator. Before state format 3 there are only clients and formats."""
+    """Execute one operation of an administrator. Before state format 3 only client and format operations exist."""
     try:
         decoded = decode_operation(operation)
     except MalformedMessage as error:

@@ -26,11 +26,10 @@ from quorate import features
 
 SECOND: Final = 1_000_000
 AHEAD_MAX: Final = 60 * SECOND
-"""If the agreed time is ahead of a proposal by more than this, the clocks were set back. A smaller difference ends
-by itself soon."""
+"""Lead of the agreed time over a proposal above which the clocks count as set back. A smaller lead soon disappears."""
 STEP_MAX: Final = 60 * SECOND
 STEP_BACK_MAX: Final = 600 * SECOND
-"""While the agreed time is ahead, a larger step of the clocks between two batches is a jump."""
+"""Largest clock step between batches that is not a jump, while the agreed time is ahead."""
 
 
 class AgreedTime(NamedTuple):
@@ -57,7 +56,7 @@ class AgreedTime(NamedTuple):
         return AgreedTime(self.proposed) if self.proposed else self
 
     def after(self, proposed: int, state_format: int) -> AgreedTime:
-        """The agreed time after a batch for which this time is proposed. The null request has time 0."""
+        """Return the agreed time after a batch with timestamp *proposed*. The null request has time 0."""
         if proposed >= self.now or state_format < features.TIME_AFTER_CLOCK_ERRORS:
             return AgreedTime(proposed if proposed > self.now else self.now + 1)
         if not self.proposed:
@@ -69,6 +68,6 @@ class AgreedTime(NamedTuple):
 
 
 def is_doubtful(agreed: int, proposed: int, wall: int, skew: int) -> bool:
-    """Whether a proposal says that the clocks were set back, while this replica's own clock says that they were not.
-    Time 0 is no exception: only a NEW-VIEW orders the null request, and a primary never proposes it."""
+    """Whether a proposal implies that the clocks were set back, but the local clock disagrees. Time 0 is no exception:
+    only a NEW-VIEW orders the null request, and a primary never proposes it."""
     return agreed - proposed > AHEAD_MAX and wall - proposed > skew

@@ -40,7 +40,7 @@ def may_repeat(core: Core, client: bytes, size: int) -> bool:
 
 
 def may_answer(core: Core, peer: int) -> bool:
-    """Whether some of the peer's allowance is left. One answer may go beyond it."""
+    """Whether the peer is within its rate limit. One answer may overshoot it."""
     since, spent = core.answered_bytes.get(peer, (core.now, 0))
     return spent < BYTES_MAX or core.now >= since + WINDOW
 

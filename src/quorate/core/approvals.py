@@ -20,7 +20,7 @@ from quorate.messages.approvals import OPEN_MAX, PROPOSAL_SECONDS, AuditEntry, P
 
 SECOND: Final = 1_000_000
 OPEN_BYTES_MAX: Final = 64 << 10
-"""Maximum total size of the open proposals that one administrator has approved. None can take another's room."""
+"""Maximum total size of the open proposals that one administrator has approved. Each has its own quota."""
 LOG_MAX: Final = 500
 """Maximum audit log entries of each kind: changes to ordinary clients, and all others.
 
@@ -53,7 +53,7 @@ class Approvals:
 
     def __init__(self, needed: int = 1) -> None:
         self.permitted_version: str | None = None
-        """For `Context`. The native core reads it here."""
+        """The approved class version, for `Context` and the native core."""
         self._rows: _Rows
         self._put(_Rows(Policy(needed)))
 
@@ -76,7 +76,7 @@ class Approvals:
         self._keep([replace(one, expires=one.expires - microseconds) for one in self._rows.proposals])
 
     def approve(self, client: bytes, operation: bytes, time: int) -> tuple[bytes, ...] | Proposed | Refused:
-        """ACCESS-6: count an approval. If there are enough, the proposal is closed, and they are returned."""
+        """ACCESS-6: count an approval. If there are enough, the proposal is closed, and the approvals are returned."""
         rows = self._rows
         others = [one for one in rows.proposals if one.operation != operation]
         fresh = Proposal(rows.proposed + 1, operation, time + rows.policy.lifetime * SECOND, ())
@@ -93,7 +93,7 @@ class Approvals:
         return Proposed(proposal.number, len(approvers), rows.policy.needed)
 
     def withdraw(self, client: bytes, number: int, sequence_number: int) -> AccessResult:
-        """Take back one's own approval. A proposal ends with its last one."""
+        """Withdraw a client's approval. A proposal without approvals is removed."""
         proposals = self._rows.proposals
         if not any(one.number == number and client in one.approvers for one in proposals):
             return Refused("no open proposal with this number has your approval")

@@ -1,4 +1,4 @@
-"""What a replica may sign for a receipt.
+"""The conditions under which a replica signs a receipt.
 
 PROOF-1  It signs a request's digest, sequence number, agreed time and reply, as its client table has them, once the
          batch has committed here. It signs nothing while it recovers, joins, fetches a state or doubts its own.
@@ -23,7 +23,7 @@ class Executed(NamedTuple):
     sequence_number: int
     time: int
     reply: bytes
-    """The digest of its outcome and results."""
+    """Digest of the request's outcome and results."""
 
 
 def look_up(core: Core, question: Attest) -> Executed | int:

@@ -14,12 +14,12 @@ AWAITS_MAX: Final = 32_768
 client with the most loses its oldest and is notified."""
 DEPENDENCIES_MAX: Final = 131_072
 DEPENDENCIES_GUARANTEED: Final = 8
-"""Once all AWAITs together have `DEPENDENCIES_MAX`, one with more than this many is compared after every batch."""
+"""Per-AWAIT dependency limit once the total is `DEPENDENCIES_MAX`. An AWAIT above it is rerun after every batch."""
 _SWEEP_MICROSECONDS: Final = 1_000_000
 
 
 class Awaited(NamedTuple):
-    """An AWAIT that is not answered yet."""
+    """A pending AWAIT (watch request)."""
 
     message: Await
     until: int
@@ -31,8 +31,8 @@ _Id = tuple[bytes, int]
 
 
 class Awaits:
-    """The AWAITs of all clients. One is stale, and has to be compared, when it is new or a dependency has changed.
-    Clients take turns, so that one with many does not delay the others.
+    """The AWAITs of all clients. An AWAIT is stale, and must be re-evaluated, when it is new or a dependency has
+    changed. Clients take turns, so that one with many does not delay the others.
 
     *tracker* is the service's; None: it has none."""
 
@@ -42,10 +42,10 @@ class Awaits:
         self.tracker: Final = tracker or Tracker()
         self.tracker.watched.clear()  # the service outlives a configuration's core
         self._by_client: dict[bytes, OrderedDict[int, Awaited]] = {}
-        """By nonce, the oldest first."""
+        """Each client's AWAITs by nonce, oldest first."""
         self._count = 0
         self._stale: dict[bytes, OrderedDict[int, None]] = {}
-        """The nonces to compare. The next client is first, and so is its next nonce."""
+        """Nonces of the AWAITs to re-evaluate, by client, both in serving order."""
         self._dependencies: dict[_Id, tuple[int, ...]] = {}
         self._dependency_count = 0
         self._dependents: dict[int, set[_Id]] = {}
@@ -82,7 +82,7 @@ class Awaits:
                     del table[client]
 
     def are_behind(self, changed_at: int, now: int) -> bool:
-        """Whether `take` has work to do, if the state changed last at this sequence number."""
+        """Whether `take` has work, given that the state last changed at *changed_at*."""
         if not self._count:
             return False
         has_untracked_change = changed_at != self._compared_at and UNTRACKED in self._dependents
@@ -108,7 +108,7 @@ class Awaits:
         return None
 
     def depend(self, message: Await, dependencies: tuple[int, ...]) -> None:
-        """Compare an AWAIT again when one of these changes."""
+        """Register the dependencies whose change makes an AWAIT stale."""
         watch = message.client, message.nonce
         self._forget_dependencies(watch)
         room = max(DEPENDENCIES_MAX - self._dependency_count, DEPENDENCIES_GUARANTEED)

@@ -48,7 +48,7 @@ def on_await(core: Core, opened: Opened) -> None:
 
 
 def are_behind(core: Core) -> bool:
-    """Whether there are answers to compare, and a state to compare them with."""
+    """Whether AWAITs need re-evaluation, and the state can be read."""
     has_state = core.transfer is None and core.diverged_at is None
     return has_state and core.awaits.are_behind(core.reads.changed_at, core.now)
 
@@ -95,6 +95,6 @@ def look(core: Core, message: Await, context: Context) -> Answer | None:
 
 
 def tell(core: Core, message: Await, *, has_changed: bool) -> None:
-    """Tell the client that the answer has changed, or else that this replica cannot tell."""
+    """Answer an AWAIT: either its result has changed, or this replica cannot tell."""
     answers = () if has_changed else (None,)
     core.reply(ReadReply(message.client, message.nonce, core.last_executed, answers, core.replica_id))

@@ -57,7 +57,7 @@ def take_turn(core: Core, message: FetchBackup) -> bool:
 
 
 def give(core: Core, message: FetchBackup, sequence_number: int, held: HeldCheckpoint) -> None:
-    """Send the root entry with the CHECKPOINTs that vouch for it, or as many nodes as one answer may hold."""
+    """Answer FETCH-BACKUP with the root entry and its certificate, or with as many nodes as fit."""
 
     def root_entry() -> tuple[bytes, ...]:
         return *pieces.root_entry_of(held), *vouching_for(core, Target(sequence_number, held.digest))

@@ -115,7 +115,7 @@ def hash_some(core: Core) -> bool:
 
 
 def present_pace(core: Core, sequence_number: int) -> int:
-    """How many steps of hashing this turn takes. It doubles with each quarter of the interval that has passed."""
+    """Return this turn's hashing step count. It doubles with each quarter of the interval that has passed."""
     if core.checkpoints.is_late:
         return PACE_MAX
     quarters = 4 * (core.last_executed - sequence_number) // core.settings.checkpoint_interval
@@ -218,9 +218,9 @@ def stabilise_if_vouched(core: Core, sequence_number: int) -> None:
 
 
 def stabilise_passed(core: Core) -> None:
-    """CP-5: the newest checkpoint of a replica that lags is stable too, once a quorum with this replica has vouched for
-    this or a later number. Then f + 1 correct replicas have passed that state, although their votes for it are
-    forgotten. This does not hold for a state that others vouch against.
+    """CP-5: stabilise a lagging replica's newest checkpoint once a quorum, itself included, has sent CHECKPOINTs at or
+    above it. Then f + 1 correct replicas have passed that state, although their votes for it are forgotten. This does
+    not hold for a state that others vouch against.
     """
     newest = max(core.checkpoints.held)
     if newest <= core.log.low_watermark or core.diverged_at is not None:
@@ -254,8 +254,8 @@ def stabilise(core: Core, sequence_number: int, certificate: tuple[bytes, ...]) 
 
 
 def let_linger(core: Core) -> None:
-    """MEMBER-2: while there are newcomers, keep the checkpoint that was stable so far a little longer. In a busy
-    group each one would be gone before a newcomer that has heard of it can ask for it."""
+    """MEMBER-2: retain the previous stable checkpoint for a while if replicas are joining. In a busy group each one
+    would be gone before a newcomer that has heard of it can ask for it."""
     succession = core.succession
     succession.lingering = {number: until for number, until in succession.lingering.items() if core.now < until}
     if succession.newcomers and len(succession.lingering) < LINGERING_MAX:
@@ -307,6 +307,6 @@ def state_is_needed(core: Core) -> bool:
     if core.timers.stuck_rounds >= STUCK_ROUNDS_MAX:
         horizon = core.last_executed
     ahead = {peer for peer, (_, low_watermark) in core.peer_marks.items() if low_watermark > horizon}
-    # Whoever has taken a checkpoint has executed so much, and its low watermark is less than a window below that.
+    # A replica that took a checkpoint has executed up to it, and its low watermark is less than a window below.
     ahead |= {peer for peer, number in core.checkpoints.vouchers.highest.items() if number - core.log.window > horizon}
     return len(ahead) >= core.quorums.weak

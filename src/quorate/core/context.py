@@ -145,11 +145,11 @@ class Core:
         self.checkpoint_bytes = self.settings.checkpoint_bytes
         """The effective `checkpoint_bytes`: less than the setting if the disk is too small (SPACE-4)."""
         self.checkpoint_seen_at = 0
-        """While space is short: when a checkpoint was last in progress."""
+        """The last time a checkpoint was in progress while disk space was low."""
         self.touched: set[int] = set()
         """Sequence numbers of the slots that changed since the last `settle`."""
         self.parked: set[int] = set()
-        """The slots whose PRE-PREPARE is parked."""
+        """Sequence numbers with a deferred PRE-PREPARE."""
         self.diverged_at: int | None = None
         """Sequence number of a checkpoint at which f + 1 peers agree on a digest other than ours."""
         self.missing: dict[bytes, int] = {}
@@ -176,8 +176,8 @@ class Core:
         self.answered_bytes: dict[int, tuple[int, int]] = {}
         """Rate limit on answers to each peer's fetches: (start of the period, bytes sent) (B21)."""
         self.unreached: dict[bytes, int] = {}
-        """Clients whose large requests a backup had to fetch, and how many of their next ones travel with the
-        PRE-PREPARE (SEP-1)."""
+        """For clients whose large requests a backup had to fetch: the number of further requests to inline in
+        PRE-PREPAREs (SEP-1)."""
         self.doubted: dict[bytes, None] = {}
         """Suspected clients, which must sign their requests (REQ-3), oldest first."""
         self.incidents: Counter[str] = Counter()
@@ -204,7 +204,7 @@ class Core:
 
     @property
     def is_primary(self) -> bool:
-        """Whether this replica leads the view that it is in."""
+        """Whether this replica is the current primary."""
         return self.mode is Mode.NORMAL and self.primary == self.replica_id
 
     @property
@@ -242,7 +242,7 @@ class Core:
 
     @property
     def is_at_border(self) -> bool:
-        """Whether the last number of this configuration is executed. Then no read is answered (MEMBER-10)."""
+        """Whether this configuration's final sequence number is executed. Then no read is answered (MEMBER-10)."""
         return self.last_executed == self.log.border
 
     @property

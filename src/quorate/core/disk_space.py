@@ -17,7 +17,7 @@ LONG_PAUSE: Final = 10_000_000
 """Microseconds between forced checkpoints."""
 AMPLE_ROOM: Final = 4 << 30
 NEW_CLUSTER_GROWTH: Final = 64 << 20
-"""A new cluster with ample room orders no reports until it grows this much between two checkpoints."""
+"""Growth between two checkpoints at which a new cluster with ample space starts disk reports."""
 _TOLERANCE_MIN: Final = 1 << 20
 
 
@@ -101,7 +101,7 @@ def _due_report(core: Core, space: Space, last_executed: int) -> DiskReport | No
 
 
 def _limit(core: Core, space: Space, recorded: int | None, last_executed: int) -> int | None:
-    """SPACE-6: the limit to report. Small changes are not worth a request."""
+    """SPACE-6: return the growth limit to report. Small changes are not worth a request."""
     table = core.tables.disks
     is_new = table.is_empty and last_executed <= NEW_CLUSTER_BATCHES and table.grown < NEW_CLUSTER_GROWTH
     if space.grown is None or (is_new and space.room >= AMPLE_ROOM):

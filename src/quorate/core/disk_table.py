@@ -1,4 +1,4 @@
-"""The replicated table of what the replicas have reported about their disks (SPACE-1, SPACE-2, SPACE-6)."""
+"""The replicated table of disk space reports (SPACE-1, SPACE-2, SPACE-6)."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from quorate.errors import MalformedMessage
 from quorate.messages.protocol import Natural, Request
 
 NEW_CLUSTER_BATCHES: Final = 1024
-"""Capacities count up to this sequence number, so they never change the limits of an established cluster."""
+"""Last sequence number at which reported capacities count, so an established cluster keeps its limits."""
 OUT_OF_TURN: Final = "a disk report that is not its sender's next"
 
 
 class DiskReport(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="disk"):
-    """The operation of a replica's request in session 0. The request's timestamp numbers its reports from 1."""
+    """A replica's disk space report, ordered in session 0. The request's timestamp numbers the reports from 1."""
 
     is_low: bool = False
     capacity: Natural | None = None
@@ -92,7 +92,7 @@ class DiskTable:
         return self._rows.get(key, DiskRow())
 
     def next_request(self, key: bytes, report: DiskReport) -> Request:
-        """The request with which a member replaces its row."""
+        """Build the request for a member's next disk report."""
         return Request(key, 0, self.row(key).number + 1, (msgspec.msgpack.encode(report),))
 
     def is_next(self, request: Request) -> bool:
@@ -101,7 +101,7 @@ class DiskTable:
         return request.timestamp == self.row(request.client).number + 1
 
     def updated(self, key: bytes, report: DiskReport, sequence_number: int) -> DiskReport:
-        """What a member's row would hold after this report. Its capacity is set at most once."""
+        """Return a member's row as updated by this report. Its capacity is set at most once."""
         capacity = self.row(key).report.capacity
         is_settled = capacity is not None or sequence_number > NEW_CLUSTER_BATCHES
         return DiskReport(report.is_low, capacity, report.limit) if is_settled else report
@@ -122,7 +122,7 @@ class DiskTable:
         self._set(*decode_table(encoded))
 
     def detach(self) -> None:
-        """Keep the present count, and leave the service's headroom to another table."""
+        """Freeze the growth count, and release the service's headroom to another table."""
         self.headroom = self.headroom[:]
 
     def _set(self, rows: dict[bytes, DiskRow], grown: int) -> None:
@@ -135,6 +135,6 @@ class DiskTable:
         self.headroom[0] = self._limit - grown
 
     def _agreed(self, values: list[int | None]) -> int | None:
-        """The (f + 1)-th smallest, which lies between those of two correct members. None counts as infinite."""
+        """The (f + 1)-th smallest value, which lies between two correct members' values. None counts as infinite."""
         known = sorted(value for value in values if value is not None)
         return known[self._faults] if len(known) > self._faults else None

@@ -45,7 +45,7 @@ def epochs_of(message: NewView) -> dict[int, int]:
 
 
 def are_present(core: Core, message: NewView) -> bool:
-    """EPOCH-3: whether the VIEW-CHANGEs of a NEW-VIEW that was checked some time ago still count."""
+    """EPOCH-3: whether the VIEW-CHANGEs of a verified NEW-VIEW still have current recovery epochs."""
     epoch_of = core.tables.recoveries.epoch_of
     return all(epoch == epoch_of(replica) for replica, epoch in epochs_of(message).items())
 

@@ -18,12 +18,12 @@ from typing import Final, NamedTuple
 
 BLOCK_BYTES: Final = 64 << 10
 NEAR: Final = 5_000
-"""A link is within one site if a round trip takes less than this, and so does a block."""
+"""Threshold for both round trip and block transfer time below which a link counts as local."""
 SAMPLES: Final = 4
 SAMPLE_BYTES: Final = 4 * BLOCK_BYTES
 """Minimum size of a bandwidth sample. With less, a brief stall would look like a slow link."""
 BANDWIDTH_LASTS: Final = 60_000_000
-"""A bandwidth is forgotten after this time, as large answers are too rare to correct it."""
+"""Lifetime of a bandwidth estimate, as large answers are too rare to correct it."""
 CARRYING_TIMEOUTS: Final = 4
 UNEVEN: Final = 16
 """Maximum ratio of one link's estimate to the usual one. It allows round trips of 20 ms and 300 ms in one cluster."""
@@ -34,7 +34,7 @@ class Estimate(NamedTuple):
 
     round_trip: int = 0
     block_time: int = 0
-    """The time for `BLOCK_BYTES`."""
+    """Time to transfer `BLOCK_BYTES`."""
     carrying_max: int = 0
 
     def carrying(self, size: int) -> int:

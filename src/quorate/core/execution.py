@@ -261,7 +261,7 @@ def shut_out(core: Core, client: bytes) -> None:
 
 
 def execute_request(core: Core, request: Request, sequence_number: int, index: int, request_digest: bytes) -> Execution:
-    """Judge the request that is number *index* in its batch, and run it if it is new (EXEC-2)."""
+    """Check the request at *index* against the client table, and run it if it is new (EXEC-2)."""
     if (report := core.tables.disk_report(request)) is not None:
         return record_disk_report(core, request, report, sequence_number)
     if core.tables.recoveries.replica_of(request.client) is not None:

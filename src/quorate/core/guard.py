@@ -51,7 +51,7 @@ file, are expected to be the same at all replicas."""
 
 
 class OwnTrouble(Exception):
-    """The service failed for a reason that this replica alone may have (GUARD-2)."""
+    """A service failure that may be local to this replica (GUARD-2)."""
 
 
 class Attempts(Protocol):
@@ -64,11 +64,10 @@ class Attempts(Protocol):
         """Record that the batch ended without a crash, and whether it was executed."""
 
     def objection(self, sequence_number: int, digest: bytes) -> str | None:
-        """Why a batch may not be executed: the process died of it too often, and no operator had it skipped. Else
-        None."""
+        """Return the reason to refuse a batch that crashed the process too often and is not skipped, or None."""
 
     def deadly(self, sequence_number: int) -> bytes | None:
-        """The digest of the batch with this number, if the process died of it too often."""
+        """Return this batch's digest if it has crashed the process too often."""
 
     def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
         """Whether an operator had this batch skipped."""
@@ -84,10 +83,10 @@ class NoAttempts:
     """An `Attempts` that records nothing, for the simulator, where services cannot crash the process."""
 
     def begin(self, sequence_number: int, digest: bytes) -> None:
-        """Nothing is noted."""
+        """Do nothing."""
 
     def end(self, is_executed: bool) -> None:
-        """Nothing is noted."""
+        """Do nothing."""
 
     def objection(self, sequence_number: int, digest: bytes) -> str | None:
         """Return None: no batch is refused."""
@@ -129,16 +128,16 @@ class Failure(NamedTuple):
 
 
 class Guard:
-    """What one replica knows of its service's failures."""
+    """A replica's record of service failures."""
 
     def __init__(self) -> None:
         self.attempts: Attempts = NoAttempts()
         self.is_skipping = False
         """Whether the batch that is being executed is skipped."""
         self.batch: Failure | None = None
-        """Why the next batch is not executed."""
+        """The failure that blocks the next batch."""
         self.checkpoint: Failure | None = None
-        """Why the newest checkpoint is not frozen, or has no digest."""
+        """The failure that blocks freezing or hashing the newest checkpoint."""
         self.unfrozen: int | None = None
         """The checkpoint that the service still has to freeze. Nothing is executed until it does."""
         self.tick_rests_until = 0
@@ -159,7 +158,7 @@ def complaint(core: Core) -> str | None:
 
 
 def stops_execution(core: Core) -> bool:
-    """Whether the service keeps this replica from executing anything. Then another primary would not help."""
+    """Whether a service failure blocks all execution here, so that a view change would not help."""
     _foresee(core)
     is_last = core.checkpoints.is_late or core.guard.unfrozen is not None
     batch = core.guard.batch
@@ -169,7 +168,7 @@ def stops_execution(core: Core) -> bool:
 
 
 def _foresee(core: Core) -> None:
-    """After a restart, remember that the next batch is deadly before it is decided again (GUARD-4)."""
+    """After a restart, flag a next batch known to crash the process, before it commits again (GUARD-4)."""
     number = core.last_executed + 1
     digest = core.guard.attempts.deadly(number)
     if digest is not None and may_execute(core, number, digest):
@@ -177,7 +176,7 @@ def _foresee(core: Core) -> None:
 
 
 def raise_own_trouble(error: Exception) -> None:
-    """GUARD-2: raise OwnTrouble if this error may be this replica's alone."""
+    """GUARD-2: raise OwnTrouble if the error may be local to this replica."""
     is_full = isinstance(error, OSError) and error.errno in FULL and _is_of_system(error)
     if is_full or isinstance(error, MemoryError | NotReady):
         raise OwnTrouble(f"{type(error).__name__}: {error}".removesuffix(": ")) from error

@@ -21,13 +21,13 @@ TIMEOUTS: Final = 4
 
 
 def heard_status(core: Core, message: Status) -> None:
-    """VC-8: hand over if another replica has left this view some time ago, and still waits for a later one.
+    """VC-8: step down as primary if a peer left this view some time ago and still awaits a later one.
 
     A liar can pretend that. So the pause between two hand-overs doubles each time, whoever asked."""
     if not core.is_primary or message.view <= core.view or not message.is_changing_view:
         return
     if message.replica not in leavers(core):
-        return  # it recovers, or its VIEW-CHANGE is yet to come
+        return  # the peer is recovering, or its VIEW-CHANGE has not arrived
     hand_overs, wait = core.hand_overs, TIMEOUTS * core.timers.base
     since = hand_overs.waiting_since.setdefault(message.replica, core.now)
     if core.now >= max(since + wait, hand_overs.paused_until):
@@ -61,6 +61,6 @@ def stop_cleanly(core: Core) -> list[Effect]:
 
 
 def hand_over(core: Core, reason: str) -> None:
-    """Leave the view that this replica leads."""
+    """Step down as primary by leaving the view."""
     core.hand_overs.view = core.view
     view_change.start(core, core.view + 1, reason)

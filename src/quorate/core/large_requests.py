@@ -61,7 +61,7 @@ def frame_or_digest(core: Core, waiting: Waiting) -> bytes:
 
 
 def complete(core: Core, slot: Slot) -> OpenBatch | None:
-    """The whole batch of a parked proposal; None while one of its requests is missing (SEP-2)."""
+    """Assemble the batch of a deferred PRE-PREPARE, or return None if a request is missing (SEP-2)."""
     parked = slot.parked
     assert parked is not None
     if isinstance(parked.batch, OpenBatch):

@@ -10,8 +10,8 @@ UNDER_WAY_MAX: Final = 1024
 """Maximum number of entries in `Link.asked`, and in `Link.lacked`."""
 
 Subject = bytes | tuple[int, ...]
-"""What is asked for or lacking: a batch's digest, (view,) for a NEW-VIEW, (view, sequence number) for a slot, or
-(view, 0, sender) for a VIEW-CHANGE."""
+"""Identifies a requested or missing item: a batch's digest, (view,) for a NEW-VIEW, (view, sequence number) for a slot,
+or (view, 0, sender) for a VIEW-CHANGE."""
 
 
 class Sent(NamedTuple):
@@ -20,7 +20,7 @@ class Sent(NamedTuple):
     stamp: int
     """The stamp of a PING sent after it."""
     size: int
-    """Its bytes, or those of the largest answer to it."""
+    """Size of the message, or of its largest answer."""
     received: int = 0
     """For a fetch: `Link.received` at the time it was sent."""
 
@@ -32,11 +32,11 @@ class Link:
     def __init__(self, timeout: int) -> None:
         self.estimator: Final = Estimator(timeout)
         self.pinged = 0
-        """The stamp of the last PING: the time at which it was sent. Stamps grow."""
+        """Send timestamp of the last PING. Timestamps increase."""
         self.first_pinged = 0
         """The stamp of the first PING."""
         self.ponged = 0
-        """The stamp of the last PONG; 0: none has come, as from an older version."""
+        """Timestamp echoed by the last PONG; 0 if none has come, as with older peers."""
         self.brought = 0
         """Bytes of batches and state received since the last PONG."""
         self.received = 0
@@ -47,7 +47,7 @@ class Link:
         """Items that the peer reports missing, and when each was last sent."""
 
     def next_stamp(self, now: int) -> int:
-        """The stamp that the next PING will have."""
+        """Return the next PING's timestamp."""
         return max(now, self.pinged + 1)
 
 
@@ -57,12 +57,12 @@ class Links:
     def __init__(self) -> None:
         self.opened: dict[int, Link] = {}
         self.first_pinged = 0
-        """The stamp of the first PING on any link."""
+        """Timestamp of the first PING on any link."""
         self._usual = NEARBY
         self._believed: dict[int, Estimate] = {}
 
     def measured(self, peer: int) -> Link | None:
-        """The link to a peer that answers PINGs."""
+        """Return the peer's link if the peer answers PINGs."""
         link = self.opened.get(peer)
         return link if link is not None and link.ponged else None
 

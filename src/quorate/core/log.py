@@ -33,7 +33,7 @@ class OpenBatch:
     size: int
     """Size as received. `data` uses the shortest encoding, and may be smaller."""
     decoded: tuple[Request, ...] | None = field(default=None, compare=False)
-    """The requests, from their first use to their execution."""
+    """The decoded requests, cached from first use until execution."""
 
     @property
     def requests(self) -> tuple[Request, ...]:
@@ -83,7 +83,7 @@ def open_proposal(data: bytes) -> OpenBatch | Slim:
     frames: list[bytes] = []
     digests: list[bytes] = []
     for entry in batch.requests:
-        if len(entry) == DIGEST_BYTES:  # no request is as short
+        if len(entry) == DIGEST_BYTES:  # every request is longer than a digest
             digests.append(entry)
             continue
         payload = decode_envelope(entry).payload
@@ -112,7 +112,7 @@ class Vote(NamedTuple):
 
 
 class Phase(IntEnum):
-    """How far a slot has come in its view. Within a view it never goes back."""
+    """A slot's protocol phase in its view. Within a view it never goes back."""
 
     EMPTY = 0
     PRE_PREPARED = 1
@@ -154,8 +154,7 @@ class Slot:
         self.early_commits: dict[int, Vote] = {}
         self.parked: Parked | None = None
         self.decided: bytes | None = None
-        """The digest that is committed, as this replica concluded or as f + 1 others claimed. It stays when the view
-        changes."""
+        """The committed digest, known locally or from f + 1 peers' claims. It stays when the view changes."""
         self.committed: bytes | None = None
         """The digest that reached committed-local here. Every later view keeps it."""
         self.claims: dict[int, bytes] = {}
@@ -178,8 +177,7 @@ class Slot:
 
 
 class Parked(NamedTuple):
-    """A PRE-PREPARE that waits, because a request of it is missing or not authentic here, or because its time is too
-    far ahead."""
+    """A deferred PRE-PREPARE: a request is missing or fails authentication, or its timestamp is too far ahead."""
 
     digest: bytes
     batch: OpenBatch | Slim
@@ -225,8 +223,8 @@ class MessageLog:
         self.highest_proposed = 0
         """The highest sequence number with a digest in the current view."""
         self.chosen: dict[int, tuple[bytes, bytes]] = {}
-        """By sequence number the digest that the NEW-VIEW of the current view chose; with it the primary's
-        PRE-PREPARE, where everything is signed."""
+        """The digests chosen by the current NEW-VIEW, by sequence number, each with the primary's PRE-PREPARE if all
+        messages are signed."""
         self.covered = 0
         """The highest sequence number that the NEW-VIEW covers (max-s). The view's PRE-PREPAREs start above it."""
         self.batches: dict[bytes, HeldBatch] = {}
@@ -321,7 +319,7 @@ class MessageLog:
         return None if past is None else past.digest
 
     def is_history_bounded(self) -> bool:
-        """Whether the history is within its bounds in numbers and in bytes, and its bytes are counted right."""
+        """Whether the history is within its length and byte limits, and its byte count is correct."""
         if len(self.history) > self.window:
             return False
         return self._history_bytes == sum(past.size for past in self.history.values()) <= HISTORY_BYTES_MAX

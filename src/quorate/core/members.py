@@ -1,8 +1,8 @@
 """The membership table (MEMBER-1): the present configuration, and the change that leads to the next one. It is part of
 the replicated tables.
 
-Only what all replicas have alike decides here. So addresses and settings that an operator has edited in one
-`cluster.toml` do not count.
+Decisions use only replicated data. So addresses and settings that an operator has edited in one `cluster.toml` do not
+count.
 """
 
 from __future__ import annotations
@@ -32,12 +32,12 @@ SAID_BEFORE: Final = "of a newcomer, and not newer than what was executed"
 
 
 class Readiness(Struct, frozen=True, array_like=True):
-    """A newcomer, and its last request."""
+    """A joining replica's latest readiness report."""
 
     key: bytes
     timestamp: int = 0
     time: int = 0
-    """The agreed time at which it was ready last; 0: never."""
+    """Agreed time of the last readiness report, or 0."""
 
 
 class Change(Struct, frozen=True, array_like=True):
@@ -45,7 +45,7 @@ class Change(Struct, frozen=True, array_like=True):
 
     membership: bytes
     since: int
-    """The sequence number at which it was accepted."""
+    """The sequence number at which the change was accepted."""
     newcomers: tuple[Readiness, ...]
     border: int = 0
     """The last sequence number of this configuration; 0: a newcomer is not ready yet."""
@@ -54,13 +54,13 @@ class Change(Struct, frozen=True, array_like=True):
 class _Rows(Struct, frozen=True, array_like=True):
     number: int = 0
     present: bytes = b""
-    """The `Membership`. Configuration 0 has none."""
+    """The current `Membership`, encoded. Configuration 0 has none."""
     former: tuple[bytes, ...] = ()
     change: Change | None = None
 
 
 def border_after(sequence_number: int, interval: int, next_interval: int) -> int:
-    """MEMBER-4: the last number of a configuration whose end is executed at *sequence_number*.
+    """MEMBER-4: return a configuration's final sequence number, if its end is executed at *sequence_number*.
 
     A replica that has not executed that number has no checkpoint at or above it. So its window ends at the border, or
     below. Example: with K = 128, a change at 300 has the border 256 + 256."""
@@ -86,7 +86,7 @@ class Members:
 
     @property
     def change(self) -> Change | None:
-        """The change that is under way."""
+        """The reconfiguration in progress."""
         return self._rows.change
 
     def readiness(self, key: bytes) -> Readiness | None:
@@ -101,7 +101,7 @@ class Members:
     def begin(
         self, encoded: bytes, sequence_number: int, is_client: Callable[[bytes], bool], state_format: int
     ) -> AccessResult:
-        """MEMBER-3: accept a change. Its border is fixed as soon as all newcomers are ready."""
+        """MEMBER-3: accept a reconfiguration. Its border is fixed once all joining replicas are ready."""
         present = self._rows.change
         if present is not None:
             under_way = Refused("another change is under way: wait for it, or cancel it")
@@ -139,7 +139,7 @@ class Members:
         return None
 
     def cancel(self, since: int, sequence_number: int) -> AccessResult:
-        """Give up the change that was accepted at *since*, unless its border is fixed: replicas rely on that."""
+        """Cancel the change accepted at *since*, unless its border is fixed: replicas rely on that."""
         change = self._rows.change
         if change is None or change.since != since:
             return Refused("this change is not under way")
@@ -156,7 +156,7 @@ class Members:
         return None if request.timestamp > row.timestamp else SAID_BEFORE
 
     def note_ready(self, request: Request, sequence_number: int, time: int) -> bool:
-        """MEMBER-2: execute a newcomer's request. Returns whether it was a new one."""
+        """MEMBER-2: record a joining replica's readiness report. Returns whether it was a new one."""
         change, ready = self._rows.change, ready_in(request)
         if change is None or ready is None or self.doubt_request(request) is not None:
             return False

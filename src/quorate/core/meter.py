@@ -1,4 +1,4 @@
-"""Measures the time that the service works for each client. No result depends on it."""
+"""Measures service execution time per client. No result depends on it."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Callable, Container
 from typing import Final
 
 Charge = tuple[bytes, int, int, int, int]
-"""The client, the kind of message, its session or nonce, the number of operations, and microseconds."""
+"""A usage record: client, message kind, session or nonce, operation count, and microseconds."""
 REQUEST, READ, AWAIT = range(3)
 WATCH_SLOWDOWN: Final = 6
 """The watches of throttled clients get 1 / WATCH_SLOWDOWN of the time. That is half of their share, so their

@@ -18,8 +18,8 @@ from quorate.messages.protocol import CheckpointClaim, Chosen, NewView, Prepared
 
 
 class Choice(NamedTuple):
-    """What a new view starts with: a checkpoint, and the digest of each sequence number above it, without a gap.
-    Null requests at the end are left out."""
+    """The initial state of a new view: a checkpoint, and a digest for each sequence number above it, without gaps. Null
+    requests at the end are left out."""
 
     checkpoint: CheckpointClaim
     chosen: tuple[Chosen, ...]
@@ -31,7 +31,7 @@ class Choice(NamedTuple):
 
 
 class Undecided(NamedTuple):
-    """S does not determine a choice yet. More VIEW-CHANGEs will."""
+    """The VIEW-CHANGE set S does not determine a choice yet. More VIEW-CHANGEs will."""
 
     reason: str
 
@@ -74,7 +74,7 @@ def compute_new_view(
         if digest is None:
             return Undecided(f"sequence number {sequence_number} is not determined yet")
         chosen.append(Chosen(sequence_number, digest))
-    # A null that committed does not pass rule B. All others at the end may be left out, whatever liars claim of them.
+    # A committed null fails rule B. Other trailing nulls may be dropped, whatever faulty replicas claim.
     is_free = _is_unclaimed if keeps_claimed_nulls else _allows_null
     while chosen and chosen[-1].digest == NULL_DIGEST and is_free(chosen[-1].sequence_number, known, quorums):
         chosen.pop()
@@ -95,8 +95,8 @@ def choose_checkpoint(view_changes: Sequence[ViewChange], quorums: Quorums) -> C
 
 
 class _Known:
-    """P and Q of S, by sequence number. prepared[n][sender] is a claim; pre_prepared[n][sender] has the latest view
-    of each digest."""
+    """The P and Q sets of the VIEW-CHANGEs, by sequence number. prepared[n][sender] is a claim; pre_prepared[n][sender]
+    has the latest view of each digest."""
 
     def __init__(self, view_changes: Sequence[ViewChange]) -> None:
         self.low_watermarks = [message.low_watermark for message in view_changes]
@@ -126,7 +126,7 @@ def choose_digest(sequence_number: int, known: _Known, quorums: Quorums) -> byte
 
 
 def _allows_null(sequence_number: int, known: _Known, quorums: Quorums) -> bool:
-    """Rule B: a quorum still remembers the number and has nothing prepared there, so nothing has committed."""
+    """Rule B: whether a quorum has h below this number and nothing prepared at it, so nothing has committed."""
     claims = known.prepared.get(sequence_number, {})
     return _remembering(sequence_number, known) - len(claims) >= quorums.quorum
 
@@ -164,5 +164,5 @@ def _witnesses(sequence_number: int, digest: bytes, view: int, known: _Known) ->
 
 
 def _is_unclaimed(sequence_number: int, known: _Known, quorums: Quorums) -> bool:
-    """Whether nobody claims that null prepared at this number."""
+    """Whether no P set has the null request at this number."""
     return all(claim.digest != NULL_DIGEST for claim in known.prepared.get(sequence_number, {}).values())

@@ -30,8 +30,8 @@ BUSY_INTERVALS: Final = 20
 
 
 def on_fetch_backup(core: Core, opened: Opened) -> None:
-    """FETCH-BACKUP. A newcomer is served as a peer is (ST-2), so several can fetch at once, and beside a backup. For
-    sequence number 0 it gets the CHECKPOINTs that vouch for the stable checkpoint."""
+    """Handle FETCH-BACKUP. A newcomer is served as a peer is (ST-2), so several can fetch at once, and beside a backup.
+    For sequence number 0 it gets the CHECKPOINTs that vouch for the stable checkpoint."""
     message = opened.message
     assert isinstance(message, FetchBackup)
     if message.client not in core.succession.newcomers:

@@ -94,7 +94,7 @@ def fill_interval(core: Core) -> None:
 
 def has_room(core: Core) -> bool:
     """Whether the primary may propose another batch: its number is in the window, and few batches are in progress.
-    Those of `fill_interval` do not count: backups would take the wait for a slow primary (TIMER-5)."""
+    Batches from `fill_interval` are not counted, or the primary would seem slow to backups (TIMER-5)."""
     if core.may_have_lost_proposals:
         return False
     filling = max(0, core.interval.filled_until - max(core.interval.filled_after, core.last_executed))
@@ -132,7 +132,7 @@ def propose_batch(core: Core, requests: list[Waiting]) -> None:
 
 
 def note_proposing(core: Core) -> None:
-    """EARLY-3: before the first early proposal, write down that a crash may lose one."""
+    """EARLY-3: before the first early proposal, persist the fact that a crash may lose one."""
     if core.hand_overs.proposing != core.view:
         core.hand_overs.proposing = core.view
         core.persist(ProposingRecord(core.view, False))
@@ -164,7 +164,7 @@ def record_pre_prepare(core: Core, slot: Slot, batch: OpenBatch, frame: bytes) -
 
 
 def on_pre_prepare(core: Core, opened: Opened) -> None:
-    """PRE-PREPARE: a backup refuses it, or parks it until `reconsider` accepts it."""
+    """Handle PRE-PREPARE: refuse it, or defer it until `reconsider` accepts it."""
     message = opened.message
     assert isinstance(message, PrePrepare)
     reason = admission.accept_pre_prepare(core, message)
@@ -185,7 +185,7 @@ def on_pre_prepare(core: Core, opened: Opened) -> None:
     )
     slot = core.log.slots.get(message.sequence_number)
     if slot is not None and slot.parked is not None and slot.parked.digest == batch.digest and isinstance(batch, Slim):
-        reason = admission.KNOWN  # it waits for its requests already
+        reason = admission.KNOWN  # already deferred until its requests arrive
     if reason is not None:
         admission.refuse(core, message, reason)
         return
@@ -322,8 +322,8 @@ def advance(core: Core, slot: Slot) -> None:
 
 
 def accept_chosen(core: Core, slot: Slot) -> None:
-    """NV-5: a NEW-VIEW chose this slot's digest. It is pre-prepared once its batch is here. A slot that was executed
-    goes through the phases again, for the other replicas, and is not executed again.
+    """NV-5: accept the digest that a NEW-VIEW chose for this slot. It is pre-prepared once its batch is here. A slot
+    that was executed goes through the phases again, for the other replicas, and is not executed again.
     """
     assert slot.digest is not None
     batch = core.log.batch(slot.digest)

@@ -29,7 +29,7 @@ class SplitNode(NamedTuple):
 
 
 class PartedNode:
-    """The parts of a large node: which are here, which list each source sent, and who was asked for which part."""
+    """Download state of a large node: received parts, each source's part list, and pending requests."""
 
     def __init__(self, path: Path, weak: int) -> None:
         self.path: Final = path
@@ -40,9 +40,9 @@ class PartedNode:
         self.liars: set[int] = set()
         """The sources that sent something wrong. They are not asked any more."""
         self._followed = b""
-        """The list that this replica follows; empty: there is none."""
+        """The part list in use, or empty."""
         self._wanted: dict[int, bytes] = {}
-        """The parts of that list that are not here: numbers and digests."""
+        """Digests of the missing parts, by part number."""
         self._asked: dict[int, tuple[int, ...]] = {}
         """Outstanding part numbers, by source."""
         self._here: dict[bytes, bytes] = {}
@@ -87,7 +87,7 @@ class PartedNode:
         return is_right
 
     def whole(self) -> bytes | None:
-        """The node, if all parts of the list are here. The caller checks whether it is the right one."""
+        """Return the assembled node once all parts have arrived. The caller verifies it."""
         if not self._followed or self._wanted:
             return None
         return b"".join([self._here[digest] for digest in child_digests(self._followed)])
@@ -117,7 +117,7 @@ class PartedNode:
         number = path[-1]
         digest = self._wanted.get(number)
         if digest is None or self._lists.get(source) != self._followed:
-            return True  # it was asked for under another list, or came from somebody else meanwhile
+            return True  # requested under another part list, or already received from another peer
         if leaf_digest(path, data) != digest:
             return False
         self._here[digest] = data
@@ -133,7 +133,7 @@ class PartedNode:
         self._follow()
 
     def _follow(self) -> None:
-        """Choose the list to follow, and drop the parts that no list names any more."""
+        """Select a part list, and drop the parts that are on no list."""
         followed, is_vouched = self._choose()
         if is_vouched:
             self.liars |= {source for source, digests in self._lists.items() if digests != followed}
@@ -149,7 +149,7 @@ class PartedNode:
         }
 
     def _choose(self) -> tuple[bytes, bool]:
-        """The list to follow, and whether a correct source sent it."""
+        """Return the part list to use, and whether a correct source sent it."""
         counts = Counter(self._lists.values())
         for digests, count in counts.items():
             if count >= self.weak:

@@ -90,7 +90,7 @@ def last_entered(core: Core) -> NewView | None:
 
 
 def choice_of(core: Core, view_changes: Sequence[ViewChange]) -> Choice | Undecided:
-    """The choice that the VIEW-CHANGEs for this view determine."""
+    """Compute the NEW-VIEW choice from this view's VIEW-CHANGEs."""
     return compute_new_view(view_changes, core.quorums, core.log.window, core.keeps_claimed_nulls)
 
 

@@ -29,7 +29,7 @@ class FetchResponse(NamedTuple):
     """The contents of a response to a fetch."""
 
     paths: tuple[Path, ...]
-    """Without paths, the pieces are the root entry."""
+    """Paths of the nodes; empty for the root entry."""
     pieces: tuple[bytes, ...]
     size: int
     """Bytes read to build the response, for rate limiting."""
@@ -80,7 +80,7 @@ def look_up(
 
 
 def find(core: Core, asker: int, sequence_number: int, path: Path, root_entry: RootEntry) -> Piece | None:
-    """The node at *path*, the list of its parts if it is too large, or the part or the list that *path* names."""
+    """Return the node, part or part list at *path*. An oversized node yields its part list."""
     node = parted_node_of(path)
     whole = path if node is None else node
     known = known_parts(core, asker, sequence_number, whole)

@@ -40,7 +40,7 @@ EARNED_TIMEOUTS: Final = 20
 STATE: Final[Subject] = ()
 """The subject of every state fetch. At most one is outstanding per peer."""
 CERTIFICATE: Final[Subject] = b"certificate"
-"""The subject of any stable checkpoint's certificate. A busy group has the next one before a pause is over."""
+"""One retransmission key for all checkpoint certificates: a busy group makes a new one within each pause."""
 
 
 def opened(core: Core, peer: int) -> None:
@@ -71,13 +71,13 @@ def is_network_unknown(core: Core) -> bool:
 
 
 def answers_no_ping(core: Core, peer: int) -> bool:
-    """LINK-10: whether a link is unmeasured, and not merely because it is new."""
+    """LINK-10: whether a peer has answered no PING, although its link is not new."""
     link = core.links.opened.get(peer)
     return link is None or not (link.ponged or _may_be_ponged(core, link.first_pinged))
 
 
 def _may_be_ponged(core: Core, stamp: int) -> bool:
-    """Whether a PING was sent, less than the longest round trip ago (LINK-2)."""
+    """Whether a PING is recent enough for its PONG to be in flight (LINK-2)."""
     return stamp > 0 and core.now < stamp + core.settings.view_change_timeout_ms * MILLISECOND // 2
 
 
@@ -186,7 +186,7 @@ def _is_overdue(core: Core, peer: int, subject: Subject) -> bool:
 
 
 def may_repeat(core: Core, peer: int, subject: Subject, size: int, pause: int = 0) -> bool:
-    """Whether to send a peer what its STATUS lacks. Call `follow_repetitions` afterwards."""
+    """Whether to retransmit an item that a peer's STATUS shows missing. Call `follow_repetitions` afterwards."""
     link, estimate = core.links.measured(peer), core.links.to(peer)
     if link is None or (size < BLOCK_BYTES and not estimate.round_trip and not pause):
         return True
@@ -199,7 +199,7 @@ def may_repeat(core: Core, peer: int, subject: Subject, size: int, pause: int = 
 
 
 def may_pass_on(core: Core, peer: int, subject: Subject, size: int, pauses: int = 1) -> bool:
-    """LINK-7: whether to send a peer something signed, which all the others could send too.
+    """LINK-7: whether to forward a signed message that any other replica could also send.
 
     Example: 21 replicas change the view. If each answered every STATUS with all VIEW-CHANGEs, a peer that is a moment
     late would have 4,000 signatures a second to check, and fall further behind."""

@@ -16,7 +16,7 @@ class Turn(NamedTuple):
     client: bytes
     session: int
     timestamp: int
-    """The timestamp of its request when the turn began. A newer request in its place does not start the timer again."""
+    """The request's timestamp when the client's turn began. A newer request in its place does not restart the timer."""
 
 
 class Places:
@@ -28,7 +28,7 @@ class Places:
         self._crowds: dict[int, dict[bytes, None]] = {}
         """Clients, grouped by their number of pending requests."""
         self._most = 0
-        """No client has more requests than this."""
+        """Upper bound on any client's pending requests."""
         self._turns: dict[bytes, Turn] = {}
         """Each client's turn, longest-waiting client first."""
 
@@ -51,7 +51,7 @@ class Places:
         return next(iter(self._crowds[self._most]))
 
     def turn(self) -> Turn | None:
-        """Whose turn it is; None: nobody waits."""
+        """The first client's turn in the queue, or None if it is empty."""
         return next(iter(self._turns.values()), None)
 
     def take(self, client: bytes, session: int, timestamp: int) -> None:

@@ -13,7 +13,7 @@ from quorate.messages.tree import Path as Path
 
 
 class Opened(NamedTuple):
-    """A frame that is authentic: its sender is the replica or client that the message names."""
+    """A verified frame: it comes from the replica or client named in the message."""
 
     message: Message
     envelope: Envelope
@@ -21,12 +21,12 @@ class Opened(NamedTuple):
     digest: bytes = b""
     """The request's digest, if the message is a request."""
     is_by_digest: bool = False
-    """Whether it is a request whose authentication covers that digest, and not its bytes (REQ-6)."""
+    """Whether this is a request authenticated by its digest instead of its bytes (REQ-6)."""
 
 
 class Authenticator(Protocol):
-    """Seals this replica's messages and opens those of others. The cluster's settings say which type is signed and
-    which has MACs."""
+    """Authenticates this replica's messages and verifies incoming ones. The cluster's settings say which type is signed
+    and which has MACs."""
 
     @property
     def public_key(self) -> bytes:
@@ -45,10 +45,10 @@ class Authenticator(Protocol):
 
     def refresh(self, secret: bytes) -> bytes:
         """Make new session keys with all replicas from *secret*, 32 fresh random bytes, and forget the old ones.
-        Returns the public half, for NEW-KEY."""
+        Returns the public key share, for NEW-KEY."""
 
     def learn(self, replica: int, half: bytes) -> None:
-        """Make the session keys with another replica from its public half. Raises AuthenticationFailed, and keeps
+        """Make the session keys with another replica from its public key share. Raises AuthenticationFailed, and keeps
         the old keys, if that is not possible."""
 
 

@@ -39,7 +39,7 @@ def notice(core: Core) -> None:
 
 
 def on_new_configuration(core: Core, opened: Opened) -> None:
-    """Keep the newest NEW-CONFIGURATION of each sender. `settle` sees what follows."""
+    """Keep the newest NEW-CONFIGURATION of each sender. `settle` acts on them."""
     message = opened.message
     assert isinstance(message, NewConfiguration)
     core.succession.signed[message.replica] = (message, opened.frame)
@@ -91,7 +91,7 @@ def end(core: Core, successor: ClusterConfiguration) -> None:
 
 def inherit(core: Core, old: Core) -> None:
     """MEMBER-8: give a fresh core the state of one that has ended: the service's checkpoints, the tables, and results
-    that clients may still ask for. Its votes, views and what waited stay behind."""
+    that clients may still ask for. Votes, views and queues are not carried over."""
     assert old.tentative is None
     old.tables.disks.detach()  # the new members have another limit, and a full disk makes the runtime retry this
     core.tables.restore(old.tables.snapshot())
@@ -110,8 +110,8 @@ def inherit(core: Core, old: Core) -> None:
 
 
 def has_joined(core: Core) -> bool:
-    """MEMBER-9: whether a replica that joins has the checkpoint with which its configuration began, or a later one.
-    The transition proves that checkpoint, so it is stable without any CHECKPOINT of this configuration."""
+    """MEMBER-9: whether a joining replica has its configuration's initial checkpoint, or a later one. The transition
+    proves that checkpoint, so it is stable without any CHECKPOINT of this configuration."""
     first, held = core.succession.first, core.checkpoints.held.get(core.succession.first.sequence_number)
     if core.log.low_watermark < first.sequence_number and held is not None and core.transfer is None:
         if held.digest == first.digest and held.has_state:

@@ -57,7 +57,7 @@ class Recoveries:
         return {row.replica for row in self.rows.values() if recovery_point(row.epoch, settings) > low_watermark}
 
     def epoch_of(self, replica: int) -> int:
-        """A replica's recovery epoch, as it is executed here."""
+        """A replica's recovery epoch, according to the local table."""
         row = self.rows.get(replica)
         return 0 if row is None else row.epoch
 
@@ -77,7 +77,7 @@ class Recoveries:
         return None if self.is_new(request) else RECOVERED
 
     def is_new(self, request: Request) -> bool:
-        """Whether a replica asks to recover, with a higher counter than before."""
+        """Whether this is a recovery request with a higher counter than the last."""
         replica = self.replica_of(request.client)
         row = None if replica is None else self.rows.get(replica)
         is_one = half_of(request, self._configuration) is not None

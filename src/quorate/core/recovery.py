@@ -67,7 +67,7 @@ def begin(core: Core) -> None:
 
 
 def own_point(core: Core) -> int:
-    """The recovery point of this replica if it recovers and its request is executed here; else 0."""
+    """Return this replica's recovery point once its recovery request is executed here, else 0."""
     row = core.tables.recoveries.rows.get(core.replica_id)
     is_own = core.mode is Mode.RECOVERING and row is not None and row.half == core.recovery.half
     return recovery_point(row.epoch, core.settings) if is_own and row is not None else 0

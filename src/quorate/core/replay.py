@@ -90,12 +90,12 @@ class Replay:
         self.ring: Final = ring
         self._explain: Final = explain
         self._earlier = decode_ring(ring or b"")
-        """The notes of earlier processes that no replay has confirmed yet. Those of this process are not compared: it
-        executes a batch twice only with the same code, or after it has fetched a state in place of a damaged one."""
+        """Result checksums from earlier processes that no replay has confirmed yet. This process's are not compared: it
+        executes a batch twice only with the same code, or after replacing a damaged state."""
         self.until: Final = max(self._earlier, default=0)
-        """The highest sequence number that an earlier process noted."""
+        """The highest sequence number with a checksum from an earlier process."""
         self.differs_at = 0
-        """The batch whose replay had other results; 0: none had."""
+        """The batch whose replay gave different results, or 0."""
 
     def begin(self, sequence_number: int, state_format: int) -> None:
         """Start recording the writes of a batch."""
@@ -110,7 +110,7 @@ class Replay:
             self.calls.end()
 
     def noted(self, sequence_number: int) -> tuple[bytes, int] | None:
-        """The first bytes of a batch's seed, and its checksum; None: there is no note."""
+        """Return a batch's recorded seed prefix and checksum, or None."""
         if self.ring is None:
             return None
         note, seal = _SEALED.unpack_from(self.ring, sequence_number * _SEALED.size % len(self.ring))

@@ -126,7 +126,7 @@ class Replica:
         return self._core.last_executed
 
     def parked_requests(self) -> list[bytes]:
-        """The digests of the requests in parked proposals, which may be waiting for them (SEP-2)."""
+        """Digests of the requests that deferred PRE-PREPAREs may be waiting for (SEP-2)."""
         proposals = (self._core.log.slots[number].parked for number in self._core.parked)
         return [digest for parked in proposals if parked is not None for digest in parked.batch.digests]
 

@@ -46,7 +46,7 @@ def repeat_reply(core: Core, request: Request, outcome: int, results: Results | 
 
 
 def _has_turn(core: Core, request: Request) -> bool:
-    """DIG-5: whether this replica sends very large results for this repetition of their request."""
+    """DIG-5: whether it is this replica's turn to answer a retransmission with very large results."""
     pause = core.settings.view_change_timeout_ms * MILLISECOND // _TURNS_A_TIMEOUT
     repeats, count = core.large_results.count_repeat(request, core.now, pause), core.replica_count
     if repeats == 0 or not core.settings.digest_replies:
@@ -67,7 +67,7 @@ def _say(core: Core, request: Request, outcome: int, said: Results | bytes) -> N
 
 
 def digest_or_whole(core: Core, request: Request, outcome: int, results: Results) -> Results | bytes:
-    """DIG-1: the results; or their digest, if another replica sends them whole."""
+    """DIG-1: return the results, or only their digest if another replica sends them in full."""
     if not core.settings.digest_replies or not are_large(results):
         return results
     designated = designated_of(request.client, request.session, request.timestamp, core.replica_count)

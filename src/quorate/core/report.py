@@ -27,30 +27,29 @@ class ReplicaReport(Struct, frozen=True):
     needs_state: bool
     waiting_requests: int
     epoch: int
-    """The sequence number at which its last recovery request was executed."""
+    """Sequence number of the replica's last executed recovery request."""
     recovery_point: int
-    """The low watermark at which it takes part again after a recovery; 0 if it does already, or does not know yet."""
+    """The low watermark at which a recovering replica votes again; 0 if it already votes, or if unknown."""
     transfer: Progress | None
-    """The fetch of a checkpoint that is in progress."""
+    """Progress of the current state transfer."""
     incidents: dict[str, int]
     is_waiting: bool = False
     """Whether something waits for execution: a request, a proposal, or what a recovering replica needs."""
     state_format: int = 1
     """The format of the replicated state that is in use."""
     newest_state_format: int = 1
-    """The newest one that this version of Quorate knows."""
+    """The newest state format that this release supports."""
     agreed_time: int = 0
     """The time that the replicas agreed on last, in microseconds since 1970."""
     checkpoints: dict[int, dict[int, str]] = {}
     """Replica -> sequence number -> digest, from the recent CHECKPOINTs that this replica has seen."""
     service_trouble: str | None = None
-    """Why it executes nothing, or soon will not: the service fails at this replica, or the process died during a
-    batch."""
+    """Why execution is, or will be, blocked: a local service failure, or a crash during a batch."""
     configuration: int = 0
     """The configuration number: how many changes of members or settings there have been."""
     change: ChangeReport | None = None
     disk_alarm: bool = False
-    """Whether the cluster refuses growth (SPACE-2)."""
+    """Whether low disk space blocks growth (SPACE-2)."""
     is_catching_up: bool = False
     """Whether it executes the batches that were decided during its state transfer (ST-9)."""
     backlog_bytes: int = 0

@@ -1,4 +1,4 @@
-"""How much of its disk a replica keeps free."""
+"""A replica's reserve of free disk space."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ RESERVE_MAX: Final = 2 << 30
 GROWTH_FACTOR: Final = 4
 """Free bytes required per byte of headroom: up to three for the state, and one for the log and late reports."""
 _KEPT_PERCENT: Final = 25
-"""The part of the reserve that gives no headroom. Growth that the alarm allows ends there, so deletions still fit."""
+"""Percentage of the reserve excluded from the headroom. Growth during the alarm ends there, so deletions still fit."""
 
 
 class Space(NamedTuple):
@@ -33,7 +33,7 @@ class Space(NamedTuple):
 
     @property
     def headroom(self) -> int:
-        """How much the state may grow beyond that checkpoint."""
+        """Bytes that the state may grow beyond `grown`."""
         return max(0, self.room + self.reserve - self.reserve * _KEPT_PERCENT // 100) // GROWTH_FACTOR
 
 

@@ -39,7 +39,7 @@ from quorate.messages.records import (
 
 def restore(core: Core, records: Iterable[Record], lost_votes: bool = False) -> None:
     """Apply the records to a fresh core. A replica that lost its votes recovers, and so does one whose last recovery
-    did not end. If nobody can help, or it can make no keys, it stays silent."""
+    did not end. If no peer can help, or it cannot generate keys, it stays silent."""
     kept: dict[type, list[Record]] = {}
     for record in current_records(records, core.configuration.border, partial(is_authentic, core)):
         kept.setdefault(type(record), []).append(record)
@@ -79,9 +79,8 @@ def choose_mode(core: Core) -> None:
 
 
 def restore_without_votes(core: Core, kept: dict[type, list[Record]]) -> None:
-    """REC-2: of the old records use only a stable checkpoint whose certificate holds, and the counter of the keys.
-    Without such a checkpoint begin with nothing.
-    """
+    """REC-2: restore only the key counter and a stable checkpoint with a valid certificate. Without such a checkpoint,
+    start empty."""
     core.succession.has_lost_votes = True
     stable = next(iter(kept.get(StableRecord, ())), None)
     if isinstance(stable, StableRecord) and not recovery.is_certified(core, stable):
@@ -123,7 +122,7 @@ def restore_keys(core: Core, kept: dict[type, list[Record]]) -> None:
 
 
 def restore_checkpoints(core: Core, kept: dict[type, list[Record]]) -> None:
-    """Go on from the stable checkpoint, which is the low watermark. What was decided above it is executed again."""
+    """Resume from the stable checkpoint, the low watermark. Committed batches above it are replayed."""
     stable = next(iter(kept.get(StableRecord, ())), None)
     if stable is None:
         checkpoints.hold(core, 0, core.tables.snapshot())

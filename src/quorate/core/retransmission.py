@@ -368,9 +368,9 @@ def answer_bytes_max(core: Core) -> int:
 
 
 def likely_holder(core: Core, digests: tuple[bytes, ...]) -> int:
-    """FETCH-3: the replica that is asked first. That is the primary, which proposed the batches. But if others say
-    that they are decided, and the primary did not propose them here, it is one of the others: a primary that leaves
-    this replica out would not answer either.
+    """FETCH-3: choose the replica to ask first for missing batches. That is the primary, which proposed the batches.
+    But if others say that they are decided, and the primary did not propose them here, it is one of the others: a
+    primary that leaves this replica out would not answer either.
     """
     return min(set(claimants(core, digests)) - {core.primary}, default=core.primary)
 

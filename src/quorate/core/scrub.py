@@ -46,7 +46,7 @@ def settle(core: Core) -> None:
 
 
 def look(core: Core, path: Path, digest: bytes) -> None:
-    """Check one node. Its children are next, unless they were checked in this pass."""
+    """Verify one node, and queue its children unless this pass has checked them."""
     scrub = core.scrub
     try:
         data = core.service.fetch(scrub.sequence_number, path) or b""

@@ -130,7 +130,7 @@ def learn(core: Core, message: NewKey, frame: bytes) -> str | None:
 
 
 def take(core: Core, replica: int, counter: int, half: bytes) -> None:
-    """Use the key in a recovery request that was executed, unless a newer one of that replica is known."""
+    """Adopt the key from an executed recovery request, unless a newer one is known."""
     known = core.keys.known.get(replica)
     if known is None or known[0].counter < counter:
         learn(core, NewKey(counter, half, replica), b"")

@@ -1,4 +1,4 @@
-"""The limits of a client key, and what the client table remembers of its past sessions (SESS-2, SESS-3).
+"""Per-key client limits, and the history of past sessions (SESS-2, SESS-3).
 
 All limits are multiples of `sessions_per_client`. Older versions reject a file or a reconfiguration with an unknown
 setting, and existing files state the default of this one.
@@ -40,7 +40,7 @@ def sessions_max(sessions_per_client: int) -> int:
 
 
 def waiting_max(settings: Settings) -> int:
-    """How many requests, and how many reads, of one key may wait: one per session, if that leaves room for others."""
+    """Limit on a key's pending requests, and on its reads: one per session, if that leaves room for others."""
     share = min(sessions_max(settings.sessions_per_client), settings.waiting_requests_max // 4)
     return max(share, 2 * settings.sessions_per_client)
 
@@ -50,7 +50,7 @@ class Timestamps(Struct, array_like=True):
     is far ahead do not raise the floor."""
 
     floor: int
-    """No forgotten timestamp is larger."""
+    """Upper bound on evicted timestamps."""
     entries: list[tuple[int, int]]
     """Timestamp and session, sorted."""
 
@@ -86,5 +86,5 @@ class SessionHistory(Struct, array_like=True):
     """The last executed request of each closed session."""
 
     def was_never_executed(self, session: int, timestamp: int) -> bool:
-        """SESS-3: whether it is certain that a session that is not open has not executed this timestamp."""
+        """SESS-3: whether a session that is not open has provably never executed this timestamp."""
         return self.first <= session <= self.last and not self.closed.may_have_reached(timestamp, session)

@@ -30,24 +30,24 @@ class Mode(Enum):
     NORMAL = "normal"
     VIEW_CHANGE = "view-change"
     LOST_VOTES = "lost-votes"
-    """It restarted without its votes and cannot recover, so it sends nothing (DISK-3)."""
+    """The replica restarted without its votes and cannot recover, so it sends nothing (DISK-3)."""
     RECOVERING = "recovering"
-    """It restarted without its votes. It sends nothing that counts until its recovery point is stable (REC-2)."""
+    """The replica restarted without its votes, and does not vote until its recovery point is stable (REC-2)."""
     LEARNING = "learning"
     """It is a newcomer: not yet a member, and fetching the state (MEMBER-2)."""
     JOINING = "joining"
-    """It lacks the checkpoint with which its configuration began, and fetches it (MEMBER-9)."""
+    """The replica is fetching its configuration's initial checkpoint (MEMBER-9)."""
     ENDED = "ended"
-    """Its configuration is over. Another core goes on in its place (MEMBER-8)."""
+    """The configuration has ended, and a new core takes over (MEMBER-8)."""
 
 
 class Interval(NamedTuple):
-    """What this replica has proposed since a checkpoint, as the primary of its view (CP-6)."""
+    """The primary's tally of proposals since a checkpoint (CP-6)."""
 
     start: int = 0
-    """The sequence number of that checkpoint."""
+    """The checkpoint at which the interval starts."""
     size: int = 0
-    """The bytes of the batches."""
+    """Total size of the proposed batches."""
     filled_after: int = 0
     filled_until: int = 0
     """The range most recently filled with empty batches, possibly in the previous interval."""
@@ -75,18 +75,18 @@ class Frozen(NamedTuple):
 
 
 class Checkpoints:
-    """The checkpoints of this replica, and the CHECKPOINT messages that came."""
+    """Local checkpoints and received CHECKPOINT messages."""
 
     def __init__(self) -> None:
         self.held: dict[int, HeldCheckpoint] = {}
         self.hashing: tuple[int, Frozen] | None = None
         """The checkpoint that was taken last, until its digest is known."""
         self.is_late = False
-        """Whether the next checkpoint had to wait for it."""
+        """Whether hashing delayed the next checkpoint."""
         self.pace = 1
         """Hashing steps to run at the start of each turn."""
         self.votes: dict[int, dict[int, tuple[Checkpoint, bytes]]] = {}
-        """By sequence number inside the window, and then by sender."""
+        """CHECKPOINTs in the window, by sequence number and sender."""
         self.vouchers = Vouchers()
         self.stable_certificate: tuple[bytes, ...] = ()
         """The frames of the CHECKPOINTs that made the low watermark stable."""
@@ -104,7 +104,7 @@ class Views:
         self.view_changes: dict[int, tuple[ViewChange, bytes]] = {}
         """The newest VIEW-CHANGE of each replica, this one included (B5)."""
         self.new_view_frame = b""
-        """The NEW-VIEW by which this replica last entered a view. Empty: that was the first one."""
+        """The NEW-VIEW by which this replica last entered a view. Empty in the first view."""
         self.epochs: dict[int, int] = {}
         """The recovery epoch of each replica with a VIEW-CHANGE in that NEW-VIEW."""
         self.pending_new_view: tuple[NewView, Choice, bytes, tuple[bytes, ...]] | None = None
@@ -126,9 +126,9 @@ class HandOvers:
         self.paused_until = 0
         """Earliest time for the next one."""
         self.proposing: int | None = None
-        """The view for which this process has written down that it sends early proposals (EARLY-3)."""
+        """The view for which this process has persisted a `ProposingRecord` (EARLY-3)."""
         self.crashed: int | None = None
-        """The view in which an earlier process did so, and did not stop cleanly."""
+        """The view in which an earlier process sent early proposals and then crashed."""
 
 
 class SessionKeys:
@@ -138,7 +138,7 @@ class SessionKeys:
         self.counter = 0
         """The number of this replica's last NEW-KEY, counted over restarts; 0: there was none."""
         self.said: tuple[NewKey, bytes] | None = None
-        """The NEW-KEY of the present keys; None: they follow from the long-term key."""
+        """The NEW-KEY for the current keys, or None if they derive from the long-term key."""
         self.known: dict[int, tuple[NewKey, bytes]] = {}
         """The latest NEW-KEY of each peer."""
         self.due: int | None = None
@@ -152,9 +152,9 @@ class OwnRecovery:
         self.half = b""
         """The public key share in the request, which identifies this recovery in the replicated table."""
         self.request: tuple[Request, bytes] | None = None
-        """The message and its frame; None: this replica does not recover, or has not begun to."""
+        """The recovery request and its frame, or None if no recovery has started."""
         self.due = 0
-        """When to send it again."""
+        """Next retransmission time."""
 
 
 class Learning:
@@ -167,7 +167,7 @@ class Learning:
         self.timestamp = 0
         """The timestamp of its last ready request."""
         self.is_hindered: Callable[[], bool] = bool
-        """Whether this machine could not execute requests, although it has the state."""
+        """Whether a local problem would prevent execution, although the state is here."""
 
 
 class Succession:
@@ -175,7 +175,7 @@ class Succession:
 
     def __init__(self, first: Target) -> None:
         self.first: Final = first
-        """The checkpoint with which it began. Sequence number 0: none, or one that has a certificate."""
+        """The configuration's initial checkpoint. Its number is 0 if there is none, or if it has a certificate."""
         self.has_lost_votes = False
         """Whether this replica has to recover before it votes, in this configuration or a later one (MEMBER-11)."""
         self.newcomers: tuple[bytes, ...] = ()
@@ -197,7 +197,7 @@ class Timers:
         self.timeout = base
         """The present view-change timeout."""
         self.timed: object = None
-        """What the timer runs for: a client whose request waits, or a sequence number."""
+        """The view-change timer's subject: a client with a pending request, or a sequence number."""
         self.started = 0
         self.lagged_at = 0
         """`last_executed` when the timer was last extended because this replica lags (TIMER-8)."""
@@ -220,17 +220,17 @@ class Timers:
         self.progress_since: int | None = None
         self.status_due = 0
         self.status_forced = 0
-        """When a STATUS goes out even if nothing is lacking here: the others may lack something."""
+        """Deadline for an unconditional STATUS, since peers may be missing something."""
         self.status_said = 0
-        """When the last one went out."""
+        """Send time of the last STATUS."""
         self.executed_at_status = -1
         """`last_executed` when the last STATUS was due, to detect a stall."""
         self.delayed_until = 0
         """Until when this replica may be reading messages that waited for it (TIMER-4)."""
         self.wrong_since: int | None = None
-        """Since when the primary's clock has been wrong, as this replica sees it (TIMER-4)."""
+        """Time since which the primary's clock has appeared wrong (TIMER-4)."""
         self.wrong_until = 0
-        """When the last such proposal came."""
+        """Arrival of the last wrongly timed proposal."""
 
 
 GAPS: Final = 13
@@ -258,31 +258,31 @@ class Ordered(NamedTuple):
 
 
 class Pace:
-    """How fast the primary proposes, and how fast earlier ones did (TIMER-5). Times are in microseconds."""
+    """Proposal latency of the current and earlier primaries (TIMER-5). Times are in microseconds."""
 
     def __init__(self) -> None:
         self.samples: dict[bytes, Sample] = {}
         """At most one timed request per client."""
         self.ordered: list[Ordered] = []
-        """Samples whose proposal came, while an earlier proposal is missing."""
+        """Sampled requests that are proposed, but follow a missing proposal."""
         self.gaps: dict[bytes, deque[int]] = {}
         """Each client's recent gaps: how long its samples waited while the primary was idle."""
         self.agreements: deque[int] = deque(maxlen=GAPS)
-        """How long the last samples took from their proposal to their execution."""
+        """Proposal-to-execution latency of recent sampled requests."""
         self.proposed: tuple[int, int] | None = None
-        """The sequence number of the last sample, and since when the others may have been agreeing on it."""
+        """The last sampled request's sequence number, and the earliest start of agreement on it."""
         self.pending_gaps: dict[bytes, int] = {}
         """Each client's gap before that proposal. Whether it counts is decided when the batch is executed."""
         self.was_agreeing = False
         """Whether the last turn ended with a proposal or a vote for a batch that was not executed yet."""
         self.busy_until = 0
-        """When a batch with requests was executed last."""
+        """When the last non-empty batch was executed."""
         self.worked_until = 0
-        """Until when the others may be busy with the work that took this replica long (TIMER-9)."""
+        """Time until which peers may still be executing work that was slow here (TIMER-9)."""
         self.shown: dict[int, int] = {}
         """The typical gap of each replica when it was last the primary."""
         self.began = 0
-        """When the present view began, counted from the end of the one before."""
+        """Start of the current view, taken as the end of the previous one."""
         self.left: set[int] = set()
         """The other replicas that have left the present view."""
         self.hurried = 0
@@ -298,8 +298,8 @@ class Pace:
             del self.gaps[next(iter(self.gaps))]
 
     def means(self) -> list[int]:
-        """The mean gap of each client that has shown enough gaps, without the longest ones. It is the mean and not
-        the median, so that a primary that stops and goes is noticed."""
+        """Each client's trimmed mean delay from request to proposal, given enough samples. It is the mean and not the
+        median, so that a primary that stops and goes is noticed."""
         shown = [sorted(gaps)[:-HITCHES] for gaps in self.gaps.values() if len(gaps) == GAPS]
         return [sum(gaps) // len(gaps) for gaps in shown]
 
@@ -336,19 +336,19 @@ class Reach:
         self.vouched: dict[int, Vouched] = {}
         """Proposals that f + 1 others have accepted and this backup has not, by sequence number."""
         self.asked = 0
-        """The highest number for which the others were asked."""
+        """The highest sequence number requested from peers."""
         self.lacking: dict[int, deque[int]] = {}
         """The last times at which each peer reported missing a proposal that prepared here."""
         self.is_two_faced = False
         """Whether the primary has equivocated (TIMER-6)."""
         self.waited = 0
-        """How long this replica has waited lately for what the others had (TIMER-7)."""
+        """Recent time spent waiting for proposals that peers already had (TIMER-7)."""
         self.lasted = 0
-        """How much of the present outage was counted."""
+        """Time counted so far for the current outage."""
         self.counted_until = 0
-        """When that was counted last."""
+        """End of the last counted wait."""
         self.is_unheard = False
-        """Whether the wait is too long, and the primary's fault."""
+        """Whether the primary is blamed for overdue proposals."""
         self.left: dict[int, int] = {}
         """When each primary was last abandoned under TIMER-7."""
 
@@ -364,7 +364,7 @@ class Reach:
 
 
 class Scrub:
-    """How far the background check of the state has got. See `core/scrub.py`."""
+    """Progress of the background state check. See `core/scrub.py`."""
 
     def __init__(self) -> None:
         self.due = 0
@@ -373,7 +373,7 @@ class Scrub:
         self.unread: list[tuple[Path, bytes]] = []
         """Stack of nodes to check, with their expected digests."""
         self.behind: Path = ()
-        """Everything before this leaf, in the order of paths, was checked in this pass."""
+        """Scan cursor: this pass has checked all paths before this leaf."""
         self.passes = 0
         """Number of complete passes over the state."""
         self.damaged: set[Path] = set()
@@ -393,7 +393,7 @@ class Execution(NamedTuple):
     request: Request
     verdict: Verdict
     revoked: tuple[bytes, ...] = ()
-    """The clients that it revoked."""
+    """Clients revoked by the request."""
     recovery: Recovery | None = None
     """The recovery that it started."""
 
@@ -404,7 +404,7 @@ class Tentative(NamedTuple):
     sequence_number: int
     batch: OpenBatch
     view: int
-    """The view in which it was prepared."""
+    """The view in which the batch prepared."""
     executions: list[Execution]
 
     def has(self, request: Request) -> bool:
@@ -438,5 +438,5 @@ def check_invariants(core: Core) -> None:
             claim = log.prepared_claims.get(slot.sequence_number)
             require(claim is not None and claim.digest == slot.digest, "INV-11: what is prepared stands in P")
         if newest < slot.sequence_number <= core.last_executed:
-            # Below the newest checkpoint this need not be so: a state that was fetched says nothing of single numbers.
+            # This may not hold below the newest checkpoint: state transfer skips individual sequence numbers.
             require(slot.decided is not None, "INV-12: what is executed since the newest checkpoint is decided")

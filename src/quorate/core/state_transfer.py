@@ -228,7 +228,7 @@ def others(core: Core) -> list[int]:
 
 
 def on_fetch_state(core: Core, opened: Opened) -> None:
-    """ST-2: send nodes of a checkpoint that is held here, and keep the checkpoint for the asker for a bounded time."""
+    """ST-2: answer FETCH with nodes of a local checkpoint, and pin it for the sender for a bounded time."""
     message = opened.message
     assert isinstance(message, FetchState)
     held = core.checkpoints.held.get(message.sequence_number)
@@ -259,7 +259,7 @@ def pin(core: Core, peer: int, sequence_number: int) -> None:
 
 
 def on_state_pieces(core: Core, opened: Opened) -> None:
-    """ST-3: take the nodes that were asked for. Each must have the digest that its parent names."""
+    """ST-3: accept the requested tree nodes. Each must have the digest that its parent names."""
     message = opened.message
     assert isinstance(message, StatePieces)
     pings.answered(core, message.replica, opened.envelope.attachments)
@@ -314,7 +314,7 @@ def add_node(core: Core, transfer: Transfer, path: Path, node: Node) -> None:
 
 
 def take_part(core: Core, transfer: Transfer, path: Path, data: bytes, peer: int) -> Reason:
-    """ST-6: take a part of a large node, or the list of its parts."""
+    """ST-6: accept a part of a large node, or its part list."""
     node = parted_node_of(path)
     assert node is not None
     if path[-1] == PARTS and may_have_parts(node):
@@ -357,8 +357,7 @@ def take_root(core: Core, transfer: Transfer, message: StatePieces, attached: tu
 
 
 def add_root(core: Core, transfer: Transfer, entry: tuple[bytes, bytes]) -> Reason:
-    """Take the root entry: the tables and the service's digest. Together they must have the digest that is vouched
-    for."""
+    """Accept the root entry (the tables and the service's digest) if it matches the target checkpoint's digest."""
     try:
         tables = decode_snapshot(entry[0])
     except MalformedMessage:

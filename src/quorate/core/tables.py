@@ -37,7 +37,7 @@ Results = tuple[bytes | None, ...]
 KEPT_BYTES_MAX: Final = 4096
 """Maximum size of the results in a session's row. Larger ones are replaced by their digest (REQ-5)."""
 CLIENT_BYTES_MAX: Final = 64 * KEPT_BYTES_MAX
-"""Maximum bytes of a client's latest large results in a checkpoint. It has digests of the others (SESS-4)."""
+"""Maximum bytes of a client's latest large results in a checkpoint. Older ones are kept as digests (SESS-4)."""
 GENESIS_SEED: Final = sha256(b"quorate seed").digest()
 
 
@@ -119,7 +119,7 @@ class TablesSnapshot(Struct, frozen=True, array_like=True):
 
 
 class Verdict(NamedTuple):
-    """What the client table says about a request that is about to be executed."""
+    """The client table's decision on whether to execute a request."""
 
     is_new: bool
     outcome: int
@@ -140,7 +140,7 @@ class ReplicatedTables:
         approvals_needed: int = 1,
         headroom: Headroom | None = None,
     ) -> None:
-        """Without *members* the tables can be read, but no change is executed."""
+        """Create the tables. Without *members* they cannot execute reconfigurations."""
         self._members = members
         self.approvals: Final = Approvals(approvals_needed)
         self.access: Final = access
@@ -168,8 +168,8 @@ class ReplicatedTables:
         return self.agreed_time.now
 
     def time_until(self, deadline: int | None, wall: int) -> int | None:
-        """In how many microseconds a tick is needed: to reach the service's deadline (TIME-2), or because the agreed
-        time would not go on without one (TIME-3). None: never."""
+        """Return the microseconds until a tick is needed, for the service's deadline (TIME-2) or to advance the agreed
+        time (TIME-3). None: never."""
         time, state_format = self.agreed_time, self.state_format
         wait = time.until_tick(wall) if time.proposed and state_format >= features.CLOCK_JUMPS else None
         if deadline is None:
@@ -184,7 +184,7 @@ class ReplicatedTables:
         self.seed = sha256(self.seed + sequence_number.to_bytes(8, "big") + digest).digest()
 
     def disk_report(self, request: Request) -> DiskReport | None:
-        """The report in a request, if that is a member's and the state format has disk reports."""
+        """Return the disk report in a member's request, if the state format supports it."""
         is_member = self.recoveries.replica_of(request.client) is not None
         return report_in(request) if is_member and self.state_format >= features.DISK_ALARM else None
 

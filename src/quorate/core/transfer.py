@@ -53,10 +53,10 @@ class Transfer:
         self.large: dict[Path, bytes] = {}
         """All nodes that come in parts, with their digests."""
         self.asked_for_list: set[int] = set()
-        """The peers that were asked for the list of parts of the present one. An older version does not answer, so
-        it is asked for other nodes meanwhile."""
+        """Peers asked for the current large node's part list. An older version does not answer, so it is asked for
+        other nodes meanwhile."""
         self.turns_at = 0
-        """When another list of parts is tried, if nothing comes before."""
+        """Deadline for switching to another part list if nothing arrives."""
         self.rests: dict[int, int] = {}
         """The earliest time at which each peer may be asked again."""
         self.root_due = 0
@@ -91,7 +91,7 @@ class Transfer:
 
     @property
     def is_complete(self) -> bool:
-        """Whether every node that differs is here."""
+        """Whether all differing nodes have arrived."""
         return self.tables is not None and not (self.wanted or self.asked or self.large)
 
     # ------------------------------------------------------------------------------------------- questions

@@ -114,8 +114,8 @@ def conclude(core: Core) -> None:
 
 
 def join(core: Core) -> None:
-    """VC-5: if f + 1 others want higher views, go to the smallest of these, even if no timer has expired here. f
-    liars alone move nobody (B5, B6).
+    """VC-5: if f + 1 others want higher views, go to the smallest of these, even if no timer has expired here. f faulty
+    replicas cannot force this (B5, B6).
     """
     wanted = [
         message.view
@@ -127,7 +127,7 @@ def join(core: Core) -> None:
 
 
 def follow_primary(core: Core) -> None:
-    """VC-7: a view that its primary has left orders nothing more, so go to the next one at once.
+    """VC-7: move to the next view at once if the primary has left this one, which can order nothing more.
 
     The view that the primary names does not count, or a liar could choose the next primary. Nor is a primary followed
     whose view has not begun here: a replica that waits alone would run ahead of the others."""
@@ -181,7 +181,7 @@ def on_new_view(core: Core, opened: Opened) -> None:
         admission.refuse(core, message, reason)
         return
     if not are_proposals(core, message, opened.envelope.attachments):
-        # They are not under the signature of the NEW-VIEW: whoever passed it on may have changed them.
+        # The NEW-VIEW's signature does not cover its attachments: a forwarder may have changed them.
         admission.refuse(core, message, "what travels beside it does not match its choice")
         return
     examined = examine(core, message)
@@ -200,7 +200,7 @@ def on_new_view(core: Core, opened: Opened) -> None:
 
 
 def examine(core: Core, message: NewView) -> Choice | str:
-    """The choice of a valid NEW-VIEW, or the reason why it is not valid."""
+    """Validate a NEW-VIEW. Return its choice, or the reason for refusal."""
     view_changes = open_view_changes(core, message)
     if isinstance(view_changes, str):
         return view_changes
@@ -235,7 +235,7 @@ def open_view_changes(core: Core, message: NewView) -> list[ViewChange] | str:
 
 
 def are_proposals(core: Core, message: NewView, proposals: tuple[bytes, ...]) -> bool:
-    """Whether the signed PRE-PREPAREs beside a NEW-VIEW are those of its choice, in order. With MACs there are none."""
+    """Whether the signed PRE-PREPAREs attached to a NEW-VIEW match its choice, in order. With MACs there are none."""
     if not core.signs_everything:
         return not proposals
     if len(proposals) != len(message.chosen):

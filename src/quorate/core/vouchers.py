@@ -59,7 +59,7 @@ class Vouchers:
             yield replica, target.sequence_number, self.signers[target][replica]
 
     def forget(self, replica: int) -> None:
-        """EPOCH-2: forget what this replica has signed so far."""
+        """EPOCH-2: discard the CHECKPOINTs of *replica*."""
         self.named.pop(replica, None)
         self.highest.pop(replica, None)
         for signers in self.signers.values():

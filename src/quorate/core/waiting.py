@@ -42,7 +42,7 @@ class Waiting(NamedTuple):
 
 
 class LargeRequests:
-    """The large requests that wait, by their digests (SEP-1, SEP-2).
+    """Pending large requests, by digest (SEP-1, SEP-2).
 
     Earlier requests of a session are held too: its client may have their answers and go on, while their PRE-PREPAREs
     have not come here yet. They are bounded in number, and for each client in bytes."""
@@ -117,7 +117,7 @@ class WaitingRequests:
         self._places = Places()
         self._bytes: dict[bytes, int] = {}
         self.total_bytes = 0
-        """The bytes of all requests that wait."""
+        """Total size of the pending requests."""
         self._entries: dict[SessionKey, Waiting] = {}
         self._ready: dict[bytes, dict[SessionKey, Waiting]] = {}
         self.large = LargeRequests(limit, bytes_per_client)
@@ -129,7 +129,7 @@ class WaitingRequests:
 
     @property
     def has_ready(self) -> bool:
-        """Whether a request waits that this view's primary has not ordered yet."""
+        """Whether any pending request is still unordered in this view."""
         return bool(self._ready)
 
     def add(self, waiting: Waiting, is_ordered: bool = False) -> bool:
@@ -183,7 +183,7 @@ class WaitingRequests:
         return [self._entries[client, place].request for place in places if not 0 < place < FIRST_OPENING]
 
     def bytes_of(self, client: bytes) -> int:
-        """The bytes of the requests of one client that wait."""
+        """Total size of a client's pending requests."""
         return self._bytes.get(client, 0)
 
     def turn(self) -> Turn | None:
@@ -289,14 +289,14 @@ class WaitingRead(NamedTuple):
 
     read: Read
     size: int
-    """The bytes of its frame."""
+    """Frame size in bytes."""
     until: int
-    """When its client stops waiting for it."""
+    """The client's deadline for this READ."""
 
 
 class WaitingReads:
-    """The READs that wait: bounded in number, and for each client in number and in bytes, as requests are (C7).
-    Clients are answered in turn, so one that asks much gets no more than the others (RO-8)."""
+    """The queue of pending READs, limited in total count and in count and bytes per client, like requests (C7). Clients
+    are answered in turn, so one that asks much gets no more than the others (RO-8)."""
 
     def __init__(self, limit: int, limit_per_client: int, bytes_per_client: int) -> None:
         self._limit = limit

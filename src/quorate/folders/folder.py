@@ -76,7 +76,7 @@ class ReplicaSettings(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class FolderIdentity(NamedTuple):
-    """What `identify` finds out about a folder, which may be missing or damaged."""
+    """The result of `identify` for a folder, which may be missing or damaged."""
 
     state: Literal["absent", "present", "left"]
     is_replica: bool = False
@@ -127,7 +127,7 @@ class ReplicaFolder(NamedTuple):
 
     @property
     def member(self) -> Member:
-        """Its address, key and name. Raises ConfigurationError."""
+        """The replica's address, key and name. Raises ConfigurationError."""
         if self.is_member:
             return self.configuration.replicas[self.replica_id]
         return _load(self.path / (LEFT_FILE if self.has_left else MEMBER_FILE), Member, "restore its copy")
@@ -457,7 +457,7 @@ def load_cluster(
 
 
 def is_behind(own: ClusterConfiguration, other: ClusterConfiguration) -> bool:
-    """Whether the other is a later configuration of the same incarnation."""
+    """Whether *other* is a later configuration than *own*, in the same incarnation."""
     return own.domain() == other.domain() and own.number < other.number
 
 

@@ -9,7 +9,7 @@ from itertools import zip_longest
 
 @dataclass
 class Traffic:
-    """Counts since the gateway started."""
+    """Traffic counters since the gateway started."""
 
     commands: int = 0
     seconds: float = 0.0

@@ -22,7 +22,7 @@ _held: Final[set[int]] = set()
 
 
 class Unavailable(NamedTuple):
-    """Why nothing can listen at an address."""
+    """The reason why an address cannot be bound."""
 
     errno: int
     text: str
@@ -89,7 +89,7 @@ def is_elsewhere(host: str) -> bool:
 
 
 def names_no_machine(host: str) -> bool:
-    """Whether it is a wildcard such as 0.0.0.0, or multicast. A server can bind it, but nobody else can connect."""
+    """Whether *host* is a wildcard such as 0.0.0.0, or multicast. A server can bind it, but nobody else can connect."""
     try:
         address = ipaddress.ip_address(host if ":" in host else socket.inet_aton(host))
     except (OSError, ValueError):

@@ -26,7 +26,7 @@ class Child:
 
     @property
     def pid(self) -> int:
-        """Its process id."""
+        """The child's process id."""
         return self.process.pid
 
     @property
@@ -55,7 +55,7 @@ class Child:
 
 
 class Children:
-    """The processes that this one started. None outlives it: they end with their parent, and `stop` waits for them."""
+    """Child processes. They end with their parent, and `stop` waits for them."""
 
     def __init__(self) -> None:
         self._children: list[Child] = []

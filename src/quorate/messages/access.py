@@ -42,7 +42,7 @@ Prefixes = Annotated[tuple[Prefix, ...], Meta(max_length=PREFIXES_MAX)]
 
 
 class Grant(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """A client, and what it may do."""
+    """A client and its permissions."""
 
     public_key: ClientId
     name: ClientName
@@ -51,7 +51,7 @@ class Grant(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     is_read_only: bool = False
     """Whether it is restricted to read-only operations."""
     prefixes: Prefixes = ()
-    """The service shows it only keys that begin with one of these. Empty: all keys."""
+    """The key prefixes that the client may access. Empty: all keys."""
 
 
 class AccessRow(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
@@ -87,7 +87,7 @@ class ListClients(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tr
 
 
 class Mark(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=4):
-    """Change nothing, and return the sequence number. Everything that was answered before lies below it."""
+    """A no-op barrier that returns its sequence number. All operations answered earlier lie below it."""
 
 
 class RaiseStateFormat(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=5):
@@ -103,7 +103,7 @@ class ChangeMembers(Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
 
 class CancelChange(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=7):
-    """Give up the change that was accepted at this sequence number. It needs format 3."""
+    """Cancel the reconfiguration accepted at this sequence number. It needs format 3."""
 
     since: Natural
 
@@ -116,7 +116,7 @@ class RequireApprovals(Struct, frozen=True, array_like=True, forbid_unknown_fiel
 
 
 class PermitVersion(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=9):
-    """An administrator may put this version of the replicated classes into force, until another is permitted."""
+    """Allow any administrator to activate this version of the classes, until another is permitted."""
 
     version: Annotated[str, Meta(pattern=r"^[0-9A-Za-z]{1,128}\Z")]
 
@@ -128,13 +128,13 @@ class Withdraw(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
 
 
 class ListProposals(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=11):
-    """Return some open proposals whose numbers are above this one."""
+    """Return a page of open proposals, after the given number."""
 
     after: Natural
 
 
 class ListAudit(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=12):
-    """Return some entries of the audit log whose numbers are above this one."""
+    """Return a page of the audit log, after the given number."""
 
     after: Natural
 

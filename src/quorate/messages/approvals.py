@@ -29,7 +29,7 @@ class Proposal(Struct, frozen=True, array_like=True, forbid_unknown_fields=True)
     number: Natural
     operation: bytes
     expires: Natural
-    """In microseconds of the agreed time."""
+    """Expiry, in microseconds of agreed time."""
     approvers: tuple[ClientId, ...]
 
 
@@ -37,7 +37,7 @@ class AuditEntry(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
     """One administrative change in the audit log."""
 
     number: Natural
-    """The entries are counted from 1, so a gap shows that old ones were dropped."""
+    """The entry's number, from 1. A gap shows that old entries were dropped."""
     sequence_number: Natural
     time: Natural
     approvers: tuple[ClientId, ...]

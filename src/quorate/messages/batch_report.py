@@ -1,4 +1,4 @@
-"""What one batch did at one replica. Clients ask for it with INSPECT after they have found that replicas differ."""
+"""Reports of a batch's execution at one replica. Clients request them with INSPECT after a divergence."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ TEXT_MAX: Final = 200
 _Text = Annotated[str, Meta(max_length=TEXT_MAX)]
 _ASKS_FOR_BATCH: Final = 1 << 62
 _NUMBER_MASK: Final = (1 << 20) - 1
-"""Enough to tell the batches of a window apart."""
+"""Sequence number mask, wide enough for one window."""
 
 
 class Output(Struct, frozen=True, array_like=True):
@@ -18,16 +18,16 @@ class Output(Struct, frozen=True, array_like=True):
 
     digest: _Text
     field: _Text = ""
-    """The field of a class, or the key of another service. Empty: it is the result."""
+    """The field or key that was written; empty for the call's result."""
     value: _Text = ""
 
 
 class CallReport(Struct, frozen=True, array_like=True):
-    """An operation or a timer."""
+    """The report of one operation or timer."""
 
     title: _Text
     outputs: list[Output] | None = None
-    """None: they were not recorded."""
+    """Stored and returned values, if recorded."""
 
 
 class BatchReport(Struct, frozen=True):

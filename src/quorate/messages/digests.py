@@ -11,7 +11,7 @@ from quorate.messages.protocol import Batch
 
 DIGEST_BYTES: Final = 32
 WHOLE_BYTES_MAX: Final = 256
-"""Results up to this size are always sent whole: a digest would save little."""
+"""Largest results that are always sent in full: a digest would save little."""
 
 
 def request_digest(payload: bytes) -> bytes:

@@ -1,4 +1,4 @@
-"""Codes for the texts that releases up to 0.3 send without one.
+"""Maps the error texts of releases up to 0.3 to error codes.
 
 Their clients and gateways read the results below too, so replicas keep these words in every state format. Do not add
 to the table: give a new cause a field or a type.
@@ -12,7 +12,7 @@ from typing import Final
 from quorate.messages.reasons import Code
 
 RESEND_SUFFIX: Final = ", ask for less at once"
-"""The native gateway leaves results with this ending to Python."""
+"""Suffix of the results that the native gateway leaves to Python."""
 
 _PATTERNS: Final = {
     # Results

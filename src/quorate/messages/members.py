@@ -38,7 +38,7 @@ class Member(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True
 
     @property
     def address(self) -> Address:
-        """Where the others reach it."""
+        """The replica's advertised address."""
         return Address(self.host, self.port)
 
 
@@ -47,7 +47,7 @@ class Membership(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
 
     number: Annotated[int, Meta(ge=1, lt=2**32)]
     previous: Digest
-    """`ClusterConfiguration.identity` of the configuration that it follows."""
+    """`ClusterConfiguration.identity` of the previous configuration."""
     replicas: Annotated[tuple[Member, ...], Meta(min_length=1, max_length=REPLICAS_MAX)]
     settings: dict[str, bool | int | str]
     view: ReplicaId

@@ -41,7 +41,7 @@ class Declined:
     """Reasons for refusing an ATTEST. The code is sent in place of the `Attestation`."""
 
     LATER: Final = 0
-    """It has not committed the request, doubts its own state, or the client asks too often."""
+    """Retry later: the request is uncommitted, the state is in doubt, or the client is rate-limited."""
     GONE: Final = 1
     """The session is closed, or has executed a later request."""
 

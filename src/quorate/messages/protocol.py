@@ -120,7 +120,7 @@ class PrePreparedClaim(Struct, frozen=True, array_like=True, forbid_unknown_fiel
 
 
 class ViewChange(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=7):
-    """VIEW-CHANGE: move to `view`; what its sender knows above its low watermark (OSDI'00 section 4). Signed."""
+    """VIEW-CHANGE: a vote for `view`, with the sender's claims above its low watermark (OSDI'00 section 4). Signed."""
 
     view: Natural
     low_watermark: Natural
@@ -150,7 +150,7 @@ class NewView(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
 
 
 class Status(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=9):
-    """STATUS: what its sender has, so that its peers can send what is missing (Castro's thesis, 4.7).
+    """STATUS: a summary of the sender's log, so that peers can retransmit what it lacks (Castro's thesis, 4.7).
 
     `slots` has one byte for each sequence number from low_watermark + 1 on, with `SlotFlag`s. `view_changes` has a
     bit for each replica whose VIEW-CHANGE for `view` it has. `missing` names batches that it lacks."""
@@ -295,7 +295,7 @@ Message = FromReplica | FromClient
 
 
 class Batch(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """What one sequence number orders: the proposed time, and the frames of requests.
+    """The batch at one sequence number: a proposed time and request frames.
 
     Its digest covers the time and the digests of the requests, but not their authentication. Beside a PRE-PREPARE,
     and only there, the digest of a large request may stand in its place."""

@@ -19,8 +19,8 @@ AWAIT_BYTES_MAX: Final = 4096
 """Maximum size of a watched operation, which every replica stores."""
 
 ADVICE_NONCE: Final = 2**63 - 1
-"""No READ has this nonce. A READ-REPLY with it advises a heavy client to put at most `sequence_number` operations into
-a message. Older clients ignore it, whereas they would count a new type of message as malformed."""
+"""Nonce reserved for throttling advice. A READ-REPLY with it asks a heavy client to put at most `sequence_number`
+operations into a message. Older clients ignore it, but would count a new message type as malformed."""
 ADVICE_LASTS: Final = 300_000
 """How long that advice applies, in microseconds."""
 

@@ -1,4 +1,4 @@
-"""Why something failed: a code for programs, and a text for people. Texts may be reworded at any time."""
+"""Failure reasons: a code for programs, and a text for people. Texts may be reworded at any time."""
 
 from __future__ import annotations
 

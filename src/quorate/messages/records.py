@@ -1,4 +1,4 @@
-"""What a replica keeps on disk, so that it never contradicts one of its earlier votes.
+"""The records that a replica persists so that it never contradicts its earlier votes.
 
 A record replaces an older one with the same `key`. `Forget` removes all records of sequence numbers up to its own.
 """
@@ -40,7 +40,7 @@ class PreparedRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields
 
 
 class DecidedRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=3):
-    """This digest is committed here, or f + 1 others claimed that it is."""
+    """Records a digest as committed, locally or by f + 1 peers' claims."""
 
     sequence_number: Natural
     digest: Digest
@@ -124,8 +124,7 @@ class RecoveryRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields
 
 
 class ProposingRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=11):
-    """The replica sends early proposals in this view, so some may be missing from its disk (EARLY-3). That is over when
-    it has stopped cleanly."""
+    """Records that early proposals of this view may be missing from the disk (EARLY-3). A clean stop clears it."""
 
     view: Natural
     is_over: bool
@@ -136,7 +135,7 @@ class ProposingRecord(Struct, frozen=True, array_like=True, forbid_unknown_field
 
 
 class Forget(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=8):
-    """Remove what belongs to sequence numbers up to this one, and checkpoints below it."""
+    """Delete the records up to this sequence number, and checkpoints below it."""
 
     sequence_number: Natural
 

@@ -28,7 +28,7 @@ class RecoverLater(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
 
 
 class Recovery(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """A row of the table of recoveries: the last one of a replica."""
+    """A replica's latest recovery, as a row of the recovery table."""
 
     replica: ReplicaId
     epoch: Natural

@@ -133,7 +133,7 @@ class Report(Struct, frozen=True, kw_only=True):
     pid: Natural | None = None
     uptime_seconds: _Seconds | None = None
     links: dict[str, str] = {}
-    """For each other replica `CONNECTED`, or why not."""
+    """Link state by peer: `CONNECTED`, or the failure."""
     client_links: Natural = 0
     full_clients: list[str] = []
     """Some of the clients that are at their limit of connections."""
@@ -174,7 +174,7 @@ class Report(Struct, frozen=True, kw_only=True):
     batches_behind: Natural = 0
     not_ready: str | None = None
     batch_checksums: dict[_Digits, str] = {}
-    """By sequence number, for the batches above the stable checkpoint."""
+    """Checksums of the batches above the stable checkpoint, by sequence number."""
     replay_differs_at: Natural = 0
     """The batch whose replay has stopped the replica (DISK-7), or 0."""
     batch: BatchReport | None = None

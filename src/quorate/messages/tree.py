@@ -81,7 +81,7 @@ def child_digests(data: bytes) -> list[bytes]:
 
 
 def parted_node_of(path: Path) -> Path | None:
-    """The node to which *path* belongs, if it names a part or a list of parts; None: it names a node."""
+    """Return the node whose part or part list *path* names, or None for a plain node path."""
     if path[-1:] == (PARTS,):
         return path[:-1]
     return path[:-2] if path[-2:-1] == (PARTS,) else None
@@ -99,7 +99,7 @@ def list_of_parts(path: Path, data: bytes) -> bytes:
 
 
 def may_have_parts(path: Path) -> bool:
-    """Whether the path of a node is short enough for its parts to have paths."""
+    """Whether a node's path is short enough to extend into part paths."""
     return len(path) + 2 <= _LONGEST_PATH
 
 

@@ -1,1 +1,1 @@
-"""Monitoring: what the replicas' reports say about a cluster's health, what is wrong, and what to do about it."""
+"""Monitoring: cluster health, diagnoses and remedies, derived from the replicas' reports."""

@@ -32,7 +32,7 @@ class Answer(Report, frozen=True, kw_only=True):
 
     @property
     def role(self) -> str:
-        """Its role in its view."""
+        """The replica's role in its view."""
         return "primary" if self.is_primary else "backup"
 
 
@@ -50,16 +50,16 @@ class Replica(Answer, frozen=True, kw_only=True):
     name: str
     has_other_classes: bool = False
     reason: str | None = None
-    """Why it has not answered."""
+    """Why the replica did not answer."""
     reason_code: Code = Code.OTHER
 
     @property
     def reachable(self) -> bool:
-        """Whether it has answered."""
+        """Whether the replica answered."""
         return self.reason is None
 
     def as_json(self) -> dict[str, object]:
-        """Its row in `quorate status --json`."""
+        """The replica's row in `quorate status --json`."""
         always = ("id", "name", "address", "reachable", "has_other_classes", "status", "reason")
         answered = {name: msgspec.to_builtins(getattr(self, name)) if self.reachable else None for name in _IN_STATUS}
         return {name: getattr(self, name) for name in always} | answered

@@ -46,6 +46,6 @@ def _event(line: str) -> dict[str, str] | None:
         fields = {name: text.strip('"') for name, text in _FIELD.findall(line)}
         head = _HEAD.match(line)
     kept = {name: str(fields[name]) for name, form in _KEPT.items() if re.fullmatch(form, str(fields.get(name)))}
-    if head is None or "replica" not in kept:  # what a service logs itself has no such field
+    if head is None or "replica" not in kept:  # a service's own log lines lack this field
         return None
     return {"time": head[1], "level": head[2], "event": head[3], **kept}

@@ -31,7 +31,7 @@ def fault_of(replica: Replica) -> str | None:
 
 
 def bad_certificates(replicas: Sequence[Replica]) -> Iterator[str]:
-    """A problem for each replica whose certificate this client refuses, or that refuses its own new one."""
+    """Report replicas whose certificate this client rejects, or that reject their own new one."""
     for replica in replicas:
         if (fault := fault_of(replica)) is not None:
             yield f"the certificate of replica {replica.id} {fault}"
@@ -43,7 +43,7 @@ def bad_certificates(replicas: Sequence[Replica]) -> Iterator[str]:
 
 
 def refused_client(replicas: Sequence[Replica]) -> Iterator[str]:
-    """A problem if replicas refuse the certificate of this client."""
+    """Report replicas that reject this client's certificate."""
     if refusing := [replica.id for replica in replicas if replica.reason_code is Code.OWN_CERTIFICATE_REFUSED]:
         yield (
             f"this client's certificate is refused by {name_replicas(refusing)}: see that authority.pem there holds "

@@ -26,7 +26,7 @@ AHEAD: Final = 2_000_000
 """Tolerated clock skew in microseconds, between replicas and against the agreed time."""
 DAY: Final = 24 * 3600
 EXPIRY_DAYS: Final = 30
-"""How many days before its end a certificate should be renewed."""
+"""Days before expiry at which a certificate should be renewed."""
 RENEW: Final = "`quorate init DIR --renew-certificates` makes new ones"
 
 
@@ -169,7 +169,7 @@ def clocks(replicas: Sequence[Replica]) -> Iterator[tuple[int, str]]:
 
 
 def agreed_time_ahead(replicas: Sequence[Replica], quorums: Quorums) -> int:
-    """The microseconds by which f + 1 replicas see the agreed time ahead of their clocks."""
+    """The agreed time's lead over the clocks in microseconds, as confirmed by f + 1 replicas."""
     return sorted((replica.agreed_time_ahead_us or 0 for replica in replicas), reverse=True)[quorums.weak - 1]
 
 

@@ -20,7 +20,7 @@ _FREE_SHARE_MIN: Final = 0.05
 
 
 def hanging_disks(replicas: Sequence[Replica]) -> Iterator[str]:
-    """A problem for each disk that hangs."""
+    """Report each hanging disk as a problem."""
     for replica in replicas:
         if replica.disk is not None and hangs(replica.disk):
             seconds = replica.disk.waiting_seconds
@@ -49,14 +49,14 @@ def is_full(replica: Replica) -> bool:
 
 
 def full_disks(replicas: Sequence[Replica]) -> Iterator[str]:
-    """A problem for each disk that is full, and has not refused a write yet."""
+    """Report each full disk that has not failed a write yet as a problem."""
     for replica in filter(is_full, replicas):
         if not replica.storage_trouble:
             yield f"the disk of replica {replica.id} is full, so it will stop voting: make room"
 
 
 def nearly_full_disks(replicas: Sequence[Replica]) -> Iterator[str]:
-    """A note for each disk that is nearly full."""
+    """Return a note for each nearly full disk."""
     for replica in replicas:
         disk = None if replica.storage_trouble or is_full(replica) else replica.disk
         if disk and disk.room_bytes is not None and disk.room_bytes < 0:
@@ -82,13 +82,13 @@ def disk_alarm(replicas: Sequence[Replica]) -> Iterator[str]:
 
 
 def would_raise_alarm(replicas: Sequence[Replica]) -> bool:
-    """Whether f + 1 replicas lack their reserve, which raises the alarm if the state format has one."""
+    """Whether f + 1 replicas are below their disk reserve, which raises the alarm in formats that have it."""
     rooms = (replica.disk.room_bytes or 0 for replica in replicas if replica.disk)
     return sum(room < 0 for room in rooms) >= quorums_of(len(replicas)).weak
 
 
 def oversized_volumes(replicas: Sequence[Replica]) -> Iterator[str]:
-    """A note if the volumes have more free space than some disks can hold."""
+    """Return a note if the volumes promise more free space than some disks have."""
     disks = {replica.id: replica.disk for replica in replicas if replica.disk}
     excess = {
         at: disk.promised_bytes - max(0, disk.room_bytes or 0) for at, disk in disks.items() if disk.promised_bytes
@@ -102,7 +102,7 @@ def oversized_volumes(replicas: Sequence[Replica]) -> Iterator[str]:
 
 
 def slow_disks(replicas: Sequence[Replica]) -> Iterator[str]:
-    """A note for each disk that is slow."""
+    """Return a note for each slow disk."""
     for replica in replicas:
         seconds = (replica.disk.sync_seconds or 0) if replica.disk else 0
         if seconds > SLOW_SECONDS:

@@ -30,14 +30,14 @@ _TEXT_TYPE: Final = "text/plain; charset=utf-8"
 
 
 class Subject(Protocol):
-    """A replica or a gateway, as monitoring sees it. The server's threads call it."""
+    """A monitored replica or gateway. The server's threads call it."""
 
     @property
     def pulse(self) -> Pulse[Any]:
         """The liveness monitor of its event loop."""
 
     def collect(self) -> Iterable[Metric]:
-        """Its metrics."""
+        """Return the metrics."""
 
     def why_not_ready(self) -> str | None:
         """Return why the process is not ready, or None if it is."""
@@ -50,7 +50,7 @@ class Idle:
         self.pulse: Final[Pulse[None]] = Pulse()
 
     def collect(self) -> Iterable[Metric]:
-        """It has no metrics."""
+        """Return no metrics."""
         return ()
 
     def why_not_ready(self) -> None:

@@ -130,12 +130,12 @@ def _status_intervals(replicas: Sequence[Replica], usual: int) -> dict[int, int]
 
 
 def lags(replica: Replica) -> bool:
-    """Whether a replica that takes part would have to catch up before it could stand in for another."""
+    """Whether an active replica must catch up before it can replace another in a quorum."""
     return may_vote(replica) and ((replica.lag or 0) > LAG_MAX or (replica.lag_seconds or 0) >= LAG_SECONDS)
 
 
 def describe_lag(replicas: Sequence[Replica]) -> Iterator[str]:
-    """A problem for each replica that lags."""
+    """Report each lagging replica as a problem."""
     for replica in filter(lags, replicas):
         yield (
             f"replica {replica.id} is {replica.lag} batches behind the others: restart no other until it has "
@@ -210,7 +210,7 @@ def describe_report(report: Health) -> str:
 
 
 def suggest_disaster_recovery(report: Health) -> Iterator[str]:
-    """A note if too few replicas are reachable for a quorum. One that refuses this client is still running."""
+    """Suggest disaster recovery if no quorum is reachable. A replica that refuses this client counts as running."""
     missing = sum(not replica.reachable and not fault_of(replica) for replica in report.replicas)
     if not report.is_refused and report.n - missing < quorums_of(report.n).quorum:
         yield (

@@ -29,7 +29,7 @@ def dead_links(replicas: Sequence[Replica], intervals: Mapping[int, int]) -> dic
     as one with a full disk, does not indicate a broken link.
     """
     found: dict[Pair, Reason] = {}
-    answering = [replica for replica in reversed(replicas) if replica.reachable]  # the end that connects knows why
+    answering = [replica for replica in reversed(replicas) if replica.reachable]  # the dialer knows the cause
     for one, other in permutations(answering, 2):
         own, peer = one.id, other.id
         state = one.links.get(str(peer), CONNECTED)
@@ -77,7 +77,7 @@ def can_form_quorums(group: Collection[int], dead: Collection[Pair], quorum: int
 
 
 def describe_links(dead: Mapping[Pair, Reason]) -> Iterator[str]:
-    """A problem for each replica whose links are down."""
+    """Report each replica with dead links as a problem."""
     for replica, pairs in culprits(dead):
         others = [end for pair in pairs for end in pair if end != replica]
         why = dead[pairs[0]]

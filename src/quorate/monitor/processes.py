@@ -35,6 +35,6 @@ def _threads(pid: int) -> dict[str, tuple[str, int]]:
     """Return each thread's state and number of voluntary context switches."""
     threads = {}
     for thread, fields in system.thread_statuses(pid).items():
-        with suppress(KeyError):  # the thread has ended, or a sandbox tells less
+        with suppress(KeyError):  # the thread has ended, or a sandbox omits fields
             threads[thread] = (fields["State"][:1], int(fields["voluntary_ctxt_switches"]))
     return threads

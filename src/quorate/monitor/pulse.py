@@ -42,7 +42,7 @@ class Pulse(Generic[_Facts]):
 
     @property
     def has_started(self) -> bool:
-        """False while a replica reads its state, which may take minutes."""
+        """Whether startup is complete. Loading a replica's state may take minutes."""
         return self._source is not None
 
     @property

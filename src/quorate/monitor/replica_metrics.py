@@ -72,7 +72,7 @@ class ReplicaMetrics:
     def collect(self) -> list[Metric]:
         """Return the metrics. If the event loop is unresponsive, omit those that need it."""
         report = self.pulse.ask()
-        if report is not None:  # a change of members may have given it others
+        if report is not None:  # a reconfiguration may have changed the id and count
             self._replica_id, self._replica_count = report.replica_id, report.replica_count
         families = Families(self._configuration, replica=str(self._replica_id))
         families.counter("output_dropped_lines", "Lines of output dropped because nobody read them.", dropped_lines())

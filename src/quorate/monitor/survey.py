@@ -56,7 +56,7 @@ async def _in_one_configuration(
 
 
 async def survey(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
-    """The answers of all replicas, each with its `lag`: the batches that it lacks of what f + 1 had executed before.
+    """Collect all replicas' reports, each with its `lag`: the batches by which it trails f + 1 replicas.
 
     Answers are given at different moments, between which a busy cluster executes hundreds of batches. So a replica
     that seems to lag is asked again, until it has those batches or they are overdue. `lag_seconds` says for how long

@@ -30,7 +30,7 @@ _KEYS_NAMED: Final = 4
 
 
 class Gathered(NamedTuple):
-    """The evidence of a cluster."""
+    """Evidence collected from the replicas."""
 
     evidence: list[Evidence]
     unproved: list[int]
@@ -42,7 +42,7 @@ class Observation(NamedTuple):
 
     replica: int
     is_corroborated: bool
-    """Whether one liar cannot have made it up."""
+    """Whether the claim cannot stem from one faulty party alone."""
     text: str
 
 

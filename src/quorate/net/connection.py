@@ -28,7 +28,7 @@ _LARGE_BYTES: Final = 8 << 10
 """Minimum number of partly received or unsent bytes for which `Link.progress` reports a large frame."""
 _LATELY_MILLISECONDS: Final = 3000
 _WRITE_BUFFER_BYTES: Final = 256 << 10
-"""Above this many bytes, frames wait in the link's own queue, where they are counted, and not in the transport's."""
+"""Transport buffer limit. Further frames wait in the link's own queue, where they are counted."""
 
 
 class LinkHandler(Protocol):
@@ -122,15 +122,15 @@ class _Outbox:
 class Link:
     """An authenticated connection to one peer.
 
-    If the queue to a slow peer is full, the newest frame is dropped and counted. The protocol repeats what matters."""
+    If the queue to a slow peer is full, the newest frame is dropped and counted. The protocol retransmits as needed."""
 
     is_compiled = False
-    """Whether compiled code reads and writes it (`net.switchboard`)."""
+    """Whether native code handles the link's I/O (`net.switchboard`)."""
 
     def __init__(self, peer: Peer, handler: LinkHandler, on_gone: Callable[[Link, str], None]) -> None:
         self.peer: Final = peer
         self.close_code = Code.OTHER
-        """The code of the reason that `link_closed` is given."""
+        """The reason code passed to `link_closed`."""
         self._handler = handler
         self._on_gone = on_gone
         self._close_reason: str | None = None

@@ -45,11 +45,11 @@ class FrameBuffer:
     def __init__(self, frame_bytes_max: int) -> None:
         self.frame_bytes_max: Final = frame_bytes_max
         self._partial = bytearray()
-        """The beginning of a frame, with its length, whose end has not come yet."""
+        """The buffered start of an incomplete frame, with its length prefix."""
 
     @property
     def pending_bytes(self) -> int:
-        """How many bytes are held of an incomplete frame."""
+        """Buffered bytes of an incomplete frame."""
         return len(self._partial)
 
     def feed(self, data: bytes) -> list[bytes]:
@@ -106,11 +106,11 @@ _DIGEST: Final = 2 + 32
 _HEADER: Final = 5
 """The longest header of bytes or of an array."""
 _CHECKPOINTS_MAX: Final = 64
-"""Elements of C in a VIEW-CHANGE (`messages.protocol.ViewChange`)."""
+"""Maximum size of the set C in a VIEW-CHANGE (`messages.protocol.ViewChange`)."""
 _CLAIM: Final = _HEADER + _INTEGER + _DIGEST + _INTEGER
-"""An element of C, P (without its certificate), Q or X."""
+"""Size bound for an element of C, P (without its certificate), Q or X."""
 _FIXED: Final = 128
-"""A message's array header, tag, views, numbers, ids: at most eight integers, a digest or a client's key."""
+"""Size bound for a message's header, tag and fixed fields: eight integers, and a digest or client key."""
 
 
 def _envelope_bytes(configuration: ClusterConfiguration, payload: int) -> int:
@@ -202,8 +202,8 @@ def frame_bytes_max_of(configuration: ClusterConfiguration) -> int:
 
 
 def results_max(configuration: ClusterConfiguration) -> int:
-    """The most bytes of the results in one reply (EXEC-3). Earlier configurations count too: a client may still lack
-    the reply to a request that was executed before `reply_bytes_max` was lowered."""
+    """Maximum total size of the results in one reply (EXEC-3). Earlier configurations count too: a client may still
+    lack the reply to a request that was executed before `reply_bytes_max` was lowered."""
     earlier = (int(one.settings.get("reply_bytes_max", 0)) for one in configuration.memberships())
     first = configuration.first() or configuration
     return 2 * max(configuration.settings.reply_bytes_max, first.settings.reply_bytes_max, *earlier)

@@ -58,7 +58,7 @@ HALF_BYTES: Final = 32
 NO_HALF: Final = bytes(HALF_BYTES)
 """Sent in place of a key share if session keys are derived from the long-term key."""
 FOLLOWS_CHANGES: Final = (1).to_bytes(HALF_BYTES)
-"""What a client sends in place of a half if it can follow the chain of configurations."""
+"""Marker sent in place of a key share by clients that can follow reconfigurations."""
 PROOF_BYTES: Final = 1 + HALF_BYTES + SIGNATURE_BYTES
 PROOF_BYTES_1: Final = 1 + 32
 """Size of a PROOF in version 1."""
@@ -218,7 +218,7 @@ class Identity:
         return len(chain).to_bytes(_NUMBER_BYTES) + chain
 
     def peer(self, public_key: bytes) -> Peer | None:
-        """The member with this key; None: it is a stranger."""
+        """Return the member with this key, or None if unknown."""
         peer = self._peers.get(public_key)
         if self._name_of_client is None or (peer is not None and peer.replica_id is not None):
             return peer
@@ -300,10 +300,10 @@ class Handshake:
         """The peer's claimed identity."""
         self._their_hello = b""
         self.heard: Hello | None = None
-        """What its HELLO says, if that is of this cluster."""
+        """The peer's HELLO, if it is for this cluster."""
 
     def feed(self, data: bytes) -> bytes:
-        """Take in what arrived, and return what to send. Raises HandshakeRefused.
+        """Process received bytes, and return the bytes to send. Raises HandshakeRefused.
 
         Once `peer` is set, `rest` is what came after the handshake. It belongs to the link."""
         self._received += data
@@ -322,7 +322,7 @@ class Handshake:
             self._claimed = self._accept_key(self.heard.public_key)
             try:
                 answer = _PROOF + self._prove(self._claimed)
-            except AuthenticationFailed:  # the access table may hold any 32 bytes: these are no key
+            except AuthenticationFailed:  # the access table may hold 32 bytes that are not a valid key
                 raise HandshakeRefused(Refusal.UNKNOWN_KEY) from None
         self._await_proof(self._claimed)
         return answer
@@ -419,7 +419,7 @@ class Handshake:
         return blake2b(self._proven_by(role), key=key, digest_size=32, person=b"quorate link").digest()
 
     def _proven_by(self, role: Role) -> bytes:
-        """What the side with *role* signs: both HELLOs, the dialer's first."""
+        """Return the transcript that *role* signs: both HELLOs, the dialer's first."""
         hellos = [self.hello, self._their_hello]
         if self._role is Role.LISTENER:
             hellos.reverse()

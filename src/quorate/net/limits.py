@@ -44,7 +44,7 @@ class Meter:
         self._seconds_per_frame = 1 / rate.frames_per_second
         self._burst_seconds = rate.burst_seconds
         self._paid_until = 0.0
-        """The time up to which everything that came is paid for."""
+        """The algorithm's theoretical arrival time (TAT)."""
 
     def charge(self, size: int, frames: int, now: float) -> float:
         """Account for data received at *now*. Return the seconds to pause reading; zero or less means no pause."""

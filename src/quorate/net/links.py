@@ -66,8 +66,8 @@ _OTHERS: Final = "others"
 _RECONNECT_SECONDS: Final = 0.05
 _RECONNECT_SECONDS_MAX: Final = 2.0
 _OTHER_ADDRESS_SECONDS: Final = 1.0
-"""The time limit for an address where the member was not found before, if there is another to try. `quorate status`
-waits only two seconds, and a member that was found before most likely only restarts."""
+"""Connect timeout for an address that has not worked before, if there is another to try. `quorate status` waits only
+two seconds, and a member that was found before most likely only restarts."""
 _STEADY_SECONDS: Final = 1.0
 """Lifetime after which a link counts as successful, which resets the reconnection backoff."""
 _LIMITS: Final = LinkLimits()
@@ -93,7 +93,7 @@ def _why(error: Exception) -> str:
 
 
 _JITTER: Final = random.SystemRandom()
-"""Not the global generator, which the program may have seeded."""
+"""A private generator, since the program may have seeded the global one."""
 
 
 class _Opener:
@@ -136,7 +136,7 @@ class _Opener:
 
     def tell(self, peer: str, reason: Reason) -> None:
         """Report a refused handshake, unless its cause is harmless."""
-        if reason.code not in (Code.HANDSHAKE_CLOSED, Code.OTHER_CONFIGURATION):  # neither says that anything is wrong
+        if reason.code not in (Code.HANDSHAKE_CLOSED, Code.OTHER_CONFIGURATION):  # neither indicates a fault
             self._tell(peer, reason.text)
 
     def meter_of(self, peer: Peer) -> Meter:
@@ -169,7 +169,7 @@ class Listener:
         self._opener = opener
         self._server: asyncio.Server | None = None
         self._greetings: dict[HandshakeProtocol, None] = {}
-        """The connections that have not proved who they are, the oldest first."""
+        """Connections still in their handshake, oldest first."""
         self._links: dict[bytes, list[Link]] = {}
         """Each peer's open links, oldest first."""
         self._is_closing = False
@@ -233,7 +233,7 @@ class Listener:
     def _accept(self) -> asyncio.Protocol:
         limits = self._opener.limits
         if len(self._greetings) >= limits.handshakes_max:
-            # Not the newest: a flood of silent connections would keep everyone else out.
+            # Evict the oldest, or a flood of silent connections would keep everyone else out.
             next(iter(self._greetings)).refuse(Refusal.TOO_MANY)
         identity = self._opener.identity
         greeting = HandshakeProtocol(
@@ -351,7 +351,7 @@ class Dialer:
         self._opener = _Opener(identity, handler, limits, credentials, tell, switchboard)
         self._greeting: HandshakeProtocol | None = None
         self._over = asyncio.Event()
-        """Set while there is neither a greeting nor a link."""
+        """Set while no handshake or link is active."""
         self._over.set()
         self._watchdog = Watchdog(lambda: ping and self.send(ping()), lambda: probe(identity, host, port, credentials))
         self._task = asyncio.get_running_loop().create_task(self._keep_connected(jitter))
@@ -442,7 +442,7 @@ class Dialer:
                 async with asyncio.timeout(share):
                     await self._dial(address)
                 return
-            except OSError:  # it refuses, or its time is up
+            except OSError:  # refused or timed out
                 if left == 1:
                     raise
                 self._abandon_greeting()

@@ -1,4 +1,4 @@
-"""Asks who listens at an address, and in which configuration. No link is opened.
+"""Probes an address for its listener's identity and configuration. No link is opened.
 
 If the two sides are in different configurations, the later one hands its chain to the other (MEMBER-7).
 """

@@ -35,7 +35,7 @@ class Switchboard:
         """Reads about the given number of frames, and returns those for the handlers, by link number. An owner of all
         links may replace it with a faster function."""
         self.has_strays = False
-        """Whether a link had to stay with its transport."""
+        """Whether any link remains on an asyncio transport."""
         self._links: dict[int, CompiledLink] = {}
         self._on_readable: Callable[[], None] = self.wake
         self._is_awake = False
@@ -100,7 +100,7 @@ class Switchboard:
             asyncio.get_running_loop().remove_reader(self.sockets.fileno())
 
     def turn_soon(self, turn: Callable[[], None]) -> None:
-        """Call *turn* after all frames that have come are handed over. What it sends leaves at once."""
+        """Call *turn* once all received frames are delivered, and flush its output at once."""
         self._turn = turn
         self.wake_soon()
 

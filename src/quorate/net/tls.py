@@ -205,7 +205,7 @@ class Records:
     def end(self) -> bytes:
         """Return the final bytes to send: close_notify, or an error alert."""
         with suppress(ssl.SSLError):
-            self._tls.unwrap()  # the other side's end is not waited for
+            self._tls.unwrap()  # do not wait for the peer's close_notify
         return self._outgoing.read()
 
 
@@ -221,7 +221,7 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=role is Role.LISTENER)
         self._raw: asyncio.Transport
         self._unsent: list[bytes] = []
-        """What was written before TLS was ready."""
+        """Data queued until TLS is ready."""
         self._channel = b""
         """The channel binding; empty until the TLS handshake completes."""
         self._has_begun = False
@@ -256,7 +256,7 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
         self._raw.abort()
 
     def is_closing(self) -> bool:
-        """Whether it was closed."""
+        """Whether the transport is closed."""
         return self._raw.is_closing()
 
     def pause_reading(self) -> None:
@@ -325,7 +325,7 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
     # ------------------------------------------------------------------------------------------------
 
     def _shake_hands(self) -> None:
-        """Go on with the handshake of TLS. Once it is over, send what waited."""
+        """Advance the TLS handshake, and flush queued data when it completes."""
         try:
             self._tls.do_handshake()
         except ssl.SSLWantReadError:

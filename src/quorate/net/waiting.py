@@ -15,7 +15,7 @@ from quorate.net.addresses import addresses_of
 
 RETRY_SECONDS: Final = 1.0
 LOG_SECONDS: Final = 10.0
-"""How often a process says that it is still waiting."""
+"""Interval between log messages while waiting."""
 
 
 async def wait_for_address(host: str, seconds: float = math.inf) -> None:

@@ -63,7 +63,7 @@ class Charge(NamedTuple):
 
 
 class Evidence(NamedTuple):
-    """A charge with its proof."""
+    """An accusation against a replica, with its proof."""
 
     configuration: ClusterConfiguration
     charge: Charge

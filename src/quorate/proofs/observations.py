@@ -15,7 +15,7 @@ from quorate.messages.reasons import Code
 from quorate.messages.report import Report
 
 REMEMBERED: Final = 3_600_000_000
-"""Microseconds after its last increment at which a count expires."""
+"""Lifetime of a count after its last increment, in microseconds."""
 CLIENTS_MAX: Final = 32
 """Maximum number of clients whose complaints about one replica are counted."""
 OBJECTIONS_USUAL: Final = 10
@@ -26,7 +26,7 @@ COMPLAINTS_USUAL: Final = 2
 
 
 def is_from_sender(peer: int | None, message: Message) -> bool:
-    """Whether the replica at the other end of a link is the one that a message names as its sender."""
+    """Whether a message came directly from the replica that it names as sender."""
     return peer is not None and getattr(message, "replica", None) == peer
 
 

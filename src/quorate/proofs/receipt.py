@@ -1,4 +1,4 @@
-"""Receipts: what a quorum signs about one operation, and the file that holds it (docs/reference/proofs.md)."""
+"""Receipts: the statement that a quorum signs about an operation, and its file (docs/reference/proofs.md)."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ _LATEST: Final = (datetime.max.replace(tzinfo=UTC) - _EPOCH) // timedelta(micros
 
 @dataclass(frozen=True)
 class VerifiedReceipt:
-    """What a valid receipt proves. `verify_receipt` returns it."""
+    """The facts that a valid receipt proves, as returned by `verify_receipt`."""
 
     call: str
     """The operation as text, such as `auction:Auction('vase').bid(amount=120)`. Control characters are escaped."""
@@ -37,7 +37,7 @@ class VerifiedReceipt:
     client: str
     """The public key under which the operation was executed, in hexadecimal digits."""
     sequence_number: int
-    """The number of its batch. Of two operations, the one with the lower number was executed first."""
+    """The sequence number of the operation's batch. Lower numbers were executed first."""
     time: datetime
     """The replicas' agreed time, which the service saw."""
     cluster_id: str

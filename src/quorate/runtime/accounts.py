@@ -23,7 +23,7 @@ HEAVIER: Final = 2
 """Minimum ratio of a heavy client's work to somebody else's, so that equals never throttle each other."""
 WINDOW: Final = 500_000
 REPORT_WINDOW: Final = 10_000_000
-"""The time constants of the moving averages, for the rule and for operators."""
+"""Time constants of the moving averages, for throttling and for reports."""
 PRESENT: Final = 1_000_000
 """How long after its last message a client counts as a competitor, so that heavy clients keep messages short."""
 ACTIVE: Final = 100_000
@@ -34,7 +34,7 @@ REVIEW_INTERVAL: Final = 25_000
 
 @dataclass(slots=True)
 class Account:
-    """Sums that decay with `WINDOW`."""
+    """Usage totals that decay with time constant `WINDOW`."""
 
     work: float = 0.0
     operations: float = 0.0
@@ -43,7 +43,7 @@ class Account:
 
 
 class Accounts(Generic[Connection]):
-    """An account for each connection, and one for the work of each key whose connection is unknown or closed."""
+    """Usage accounts: one per connection, and one per key for unknown or closed connections."""
 
     def __init__(self) -> None:
         self._accounts: defaultdict[tuple[bytes, Connection | None], Account] = defaultdict(Account)
@@ -61,7 +61,7 @@ class Accounts(Generic[Connection]):
         return self._accounts[key, connection]
 
     def is_heavy(self, key: bytes, connection: Connection | None) -> bool:
-        """Whether the messages of a connection wait for `resume_at`."""
+        """Whether a connection is throttled until `resume_at`."""
         return connection in self.heavy_connections or key in self._heavy_keys
 
     def is_contended(self, now: int) -> bool:
@@ -92,7 +92,7 @@ class Accounts(Generic[Connection]):
             self._contended_until = now + ACTIVE
 
     def close(self, key: bytes, connection: Connection) -> None:
-        """The key inherits the work of a closed connection, so reconnecting gains nothing."""
+        """Charge a closed connection's usage to its key, so reconnecting gains nothing."""
         self.heavy_connections.pop(connection, None)
         if (closed := self._accounts.pop((key, connection), None)) is not None:
             self._accounts[key, None].work += closed.work
@@ -127,7 +127,7 @@ class Accounts(Generic[Connection]):
         self.heavy_connections, self.throttled = {}, set()
         others: defaultdict[bytes, float] = defaultdict(float)
         most = max((work for (_, connection), work in present.items() if connection is not None), default=0)
-        threshold = max(HEAVY_CONNECTION * WINDOW, most / HEAVIER)  # a moderate one is not queued with the heaviest
+        threshold = max(HEAVY_CONNECTION * WINDOW, most / HEAVIER)  # moderate users are not queued with the heaviest
         for (key, connection), account in self._accounts.items():
             if connection is not None and account.work >= threshold:
                 # Work of this key from an unknown connection may be this connection's own.

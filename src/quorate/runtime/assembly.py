@@ -66,7 +66,7 @@ class Fittings:
         return type(self) is Fittings
 
     def may_recover(self) -> bool:
-        """Whether the replica may recover by itself when it is its turn."""
+        """Whether scheduled proactive recovery is allowed."""
         return True
 
     def core_of(self, assembly: Assembly) -> Core:
@@ -91,7 +91,7 @@ class Fittings:
 
 
 class Assembly:
-    """The parts of one replica, put together. Nothing runs yet."""
+    """The components of one replica, wired together but not started."""
 
     def __init__(self, folder: ReplicaFolder, fittings: Fittings | None = None, ended: Assembly | None = None) -> None:
         """*ended* is the previous configuration's assembly, if its service and open storage are to be reused."""
@@ -118,7 +118,7 @@ class Assembly:
         refusals = Refusals(self.telemetry.refused)
         driver = self.driver = self._driver(fittings)
         self.credentials: Credentials | None = None
-        """Its TLS certificate, as soon as it listens."""
+        """The TLS credentials, once the replica listens."""
         self.disk_probe: Final = DiskProbe(storage_of(folder))
         self.space_watch: Final = SpaceWatch(folder, found, self.replica)
         self.health: Final = self._health_checker(clock)
@@ -164,7 +164,7 @@ class Assembly:
         return reachability
 
     def could_vote(self) -> bool:
-        """Whether newcomers may count on this replica. Another newcomer has to be ready anyway."""
+        """Whether joining replicas can count on this one's vote. True if it is joining too: it must be ready anyway."""
         why = why_not_voting(self.inspector.brief_report())
         return not self.folder.is_member or (why is None and may_save_configuration(self.folder.path))
 

@@ -23,11 +23,11 @@ STANDSTILL: Final = 500_000
 LONG_TURN: Final = 20_000
 """Minimum duration of a turn that is excluded from the clock, in microseconds."""
 GRANTED_MAX: Final = 30_000_000
-"""Microseconds of work that may be left out at once. A longer command may cost a view."""
+"""Maximum execution time excluded from the clock at once, in microseconds. A longer command may cause a view change."""
 
 
 class AwakeClock:
-    """The machine's clocks, without the time in which the process stood still or was busy."""
+    """A clock that excludes time in which the process was suspended or busy."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -35,10 +35,10 @@ class AwakeClock:
         self._began = 0
         """When the present turn began, by the machine's clock."""
         self._latest = 0
-        """The time at the beginning of that turn. It never goes back."""
+        """This clock's reading at the start of the turn. It never goes back."""
         self._is_in_turn = False
         self._granted = 0
-        """How much time was left out for work lately."""
+        """Execution time recently excluded from the clock."""
         self._granted_at = 0
 
     def now(self) -> int:
@@ -46,7 +46,7 @@ class AwakeClock:
         return self._latest if self._is_in_turn else self._clock.now() - self._left_out
 
     def wall(self) -> int:
-        """Time since 1970. Nothing is left out of it."""
+        """Unadjusted time since 1970."""
         return self._clock.wall()
 
     @property

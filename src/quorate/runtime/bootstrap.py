@@ -158,7 +158,7 @@ async def _first_of(*futures: asyncio.Future[Any]) -> None:
 
 
 async def _finishes_before(end: asyncio.Future[bool], work: Coroutine[Any, Any, None]) -> bool:
-    """Run *work*, and cancel it at the *end*. Raises the error of either."""
+    """Run *work*, cancelling it if *end* completes first. Raises the error of either."""
     task = asyncio.create_task(work)
     try:
         await _first_of(task, end)
@@ -171,7 +171,7 @@ async def _finishes_before(end: asyncio.Future[bool], work: Coroutine[Any, Any, 
 async def _work(
     assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings, is_first: bool
 ) -> ClusterConfiguration | None:
-    """Open the links and run until *end*, or until the configuration is over. Returns the next one then."""
+    """Open the links and run until *end*. If the configuration ends first, return the next one."""
     moved: asyncio.Future[ClusterConfiguration] = asyncio.get_running_loop().create_future()
     assembly.driver.when_moved = moved.set_result
     identity, listener, dialers = await _connect(assembly)
@@ -193,7 +193,7 @@ async def _work(
         tasks += map(asyncio.ensure_future, _chores(assembly, identity, end, fittings))
         await _first_of(end, moved)
         if end.done():
-            end.result()  # it has the error, if a part of the replica has failed
+            end.result()  # raises if a component of the replica has failed
             assembly.driver.perform(assembly.replica.stop())
         successor = None if end.done() else moved.result()
         assembly.node.stop()
@@ -252,12 +252,12 @@ async def _log_missing_peers(assembly: Assembly) -> None:
 
 
 async def _look_up_members(configuration: ClusterConfiguration) -> None:
-    """Also learn the addresses that this replica does not dial. It needs them to leave, perhaps while lookups fail."""
+    """Resolve all members' addresses, even those not dialled. Leaving needs them, perhaps while lookups fail."""
     await asyncio.gather(*(host_name(one.host).addresses() for one in configuration.replicas), return_exceptions=True)
 
 
 async def _recover_in_time(assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings) -> None:
-    """Stop the replica when it is its turn to recover and the group can do without it."""
+    """Stop the replica for proactive recovery when it is due and the group can spare it."""
     configuration, replica = assembly.folder.configuration, assembly.replica
     quorums, settings = quorums_of(configuration.replica_count), configuration.settings
     if not settings.recovery_interval_ms or not quorums.faults:
@@ -292,7 +292,7 @@ async def _recover_if_alone(assembly: Assembly, replay: Replay, end: asyncio.Fut
 
 
 def _who_takes_part(assembly: Assembly) -> set[int]:
-    """The other replicas that are in this one's view, and do not recover."""
+    """Return the peers that are in this view and not recovering."""
     core, settings = assembly.replica.core, assembly.folder.configuration.settings
     well = assembly.node.who_is_in_view(core.view, _STATUS_INTERVALS * settings.status_interval_ms * 1000)
     return well - core.tables.recoveries.under_way(core.log.low_watermark, settings)

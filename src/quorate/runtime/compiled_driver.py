@@ -38,7 +38,7 @@ class TurnTaker(Protocol):
         """Continue in Python a native turn that started at *began*. *users* are newly active client links."""
 
     def set_alarm(self, deadline: int) -> None:
-        """Take a turn at this time at the latest."""
+        """Schedule a turn no later than *deadline*."""
 
     def settle_accounts(self) -> None:
         """Charge recent work to the clients' accounts."""
@@ -51,7 +51,7 @@ class CompiledDriver(Outlet):
     """Performs effects in native code, after persisting their records: to disk, or without a *keeper* to memory."""
 
     node: TurnTaker
-    """Takes the turns for which Python is needed."""
+    """Runs the turns that need Python."""
 
     def __init__(
         self,
@@ -94,7 +94,7 @@ class CompiledDriver(Outlet):
         self.turns.perform(others.pop(0) if begins_with_proposal(effects) else None, records, others)
 
     def records(self) -> list[Record]:
-        """The records that are kept in memory in place of a disk."""
+        """The records held in memory by a diskless replica."""
         return [_decode(record) for record in self.turns.records()]
 
     @property
@@ -104,7 +104,7 @@ class CompiledDriver(Outlet):
 
     @property
     def turn_counts(self) -> tuple[int, int]:
-        """How many turns were taken, and how many of them by the native core alone."""
+        """The total number of turns, and the number run entirely in native code."""
         return self.turns.counts
 
     @property
@@ -114,7 +114,7 @@ class CompiledDriver(Outlet):
 
     @property
     def damages(self) -> Mapping[str, int]:
-        """What was found damaged on the disk, and how often."""
+        """Counts of detected disk corruption, by description."""
         return {} if self._keeper is None else self._keeper.damages
 
     def _look_again(self) -> None:
@@ -124,7 +124,7 @@ class CompiledDriver(Outlet):
 
     @property
     def has_strays(self) -> bool:
-        """Whether there are links that compiled code does not read and write."""
+        """Whether any link's I/O is handled in Python."""
         return not self._roster.is_compiled
 
     def wake(self) -> None:
@@ -137,7 +137,7 @@ class CompiledDriver(Outlet):
         self._switchboard.work(received)
 
     def set_alarm(self, deadline: int) -> None:
-        """Take a turn at this time at the latest."""
+        """Schedule a turn no later than *deadline*."""
         self.node.set_alarm(deadline)
 
     def settle_accounts(self) -> None:
@@ -158,7 +158,7 @@ class CompiledDriver(Outlet):
         self._switchboard.look_after_links()
 
     def call_soon(self, again: Callable[[], None]) -> None:
-        """Call this in the next round of the event loop."""
+        """Schedule *again* for the next event loop iteration."""
         asyncio.get_running_loop().call_soon(again)
 
     def hear(self, trouble: int, stable: int) -> None:

@@ -1,4 +1,4 @@
-"""When the native extension fails, the replica goes on without it.
+"""Fallback to pure Python after a failure of the native extension.
 
 The cause may be a message or an operation that comes again after a restart, and at all replicas. So the next process
 runs in Python alone, until it is started once more. It starts from the records, as after any restart: nothing is known
@@ -67,13 +67,13 @@ def is_panic(error: BaseException) -> bool:
 
 
 def watch_for_failures() -> None:
-    """Have the extension note its first failure, even if somebody catches the exception. It is for a whole process."""
+    """Make the extension record its first failure, even a caught one. This is process-wide."""
     if native.is_used:
         quorate_native.watch_for_failures()
 
 
 def raise_if_failed() -> None:
-    """Raise if the extension has noted a failure. Nothing may be concluded or sent then."""
+    """Raise if the extension has recorded a failure, after which nothing may be decided or sent."""
     if native.is_used:
         quorate_native.raise_if_failed()
 

@@ -49,11 +49,11 @@ class Outlet:
         self._roster = roster
         self._trace = trace
         self.dropped_frames = 0
-        """Frames that found no open link, or a full queue. The protocol repeats what matters."""
+        """Frames that found no open link, or a full queue. The protocol retransmits as needed."""
         self.when_free: Callable[[], None] = lambda: None
-        """Called when a turn can be taken that had to wait before."""
+        """Called when a postponed turn can run."""
         self.when_moved: Callable[[ClusterConfiguration], None] = lambda configuration: None
-        """Called when the core has ended, and all its records are written."""
+        """Called when the configuration has ended, and all its records are written."""
 
     def perform(self, effects: Sequence[Effect]) -> None:
         """Carry out the effects of a turn."""
@@ -65,12 +65,12 @@ class Outlet:
 
     @property
     def is_behind(self) -> bool:
-        """Whether the next turn has to wait, as too many wait for the disk."""
+        """Whether the disk backlog is too long for another turn."""
         return False
 
     @property
     def turn_counts(self) -> tuple[int, int] | None:
-        """How many turns were taken, and how many of them by the native core alone; None: it takes none."""
+        """The total number of turns, and the number run entirely in native code; None without it."""
         return None
 
     @property
@@ -80,11 +80,11 @@ class Outlet:
 
     @property
     def damages(self) -> Mapping[str, int]:
-        """What was found damaged on the disk, and how often."""
+        """Counts of detected disk corruption, by description."""
         return {}
 
     def records(self) -> list[Record]:
-        """The records that are kept in memory in place of a disk (`runtime.hand_over`)."""
+        """The records held in memory by a diskless replica (`runtime.hand_over`)."""
         return []
 
     def release(self, effects: Sequence[Effect]) -> None:
@@ -142,7 +142,7 @@ class Driver(Outlet):
         self.release(effects)
 
     def records(self) -> list[Record]:
-        """The records that are kept in memory in place of a disk."""
+        """The records held in memory by a diskless replica."""
         return self._journal.records() if isinstance(self._journal, MemoryJournal) else []
 
 
@@ -161,7 +161,7 @@ class PatientDriver(Outlet):
 
     @property
     def is_behind(self) -> bool:
-        """Whether the next turn has to wait: too many wait for the disk."""
+        """Whether the disk backlog is too long for another turn."""
         return len(self._waiting) >= TURNS_AHEAD_MAX
 
     @property
@@ -171,7 +171,7 @@ class PatientDriver(Outlet):
 
     @property
     def damages(self) -> Mapping[str, int]:
-        """What was found damaged on the disk, and how often."""
+        """Counts of detected disk corruption, by description."""
         return self._keeper.damages
 
     def perform(self, effects: Sequence[Effect]) -> None:

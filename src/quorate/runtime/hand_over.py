@@ -1,4 +1,4 @@
-"""What a replica without a disk passes to the process that takes its place after a failure (`runtime.crashes`).
+"""State hand-over from a diskless replica to its replacement process after a failure (`runtime.crashes`).
 
 All replicas may fail at the same input. If their votes and their state were gone then, nobody could help them recover.
 So the next process gets what a disk would have: the records, and the state of the stable checkpoint. It starts from
@@ -36,8 +36,8 @@ class _Memory(msgspec.Struct, array_like=True):
 
 
 def hand_over(replica: Replica, service: Service, records: list[Record], inner: Service | None = None) -> None:
-    """Leave the *records* of a replica and the stable state of its service to the next program of this process.
-    *inner* is the service without its wrappers. The file of its classes may have been edited since it was started."""
+    """Save a replica's *records* and stable state for use after `exec`. *inner* is the service without its wrappers.
+    The file of its classes may have been edited since it was started."""
     first_version = inner.first_version if isinstance(inner, ObjectsService) else None
     journal, stable = MemoryJournal(records), 0
     leaves: dict[Path, bytes] = {}

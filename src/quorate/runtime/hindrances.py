@@ -1,4 +1,4 @@
-"""What would keep a newcomer from working as a member, although it has the state (MEMBER-2).
+"""Local problems that keep a joining replica from serving, although it has the state (MEMBER-2).
 
 The next configuration may need its votes, so it does not say that it is ready while one of these holds.
 """

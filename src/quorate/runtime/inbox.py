@@ -23,7 +23,7 @@ class _Queue:
 
 
 class Inbox:
-    """The frames that came in and wait for their turn.
+    """Per-link queues of received frames.
 
     If a link's share is full, its newest frames are dropped. So a peer that sends too much loses its own frames and
     nobody else's. One frame may always wait, however large. The protocol repeats what matters."""

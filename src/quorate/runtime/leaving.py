@@ -1,4 +1,4 @@
-"""A replica that is no member any more (MEMBER-12).
+"""Shutdown of a removed replica (MEMBER-12).
 
 It may be the only one that has the transition. So it hands the chain to whoever connects, and to the new members, until
 a quorum of these has it. Then it destroys its key: with the keys of a whole former quorum, a thief could show a false

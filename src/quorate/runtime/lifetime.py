@@ -1,4 +1,4 @@
-"""One process for each replica, and whether it has run before: a lock and a marker in the replica's folder."""
+"""A replica folder's lock, which admits one process, and its marker of earlier starts."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def begin_anew() -> NoReturn:
 
 
 def environment_for(service: str | None) -> dict[str, str]:
-    """What a process needs in its environment to execute the requests of a service. None: of any service.
+    """Return the environment variables needed to run *service*, or any service if it is None.
 
     A user's code may show the order of a set unawares, as pydantic does in `model_dump_json` and in its errors. With a
     hash seed of each process's own, all replicas would differ, and the cluster would stop for good. The built-in

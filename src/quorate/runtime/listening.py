@@ -1,4 +1,4 @@
-"""Where a replica listens."""
+"""A replica's listening address."""
 
 from __future__ import annotations
 

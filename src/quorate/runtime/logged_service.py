@@ -229,7 +229,7 @@ class SlowCalls:
             self.look(time.monotonic())
 
     def look(self, now: float) -> None:
-        """Check whether the call of the last check still goes on."""
+        """Check whether the call seen at the last check is still running."""
         present = self._service.present
         slow = None
         if present is None or present is not self._seen:

@@ -1,4 +1,4 @@
-"""Gives back the memory that a replica needs no more, before and after it reads its state."""
+"""Releases unused memory before and after a replica loads its state."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _FREEZER: Final = Freezer()
 
 
 def drop_state(service: Service) -> None:
-    """Empty a service whose storage is closed, and is about to be read into another. There may be no room for both."""
+    """Empty a service whose closed storage is about to be loaded into a new instance. There may be no room for both."""
     if isinstance(service, KeptService):
         with suppress(Exception):  # a user's service may refuse, which only costs memory
             emptied(service.inner)

@@ -23,7 +23,7 @@ from quorate.services.registry import has_classes
 
 
 def capture_method_output(folder: ReplicaFolder, *, is_relayed: bool) -> None:
-    """Call this after `configure_logging`. Output that *is_relayed* goes to standard output, as lines of JSON."""
+    """Redirect method output; call it after `configure_logging`. With *is_relayed*, it goes to stdout as JSON lines."""
     if not has_classes(folder.configuration.service):
         return
     OUTPUT.replayed_until = highest_noted(storage_of(folder))

@@ -24,7 +24,7 @@ from quorate.runtime.telemetry import Telemetry
 from quorate.services.loading import with_settings
 
 SETTINGS_OF_SERVICES: Final = ("request_bytes_max", "reply_bytes_max", "operation_work_ms")
-"""A service with `for_settings` is made with these. If one changes, the replica reads its state into a new one."""
+"""The settings that `for_settings` uses. If one changes, the replica reloads its state into a new service."""
 PROBE_PAUSE_SECONDS: Final = 3.0
 
 _Result = TypeVar("_Result")
@@ -38,7 +38,7 @@ def keeps_service(service: Service, before: ClusterConfiguration, after: Cluster
 
 
 def tell_settings(service: Service, settings: Settings) -> None:
-    """Give a service that is kept the settings of the next configuration."""
+    """Pass the next configuration's settings to a reused service."""
     with_settings(settings, unwrapped(service))
 
 

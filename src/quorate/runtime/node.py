@@ -42,7 +42,7 @@ class Core(Protocol):
     """The part of `core.replica.Replica` that a node needs."""
 
     def receive(self, opened: Opened, now: int, wall: int) -> None:
-        """Take in one message."""
+        """Process one message."""
 
     def take(self, frame: bytes, peer: int | None, key: bytes, now: int, wall: int) -> bool:
         """Fast path: verify and process a frame from replica *peer* or client *key*.
@@ -54,13 +54,13 @@ class Core(Protocol):
         """Run the protocol rules that are due, and return their effects."""
 
     def greet(self, replica: int) -> None:
-        """A link to another replica opened."""
+        """Handle a newly opened link to a peer."""
 
     def note_received(self, replica: int, total: int) -> None:
         """Record the total bytes received from a replica."""
 
     def step_down(self, now: int, wall: int) -> None:
-        """The replica is about to stop."""
+        """Prepare for shutdown."""
 
     def stood_still(self, delay: int) -> None:
         """Record for how long the process did not run before this turn."""
@@ -104,16 +104,16 @@ class Node:
         self._alarm = Alarm(self._ring, self._clock.now)
         self._deadline: int | None = None
         self._switchboard = switchboard
-        """The compiled links. With them a turn follows at once on the reading, and what it sends leaves at its end."""
+        """The native links. With them, a turn runs right after a read, and flushes its output when it ends."""
         self._call_soon: Callable[[Callable[[], None]], object] | None = None
-        """Calls the next turn; None: the node is not running."""
+        """Schedules the next turn; None while the node is stopped."""
         self._is_turn_due = False
         self._next_turn: Callable[[], None] | None = None
         self._timed_actions: dict[str, Callable[[int, int], None]] = {}
         self._began: int | None = None
         """The start time of a native turn that Python is to continue."""
         self.disk_hangs: Callable[[], bool] = lambda: False
-        """Whether a write to the disk does not end."""
+        """Whether a disk write is hanging."""
         self.when_greeted: Callable[[int], None] = lambda replica_id: None
         """Called in the turn after a link to another replica opens, before `settle`."""
         driver.when_free = self._schedule
@@ -201,7 +201,7 @@ class Node:
         self._schedule()
 
     def set_alarm(self, deadline: int) -> None:
-        """Take a turn at this time at the latest."""
+        """Schedule a turn no later than *deadline*."""
         self._alarm.set(deadline)
 
     def settle_accounts(self) -> None:
@@ -237,7 +237,7 @@ class Node:
             elif self.disk_hangs():
                 self._answer_questions()
         except BaseException:
-            self.stop()  # nothing may be concluded from a state in which a rule is broken
+            self.stop()  # never act on a state that violates an invariant
             raise
 
     def _take_turn(self, began: int | None) -> None:

@@ -13,12 +13,12 @@ from quorate.runtime.routes import BROADCAST_MAX, Routes
 
 
 class Roster:
-    """The open links, found by the peer."""
+    """The open links, indexed by peer."""
 
     def __init__(self, native_route: Callable[[bytes, bool, int], Link | None] | None = None) -> None:
         self._native_route = native_route
         self._routes: dict[bytes, Routes] = {}
-        """By client, for the links that Python reads."""
+        """Reply routes by client, for links that Python reads."""
         self._replicas: dict[int, Link] = {}
         self._clients: dict[bytes, list[Link]] = {}
         self._users: set[Link] = set()
@@ -28,7 +28,7 @@ class Roster:
         self._backing_up: set[Link] = set()
         """The links of clients that have asked for a backup."""
         self._others: set[Link] = set()
-        """The links that compiled code does not read and write."""
+        """The links whose I/O is handled in Python."""
 
     @property
     def is_compiled(self) -> bool:
@@ -36,7 +36,7 @@ class Roster:
         return not self._others
 
     def add(self, link: Link) -> None:
-        """A link opened. If a replica connects again, its new link replaces the old one, which may be dead
+        """Register a new link. If a replica connects again, its new link replaces the old one, which may be dead
         unnoticed."""
         peer = link.peer
         if not link.is_compiled:
@@ -105,7 +105,7 @@ class Roster:
         self._routes[key].learn(message, link)
 
     def origin(self, client: bytes, is_request: bool, number: int) -> Link | None:
-        """The open link by which the request with this place came, or the READ or AWAIT with this nonce."""
+        """Return the open link that delivered the request, READ or AWAIT identified by *number*."""
         link = self._routes[client].find(is_request, number) if client in self._routes else None
         if link in self._others:
             return link

@@ -1,4 +1,4 @@
-"""What the runtime needs of `storage` and `net`. Their classes satisfy these protocols by their shape."""
+"""The runtime's interfaces to `storage` and `net`. Their classes satisfy these protocols structurally."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ class Journal(Protocol):
 
 
 class Peer(Protocol):
-    """Who is at the other end of a link, as the handshake has proved."""
+    """The authenticated remote end of a link."""
 
     @property
     def public_key(self) -> bytes:
-        """Its public key."""
+        """The peer's public key."""
 
     @property
     def replica_id(self) -> int | None:
@@ -41,7 +41,7 @@ class Peer(Protocol):
 
     @property
     def name(self) -> str:
-        """Its name in logs and reports."""
+        """The peer's name in logs and reports."""
 
 
 class Link(Protocol):
@@ -49,15 +49,15 @@ class Link(Protocol):
 
     @property
     def peer(self) -> Peer:
-        """Who is at the other end."""
+        """The remote peer."""
 
     @property
     def close_code(self) -> Code:
-        """Why it was closed."""
+        """Why the link was closed."""
 
     @property
     def is_compiled(self) -> bool:
-        """Whether compiled code reads and writes it."""
+        """Whether native code handles the link's I/O."""
 
     @property
     def round_trip(self) -> float | None:
@@ -75,8 +75,8 @@ class Link(Protocol):
         """Record that the client sent an INSPECT (False) or another message (True)."""
 
     def send(self, frame: bytes) -> bool:
-        """Queue *frame*. Returns False if the queue is full and the frame was dropped. The protocol repeats what
-        matters."""
+        """Queue *frame*. Returns False if the queue is full and the frame was dropped. The protocol retransmits as
+        needed."""
 
     def close(self, reason: str) -> None:
         """Send what is queued, then close."""

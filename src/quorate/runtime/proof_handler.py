@@ -92,7 +92,7 @@ class ProofHandler:
             self._driver.send_when_written(link, self._seal(question, msgspec.msgpack.encode(answer)))
 
     def add_to(self, report: Report, now: int) -> Report:
-        """A report with the evidence and the observations."""
+        """Add the evidence and observations to a report."""
         objections, complaints = self._observations.objections(now), self._observations.complaints(now)
         return replace(report, evidence=self._store.names(), objections=objections, complaints=complaints)
 

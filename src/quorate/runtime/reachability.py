@@ -40,9 +40,9 @@ class Reachability:
         self._roster = roster
         self._now = now
         self._outgoing: dict[str, int] = {}
-        """By key, until when the answer to this replica's last probe counts."""
+        """Expiry of the last answered outgoing probe, by peer key."""
         self._incoming: dict[str, int] = {}
-        """By key, until when that replica's last probe counts."""
+        """Expiry of the last incoming probe, by peer key."""
 
     async def probe_newcomers(
         self, identity: Identity, credentials: Credentials | None, could_vote: Callable[[], bool]
@@ -62,14 +62,14 @@ class Reachability:
                 await asyncio.gather(*map(probe_one, newcomers))
 
     def on_probe(self, hello: Hello) -> None:
-        """Note who has reached this replica's address."""
+        """Record an incoming probe."""
         key = hello.public_key.hex()
         if key in self._present or any(one.public_key == key for one in self._next_peers()):
             self._note(self._incoming, key)
 
     def missing_links(self) -> list[str]:
-        """The directions that are down, if this newcomer would hear no quorum of the next configuration. It must not
-        wait for all: a faulty replica could block every change."""
+        """Return the dead link directions, if they cut this joining replica off from a quorum of the next
+        configuration. It must not wait for all: a faulty replica could block every change."""
         peers = self._next_peers()
         missing = [why for member in peers if (why := self._why_down(member)) is not None]
         count = 1 + len(peers)

@@ -63,7 +63,7 @@ class Refusals:
 
 
 class Reception:
-    """Opens frames. It refuses those that are malformed, not authentic, or sent by the wrong peer."""
+    """Verifies incoming frames, refusing any that are malformed, not authentic, or from the wrong peer."""
 
     def __init__(self, authenticator: Authenticator, refusals: Refusals) -> None:
         self._authenticator = authenticator
@@ -88,7 +88,7 @@ class Reception:
 def _reason_of(peer: Peer, error: AuthenticationFailed) -> Reason:
     if not isinstance(error, WrongSessionKey):
         return Reason(str(error), Code.PASSED_ON if isinstance(error, WrongRequestMac) else Code.OTHER)
-    if not may_bring(peer, error.unverified):  # key rotation does not explain a false name
+    if not may_bring(peer, error.unverified):  # key rotation cannot explain a wrong sender
         return _of_another_sender(error.unverified)
     if not is_from_sender(peer.replica_id, error.unverified):
         return Reason(f"{type(error.unverified).__name__} that it passed on is not authentic", Code.PASSED_ON)

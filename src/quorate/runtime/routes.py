@@ -1,4 +1,4 @@
-"""Which of a client's links gets a reply: the one that its request came by (SESS-5).
+"""Reply routing: a reply uses the link that delivered its request (SESS-5).
 
 `native/src/links/routes.rs` does the same for the links that the native extension reads.
 """
@@ -57,5 +57,5 @@ class Routes:
             self._awaits.put(message.nonce, link)
 
     def find(self, is_request: bool, number: int) -> Link | None:
-        """The link of a request's place, or of a nonce. It may be closed by now."""
+        """Return the link that delivered this request or nonce. It may be closed by now."""
         return self._sessions.get(number) if is_request else self._reads.get(number) or self._awaits.get(number)

@@ -1,7 +1,7 @@
-"""When a replica recovers by itself (docs/internals/recovery.md).
+"""The proactive recovery schedule (docs/internals/recovery.md).
 
-It does so once in each interval. Each replica has its own slot, in reverse order of the ids, so that the recoveries
-run against the rotation of the primaries (facts 5.1). A replica does not recover if the group cannot do without it.
+Each replica recovers once per interval, in its own slot, in reverse order of the ids, so that the recoveries run
+against the rotation of the primaries (facts 5.1). A replica does not recover if the group cannot do without it.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from quorate.messages.protocol import Status
 
 
 class Schedule:
-    """The slots of one replica, in microseconds since 1970. They are the same for all members, as far as their
-    clocks agree."""
+    """A replica's time slots for proactive recovery, in microseconds since 1970. They are the same for all members, as
+    far as their clocks agree."""
 
     def __init__(self, replica_id: int, replica_count: int, settings: Settings, wall: int) -> None:
         # The commands refuse a shorter interval, but a file can be edited and a group can grow.
@@ -24,7 +24,7 @@ class Schedule:
         self._slot: Final = interval // replica_count
         offset = (replica_count - 1 - replica_id) * self._slot
         self.due = wall + self._interval - (wall - offset) % self._interval
-        """When its next slot begins."""
+        """Start of the next recovery slot."""
 
     def is_time(self, wall: int, is_reconfiguring: bool = False) -> bool:
         """Whether a recovery may begin: in the first half of the slot, and not during a reconfiguration, which may
@@ -57,7 +57,7 @@ class Colleagues:
             self._said[message.replica] = (message.view, now)
 
     def in_view(self, view: int, since: int) -> set[int]:
-        """The replicas that said since then that they are in this view."""
+        """Return the replicas that have reported *view* since time *since*."""
         return {replica for replica, said in self._said.items() if said[0] == view and said[1] >= since}
 
 

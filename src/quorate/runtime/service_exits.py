@@ -25,7 +25,7 @@ class ServiceExit(QuorateError):
 
 
 def raise_as_exception(error: BaseException) -> None:
-    """Raise ServiceExit in place of an *error* of the service that is no `Exception`."""
+    """Convert a service *error* that is not an `Exception` into ServiceExit."""
     if not isinstance(error, Exception) and not is_panic(error):
         raise ServiceExit(f"{type(error).__name__}: {error}".removesuffix(": ")) from error
 

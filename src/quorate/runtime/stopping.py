@@ -1,4 +1,4 @@
-"""A primary that is asked to stop hands over first (VC-9), so that its clients need not wait for a timeout."""
+"""Graceful shutdown: a primary steps down first (VC-9), so that clients need not wait for a timeout."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Stopping:
         self._task: asyncio.Task[None] | None = None
 
     def take_signals(self) -> None:
-        """Replace the loop's handlers of both signals. Whoever installed these removes them."""
+        """Replace the loop's SIGTERM and SIGINT handlers. The code that installed the originals removes them."""
         for number in (signal.SIGINT, signal.SIGTERM):
             asyncio.get_running_loop().add_signal_handler(number, self.ask)
 

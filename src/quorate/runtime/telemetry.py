@@ -21,7 +21,7 @@ _NAME: Final = "quorate"
 _REPEAT_US: Final = 10_000_000
 _KINDS_MAX: Final = 512
 TRACED_AS_WARNING: Final = frozenset({"state-diverged", "execution-stopped", "checkpoint-failed", "batch-skipped"})
-"""Events of the core that are warnings. The others are ordinary work."""
+"""Core events that are logged as warnings."""
 
 
 class _Formatter(logging.Formatter):

@@ -72,7 +72,7 @@ class Throttle:
         """Estimated completion time of the last admitted requests and READs. They may be charged turns later."""
         self._advise_at = 0
         self.held_messages = 0
-        """How many messages have had to wait."""
+        """Number of messages delayed so far."""
 
     def admit(self, arrived: list[tuple[Link, bytes]], now: int) -> list[tuple[Link, bytes]]:
         """Return the frames to process this turn, from new arrivals and held frames."""

@@ -88,7 +88,7 @@ class _Twice(ObjectsService):
         self._is_dry = False
         self._written: dict[bytes, Any] = {}
         self._replaced: dict[bytes, Any] = {}
-        """The earlier rows under the keys that either execution has written."""
+        """Original rows of the keys that either execution has written."""
         self._seed: bytes | None = None
 
     def _execute(self, operation: bytes, context: Context) -> bytes:

@@ -77,7 +77,7 @@ def load_service(name: str, settings: Settings = _SETTINGS) -> Service:
 
 
 def _place_of(error: BaseException) -> str:
-    """The innermost line of its traceback that is outside of the standard library."""
+    """Return the error's innermost traceback line outside the standard library."""
     return [
         f"{frame.f_code.co_filename}, line {line}"
         for frame, line in traceback.walk_tb(error.__traceback__)

@@ -296,7 +296,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return None if has_own_state(self, ObjectsService) else self.table.tracker
 
     def revert(self) -> None:
-        """Go back to the newest checkpoint, and to the classes that were in force there."""
+        """Roll back to the newest checkpoint, and to the classes that were in force there."""
         self._note_force(0)
         OUTPUT.rewind()
         super().revert()
@@ -331,7 +331,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return served
 
     def _follow(self) -> None:
-        """Use the classes of the version that is in force."""
+        """Switch to the classes of the active version."""
         if self._versions is None:
             return
         version = self.table.get(VERSION_KEY) or self.first_version or self._versions.present
@@ -357,8 +357,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return self._served[1]
 
     def _version_of_format_2(self) -> str | None:
-        """The version in force, if it has stored something before there was a catalogue. A restore names a version in
-        an empty state too."""
+        """Return the active version if it stored data before the catalogue existed. A restore names a version in an
+        empty state too."""
         has_stored = len(self.table) > sum(key in self.table for key in (VERSION_KEY, _TOKENS, timers.OFFSET))
         return self.version_in_force if has_stored else None
 

@@ -1,4 +1,4 @@
-"""The registry of services: what the commands need to know about each one.
+"""The registry of service descriptions, used by the commands.
 
 A service that comes with Quorate describes itself in its own package, and has one line in `BUILT_IN`. No command asks
 which service it works on; it asks the description. CONTRIBUTING.md shows how to add one.
@@ -51,18 +51,18 @@ class Gateway(NamedTuple):
     examples: Callable[[str, int, str], Sequence[str]] = lambda host, port, invoke: ()
     """Command lines that `quorate up` suggests. *invoke* is the start of a `quorate invoke` for this cluster."""
     name: str | None = None
-    """The NAME of its command, if that is not the service's."""
+    """NAME in `quorate gateway NAME`, if it differs from the service's name."""
 
 
 class Description(NamedTuple):
-    """What the commands know about a service. The defaults suit one whose operations and results are text.
+    """A service's metadata and hooks for the commands. The defaults suit one whose operations and results are text.
 
     Every replica loads its service's description, so functions that only commands need should be `lazy`."""
 
     service: str
-    """What replicas run: `module:Class`, or a module with replicated classes."""
+    """The implementation: `module:Class`, or a module with replicated classes."""
     gateway: Gateway | None = None
-    """For `up` and `gateway`; and for `chaos`, if there are `callers` to use it."""
+    """The gateway that `up` and `gateway` run, and `chaos` too if `callers` is set."""
     encode: Callable[[Sequence[bytes]], bytes] = b" ".join
     """For `invoke` and `bench`: the operation that the words of a command line stand for."""
     for_people: Callable[[bytes], str] = _as_text
@@ -118,7 +118,7 @@ def gateway_name(service: str) -> str:
 
 @cache
 def resolve(target: str) -> Any:
-    """Import what `module:name` stands for."""
+    """Import and return the object `module:name`."""
     module, _, name = target.partition(":")
     return getattr(import_module(module), name)
 

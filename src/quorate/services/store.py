@@ -117,11 +117,11 @@ class StoreService:
         return self.store.tree.digest(sequence_number)
 
     def revert(self) -> None:
-        """Go back to the newest checkpoint."""
+        """Roll back to the newest checkpoint."""
         self.store.tree.revert()
 
     def release(self, keep: Collection[int]) -> None:
-        """Forget all checkpoints except the newest, and those under the sequence numbers *keep*."""
+        """Discard all checkpoints but the newest and those whose sequence numbers are in *keep*."""
         self.store.tree.release(keep)
 
     def fetch(self, sequence_number: int, path: Path) -> bytes | None:

@@ -33,8 +33,8 @@ _HASHED_AT_ONCE: Final = 1000
 
 
 class _NeedsOrder(BaseException):
-    """A query looked at something that only ordered operations have. It is no `Exception`, so that a service which
-    catches those does not take it for an error of its own."""
+    """Raised when a query reads context that only ordered operations have. It is no `Exception`, so that a service
+    which catches those does not take it for an error of its own."""
 
 
 class _QueryContext(Context):
@@ -138,11 +138,11 @@ class TableService:
         return self.table.digest(sequence_number) if is_hashed else None
 
     def revert(self) -> None:
-        """Go back to the newest checkpoint."""
+        """Roll back to the newest checkpoint."""
         self.table.revert()
 
     def release(self, keep: Collection[int]) -> None:
-        """Forget all checkpoints except the newest, and those under the sequence numbers *keep*."""
+        """Discard all checkpoints but the newest and those whose sequence numbers are in *keep*."""
         self.table.release(keep)
 
     def fetch(self, sequence_number: int, path: Path) -> bytes | None:

@@ -1,4 +1,4 @@
-"""The versions of replicated classes that an operation puts into force, found without executing it."""
+"""Finds the class versions that an operation activates, without executing it."""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ NESTING_MAX: Final = 200
 
 
 class Codec(Protocol[Value]):
-    """Says how values are copied and written. A table writes them as msgpack.
+    """Defines how table values are copied and serialised. A table writes them as msgpack.
 
     Bytes, integers, strings, None, lists, tuples, and msgspec structs of them are plain: they are written as they
     are, at full speed. For other types a codec gives plain data. The data must be canonical: two values have the

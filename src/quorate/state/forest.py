@@ -60,7 +60,7 @@ class Forest:
         return self.digest(sequence_number) or EMPTY
 
     def release(self, keep: Collection[int]) -> None:
-        """Forget all checkpoints except the newest, and those under the sequence numbers *keep*."""
+        """Discard all checkpoints but the newest and those whose sequence numbers are in *keep*."""
         for table in self._tables:
             table.release(keep)
         self._roots = {held: root for held, root in self._roots.items() if held in keep or held == self._frozen}
@@ -77,7 +77,7 @@ class Forest:
         return self._tables[path[0]].fetch(sequence_number, path[1:])
 
     def revert(self) -> list[Collection[bytes]]:
-        """Go back to the newest checkpoint. Returns for each table the keys that had changed since."""
+        """Roll back to the newest checkpoint. Returns for each table the keys that had changed since."""
         return [table.revert() for table in self._tables]
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:

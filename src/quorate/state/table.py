@@ -263,7 +263,7 @@ class Table(Generic[Value]):
         return len(self._dirty) or int(self._update is not None)
 
     def hash_some(self, effort: int) -> bool:
-        """Hash some of the newest checkpoint. *effort* limits the work, counted in keys. Returns whether the
+        """Continue hashing the newest checkpoint. *effort* limits the work, counted in keys. Returns whether the
         checkpoint is hashed."""
         if self.is_hashed:
             return True
@@ -316,7 +316,7 @@ class Table(Generic[Value]):
         return self.digest(sequence_number)
 
     def revert(self) -> Collection[bytes]:
-        """Go back to the newest checkpoint, or to the beginning. Returns the keys that had changed since."""
+        """Roll back to the newest checkpoint, or to the beginning. Returns the keys that had changed since."""
         changed = self._changes.before
         for leaf in list(self._index.hidden):
             self._index.show(leaf)
@@ -331,7 +331,7 @@ class Table(Generic[Value]):
         return changed
 
     def release(self, keep: Collection[int]) -> None:
-        """Forget all checkpoints except the newest, and those under the sequence numbers *keep*."""
+        """Discard all checkpoints but the newest and those whose sequence numbers are in *keep*."""
         kept: list[_Checkpoint[Value]] = []
         for held in self._held:
             if held.sequence_number in keep or held is self._held[-1]:
@@ -375,7 +375,7 @@ class Table(Generic[Value]):
         self._tree = self._tree.updated(bare)
         for _, parts in contents:
             for key, value in zip(parts[::2], parts[1::2], strict=True):
-                self._set(key, self._codec.restore(value))  # it was stored before: not to be checked again
+                self._set(key, self._codec.restore(value))  # already validated when first stored
         self._held.clear()
         self.checkpoint(sequence_number)
 

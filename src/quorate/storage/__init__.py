@@ -1,1 +1,1 @@
-"""Where a replica's votes are kept."""
+"""Storage for a replica's votes."""

@@ -57,7 +57,7 @@ class CompiledJournal:
             is_synced,
             (quick_seconds, retry_seconds),
         )
-        """The compiled part. Other compiled code may commit to it, too."""
+        """The native writer, which other native code may also commit to."""
         self._patrol = Patrol(VOTES, self.writer.extent)
 
     def commit(self, records: Sequence[Record]) -> tuple[int, bool]:
@@ -70,12 +70,12 @@ class CompiledJournal:
         return [_decode(record) for record in self.writer.records()]
 
     def rewrite(self) -> None:
-        """Have everything written into a new file."""
+        """Rewrite all records into a new file."""
         self.writer.rewrite()
 
     @property
     def passes(self) -> int:
-        """Number of complete passes that `look` has made."""
+        """Number of completed integrity scans by `look`."""
         return self._patrol.rounds
 
     def look(self, size: int) -> Damage | None:

@@ -33,7 +33,7 @@ class Conditions(Struct, frozen=True):
     first_version: str | None = None
     """The version of the replicated classes that is in force while the state names none."""
     periods: tuple[Period, ...] = ()
-    """The oldest first. They only help to explain why a replay differs."""
+    """The periods, oldest first. They only help to explain a differing replay."""
 
 
 def read_conditions(folder: Path, owner: Owner) -> Conditions | None:

@@ -36,7 +36,7 @@ ROOM_BYTES: Final = 1 << 20
 
 
 class Kind(NamedTuple):
-    """What is in a file, and the size of its sectors."""
+    """A log file's content type and sector size."""
 
     name: str
     sector: int
@@ -47,7 +47,7 @@ STATE: Final = Kind("state", 8 * SECTOR)
 
 
 class Owner(NamedTuple):
-    """Whose files these are: one replica's, in one incarnation of one cluster."""
+    """The replica, cluster and incarnation that own the files."""
 
     cluster: bytes
     incarnation: bytes
@@ -100,7 +100,7 @@ class LogFile:
             view = view[written:]
 
     def sync(self) -> None:
-        """Wait until everything so far is on disk."""
+        """Flush all earlier writes to disk."""
         groups = self._groups
         with self._closing:
             if self._descriptor >= 0:
@@ -228,8 +228,8 @@ def encode_header(kind: str, owner: Owner, place: int, number: int) -> bytes:
 
 
 def check_header(header: bytes, rest: bytes) -> tuple[int, str | None]:
-    """The file's number, or what is wrong with its header. The checksum is computed with zeros in its own place. The
-    rest of the header's sector is zero."""
+    """Return the file number, or a description of the header's defect. The checksum is computed with zeros in its own
+    place. The rest of the header's sector is zero."""
     if len(header) < SECTOR:
         return 0, "its end was cut off"
     stated = int.from_bytes(header[_CHECKSUM], "big")

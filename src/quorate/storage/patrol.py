@@ -14,7 +14,7 @@ from quorate.storage.segments import Stretch
 
 
 class Damage(NamedTuple):
-    """What is wrong with a file."""
+    """A description of file corruption."""
 
     path: Path
     what: str

@@ -18,7 +18,7 @@ from quorate.storage.memory import MemoryJournal
 from quorate.storage.segments import Medium, Segments
 
 _GROUP_BYTES: Final = 1 << 20
-"""A new file begins with groups of about this size."""
+"""Approximate size of a new file's initial commit groups."""
 _ARRAY_BYTES: Final = 5
 """Maximum size of a msgpack array header."""
 
@@ -61,7 +61,7 @@ class PlacedRecords(MemoryJournal):
         segments.append(_encode(encoded))
 
     def _take_along(self, segments: Segments, room: int) -> list[msgspec.Raw]:
-        """Move the records that lie far back into the next group, and release what is not needed then."""
+        """Move old live records into the next commit group, and release the segments this frees."""
         group, kept = segments.groups + 1, self.records()
         self._homes = {record.key(): self._homes[record.key()] for record in kept}
         horizon = segments.horizon(2 * sum(home.size for home in self._homes.values()))
@@ -84,7 +84,7 @@ class PlacedRecords(MemoryJournal):
 
 
 def _portions(records: Sequence[Record]) -> list[list[Record]]:
-    """The records in one portion or more, so that they are not all encoded at once."""
+    """Split records into chunks, so that they are not all encoded at once."""
     portions: list[list[Record]] = [[]]
     size = 0
     for record in records:

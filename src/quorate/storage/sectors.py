@@ -1,4 +1,4 @@
-"""Groups of bytes in checksummed sectors. Whoever reads them can tell an interrupted write from damage. Pure.
+"""Groups of bytes in checksummed sectors. A reader can tell an interrupted write from damage. Pure.
 
 A file is a row of sectors that are zero until they are written, each once. A group, which one commit writes, fills
 whole sectors. Each sector carries its own checksum, the numbers of the file and of the group, its place in the
@@ -41,7 +41,7 @@ class Sector(NamedTuple):
 
     group: int
     known: int
-    """All groups up to this one were on disk when the sector was written."""
+    """The last commit group known to be durable when this sector was written."""
     place: int
     """The index of this sector in its group."""
     left: int
@@ -50,7 +50,7 @@ class Sector(NamedTuple):
 
 
 class Contents(NamedTuple):
-    """What was found in a file."""
+    """The decoded contents of a file."""
 
     groups: list[tuple[int, bytes]]
     """The complete groups and their numbers. Without damage, they include every committed group, with no gap."""
@@ -85,7 +85,7 @@ def group_size(size: int) -> int:
 
 
 def read_sectors(file: int, data: bytes, size: int = SECTOR) -> tuple[list[Sector | None], str | None]:
-    """The sectors in *data*, with None for those that are zero or rotten; and which are rotten."""
+    """Decode *data*. Return its sectors, with None for zero or corrupt ones, and which are corrupt."""
     return _read((data[start : start + size] for start in range(0, len(data), size)), file, size, with_data=True)
 
 
@@ -125,7 +125,7 @@ def _committed(sectors: list[Sector | None], damage: str | None) -> tuple[list[E
 
 
 def decode_sector(file: int, raw: bytes, size: int, with_data: bool = True) -> Sector | None:
-    """A sector of the file as it was written. None: it is rotten, or of another file."""
+    """Decode one sector. Return None if it is corrupt or from another file."""
     if len(raw) < size or crc32(raw[_CHECKSUM_BYTES:]) != int.from_bytes(raw[:_CHECKSUM_BYTES], "big"):
         return None
     _, own, group, known, place, left = _HEADER.unpack_from(raw)
@@ -151,7 +151,7 @@ def body_of(group: Iterable[Sector]) -> bytes:
 
 
 def _whole_groups(sectors: list[Sector | None]) -> Iterator[Extent]:
-    """The groups of which all sectors are there, in their places."""
+    """Return the commit groups whose sectors are all present and in place."""
     for start, first in enumerate(sectors):
         if first is None or first.place > 0:
             continue
@@ -162,7 +162,7 @@ def _whole_groups(sectors: list[Sector | None]) -> Iterator[Extent]:
 
 
 def _what_is_missing(sectors: list[Sector | None], whole: list[int]) -> str | None:
-    """Say which group was on disk and is not there as a whole."""
+    """Describe a commit group that was durable but is now incomplete."""
     found = [sector for sector in sectors if sector is not None]
     known = max((sector.known for sector in found), default=0)
     if whole != sorted(set(whole)):

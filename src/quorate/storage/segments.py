@@ -1,4 +1,4 @@
-"""Groups in the segments of one file, which are used again. Pure: the bytes go to a `Medium`.
+"""A log of commit groups in the reusable segments of one file. Pure: the bytes go to a `Medium`.
 
 Behind its header the file is a row of segments of one size. Groups (`storage.sectors`) fill one segment after the
 other, and may go on in the next. The next is the one that was filled longest ago if that is free, else a new one at
@@ -43,7 +43,7 @@ class Medium(Protocol):
         """Write sectors. A zero sector at the end of the file is on disk before them."""
 
     def sync(self) -> None:
-        """Wait until everything so far is on disk."""
+        """Flush all earlier writes to disk."""
 
 
 class Stretch(NamedTuple):
@@ -61,7 +61,7 @@ class _Segment:
     first_group: int
     last_group: int
     freed_by: int | None = None
-    """The first group that does not need it."""
+    """The first commit group that no longer needs this segment."""
 
 
 class Segments:
@@ -95,7 +95,7 @@ class Segments:
         self.groups = group
 
     def sync(self) -> None:
-        """Wait until everything so far is on disk. Another thread may append meanwhile."""
+        """Flush all earlier writes to disk. Another thread may append meanwhile."""
         groups = self.groups
         self._medium.sync()
         self._known = groups
@@ -105,7 +105,7 @@ class Segments:
         return bool(self._ring) and self._ring[-1].used + group_size(_OLDEST_BYTES + size) <= self.segment_bytes
 
     def horizon(self, size: int) -> int:
-        """The first group of the newest segments: as many as hold *size* bytes, and the spare ones."""
+        """Return the first commit group in the newest segments, counting enough for *size* bytes plus spares."""
         count = size // self.segment_bytes + SPARE_SEGMENTS
         return self._ring[-count].first_group if count <= len(self._ring) else 0
 
@@ -124,7 +124,7 @@ class Segments:
 
     @property
     def is_oversized(self) -> bool:
-        """Whether the load that made the file large has passed, and a new file should give its room back."""
+        """Whether the file should be rewritten to reclaim space after a load peak."""
         return self._oversized_at >= OVERSIZED_CHECKPOINTS
 
     def stretches(self) -> list[Stretch]:
@@ -189,7 +189,7 @@ def _row(groups: Mapping[int, list[Sector]], known: int) -> Iterator[tuple[int, 
 
 
 def _is_whole(group: Sequence[Sector]) -> bool:
-    """Whether each sector of a group is there. A second copy of one stands where another was lost, or does no harm."""
+    """Whether a commit group has all its sectors. A duplicate replaces a lost sector, or is harmless."""
     sizes = {sector.place + 1 + sector.left for sector in group}
     return sizes == {len({sector.place for sector in group})}
 
@@ -200,7 +200,7 @@ def _body(group: Sequence[Sector]) -> bytes:
 
 
 def _blanked(sectors: Sequence[Sector | None], known: int) -> str | None:
-    """Say which sector is zero though it had been written. The newest groups may have stood there."""
+    """Describe a written sector that is now zero. It may have held the newest groups."""
     first = sectors.index(None)
     is_blanked = any(sector.group <= known for sector in filter(None, sectors[first:]))
     return f"sector {first + 1} is blank, though it had been written" if is_blanked else None

@@ -49,11 +49,11 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 class Loaded(NamedTuple):
-    """What the files hold of a version."""
+    """A checkpoint's state, as loaded from disk."""
 
     leaves: Leaves
     damage: str | None
-    """The damaged file, and how it is damaged. The leaves may be right all the same: their root tells."""
+    """The damaged file, and how it is damaged. The root digest shows whether the leaves are still right."""
 
 
 class StateLog:
@@ -171,7 +171,7 @@ class StateLog:
 
     @property
     def passes(self) -> int:
-        """Number of complete passes that `look` has made."""
+        """Number of completed integrity scans by `look`."""
         return self._patrol.rounds
 
     def look(self, size: int) -> Damage | None:
@@ -247,7 +247,7 @@ class StateLog:
         return []
 
     def _first(self, last_segment: int, room: int) -> list[Path]:
-        """The oldest leaves up to a segment: as many as there is room for, and one more."""
+        """Return the oldest leaves up to *last_segment* that fit into *room* bytes, plus one."""
         chosen: list[Path] = []
         for path, (segment, size) in self._places.items():
             if segment > last_segment or room < 0:

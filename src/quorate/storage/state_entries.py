@@ -21,7 +21,7 @@ _LEAF_TO_PENDING_RATIO: Final = 4
 
 
 class Leaf(Struct, frozen=True, array_like=True, tag=1, gc=False):
-    """The contents of a leaf from the next version on. Empty: it is gone."""
+    """A leaf's contents as of the next checkpoint; empty if deleted."""
 
     path: Path
     contents: bytes

@@ -84,8 +84,8 @@ class FileJournal:
             raise
 
     def sync(self) -> None:
-        """Wait until everything so far is on disk. Any thread may call it. After an OSError the next `append` writes
-        a new file."""
+        """Flush all earlier writes to disk. Any thread may call it. After an OSError the next `append` writes a new
+        file."""
         segments = self._segments
         try:
             if segments is not None:
@@ -119,7 +119,7 @@ class FileJournal:
 
     @property
     def passes(self) -> int:
-        """Number of complete passes that `look` has made."""
+        """Number of completed integrity scans by `look`."""
         return self._patrol.rounds
 
     def look(self, size: int) -> Damage | None:

@@ -25,7 +25,7 @@ class ChangedLeaves:
         self.digests: dict[Path, bytes] = {}
         """The digests of the changed leaves already added to `Nodes`."""
         self.charged: dict[Path, int] = {}
-        """By leaf, the growth that was counted for it."""
+        """Growth charged so far, by leaf."""
         self.originals: dict[Path, bytes] = {}
         """By leaf, its digest at the checkpoint. It is known only where net changes are counted."""
 

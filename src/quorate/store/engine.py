@@ -15,7 +15,7 @@ class Unreadable(Exception):
 
 
 class Engine(Protocol):
-    """Keeps values by their keys. It may return wrong ones: its caller checks them.
+    """A key-value storage engine. It may return corrupt values, so the caller verifies them.
 
     One thread reads while another one writes. Each method may raise Unreadable, or OSError if the disk refuses."""
 
@@ -26,7 +26,7 @@ class Engine(Protocol):
         """Return up to *count* keys after *key*, in order."""
 
     def write(self, changes: Changes) -> None:
-        """Make all changes or none. They are on disk when this returns."""
+        """Apply the changes atomically and durably."""
 
     def renew(self) -> None:
         """Replace the database by an empty one. No write may be in progress."""
@@ -58,7 +58,7 @@ class MemoryEngine:
                 self.values.pop(key, None)
 
     def renew(self) -> None:
-        """Forget everything."""
+        """Delete all values."""
         self.values.clear()
 
     def close(self) -> None:

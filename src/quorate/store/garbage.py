@@ -34,7 +34,7 @@ class Garbage:
 
     @property
     def is_collected(self) -> bool:
-        """Whether there is nothing to do."""
+        """Whether garbage collection is done."""
         return not self._suspects and self._swept is None and not self._is_sweep_wanted
 
     def suspect(self, path: Path, digest: bytes) -> None:
@@ -49,7 +49,7 @@ class Garbage:
         self._is_sweep_wanted = True
 
     def collect_one(self, roots: Collection[bytes], leaves: Mapping[Path, bytes]) -> None:
-        """Remove a suspect, unless one of these trees has it, or it is among these leaves. Raises StoreDamaged."""
+        """Delete one garbage candidate, unless it is reachable from *roots* or is in *leaves*. Raises StoreDamaged."""
         if not self._suspects:
             self._sweep_on()
             return
@@ -75,4 +75,4 @@ class Garbage:
             return
         keys = self._nodes.keys_after(self._swept, _KEYS_A_LOOK)
         self._suspects += map(node_of, keys)
-        self._swept = keys[-1] if keys and keys[-1] > self._swept else None  # rotten keys may be out of order
+        self._swept = keys[-1] if keys and keys[-1] > self._swept else None  # corrupt keys may be out of order

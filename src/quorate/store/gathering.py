@@ -19,7 +19,7 @@ COST_A_CALL: Final = 2 << 20
 
 
 class Whole(NamedTuple):
-    """A tree whose nodes before this place are all on the disk, except for those that were found damaged."""
+    """A tree whose nodes before path `place` are all on disk, except those found damaged."""
 
     place: Path
     root: bytes
@@ -34,7 +34,7 @@ class Gathering:
         self._known = known
         self._missing: dict[Path, bytes] = {}
         self._unseen: list[tuple[Path, bytes]] = []
-        """A heap of the inner nodes whose children were not looked at yet, with their bytes."""
+        """A heap of inner nodes with unscanned children, and their bytes."""
         self._is_begun = False
 
     @property
@@ -44,7 +44,7 @@ class Gathering:
 
     @property
     def may_look(self) -> bool:
-        """Whether `look` has something to do."""
+        """Whether `look` can scan more nodes."""
         return not self._is_begun or (bool(self._unseen) and len(self._missing) < MISSING_MAX)
 
     def known(self) -> list[Whole]:
@@ -54,7 +54,7 @@ class Gathering:
         return [*sorted(self._known)[-2:], own]
 
     def look(self) -> dict[Path, bytes]:
-        """Look at some more nodes. Returns those that have to be fetched, with their digests."""
+        """Scan more nodes. Return the paths and digests of those to fetch."""
         lacking: dict[Path, bytes] = {}
         cost = 0
         if not self._is_begun:

@@ -23,7 +23,7 @@ DAMAGED_FILE: Final = "store.damaged"
 _MAP_STEP_MIN: Final = 64 << 20
 _MAP_BYTES_MAX: Final = 1 << 44
 _HELD_TRANSACTIONS: Final = 3
-"""LMDB does not reuse the pages of its latest transactions."""
+"""Number of recent transactions whose pages LMDB does not reuse."""
 
 
 class LmdbEngine:
@@ -173,7 +173,7 @@ class LmdbEngine:
             subdir=False,
             readonly=self._is_read_only,
             lock=not self._is_read_only,
-            readahead=False,  # it would push what is needed out of memory, once the file is larger than that
+            readahead=False,  # readahead evicts useful pages once the file exceeds memory
             mode=0o600,
         )
         self._inode = self.path.stat().st_ino
@@ -204,7 +204,7 @@ class LmdbEngine:
             return OSError(errno.EIO, "a write has failed; restart the replica", os.fspath(self.path))
         else:
             code = getattr(error, "code", 0)
-        if code == errno.EIO and not disk_usage(self.path).free:  # LMDB's word for a short write
+        if code == errno.EIO and not disk_usage(self.path).free:  # how LMDB reports a short write
             code = errno.ENOSPC
         if code > 0:
             return OSError(code, os.strerror(code), os.fspath(self.path))

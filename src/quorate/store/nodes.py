@@ -31,7 +31,7 @@ class StoreDamaged(NotReady):
 
 
 class Writing(Protocol):
-    """Changes that are on their way to the disk: a `concurrent.futures.Future`."""
+    """A pending disk write: a `concurrent.futures.Future`."""
 
     def result(self, timeout: float) -> object:
         """Wait until the changes are on disk. Raises TimeoutError after *timeout* seconds."""
@@ -55,7 +55,7 @@ class Nodes:
         self.writer: Writer | None = None
         """The background writer. If None, `flush` writes synchronously and raises disk errors."""
         self.damage: str | None = None
-        """What was found damaged first. Nothing is executed until it is repaired."""
+        """The first corruption found. Nothing is executed until it is repaired."""
         self.damaged: set[Path] = set()
         """The paths of damaged nodes, and of their ancestors."""
         self.lost: set[Path] = set()
@@ -125,7 +125,7 @@ class Nodes:
                 unread += [node for node in reversed(below) if not is_before(node[0], start)]
 
     def keys_after(self, key: bytes, count: int) -> list[bytes]:
-        """Some of the next keys on the disk; none if it cannot be read."""
+        """Return up to *count* keys after *key*; none if the disk is unreadable."""
         try:
             return self.engine.keys_after(key, count)
         except Unreadable as error:
@@ -156,11 +156,11 @@ class Nodes:
         except Unreadable as error:
             self._give_up(error)
         except OSError:
-            pass  # a node that cannot be read is fetched like one that is wrong
+            pass  # an unreadable node is refetched like a corrupt one
         return None
 
     def _remember(self, digest: bytes, data: bytes) -> None:
-        self._cache[digest] = data  # a digest covers its path, so it is key enough
+        self._cache[digest] = data  # the digest covers the path, so it is a unique key
         self._cache.move_to_end(digest)
         if len(self._cache) > CACHED_MAX:
             self._cache.popitem(last=False)

@@ -26,12 +26,12 @@ class Pruning(Gathering):
         self._keys: deque[bytes] = deque()
 
     def step(self) -> dict[Path, bytes] | None:
-        """Remove some nodes. The result is that of `Tree.find_lacking`."""
+        """Prune the next few nodes. Returns what `Tree.find_lacking` should."""
         if not self._nodes.is_written(0):
             return None
         if not self._keys:
             found = self._nodes.keys_after(self.after, _KEYS_A_STEP)
-            self._keys.extend(key for key in found if key > self.after)  # rotten keys may be out of order
+            self._keys.extend(key for key in found if key > self.after)  # corrupt keys may be out of order
             self.is_done = not self._keys
         while self._keys and self._prune(*node_of(self._keys[0])):
             self.after = self._keys.popleft()
@@ -48,7 +48,7 @@ class Pruning(Gathering):
         for depth, child in enumerate(path):
             parent = self._nodes.peek(path[:depth], wanted)
             if not parent and wanted != EMPTY:
-                return self.is_complete  # then it has rotted since it came, and the node stays
+                return self.is_complete  # the parent was corrupted after its fetch, so the node stays
             wanted = child_of(parent, child)
         if digest != wanted:
             self._nodes.remove(path, digest)

@@ -1,4 +1,4 @@
-"""Which roots a store has to keep: those that the rules hold, and those that a restart may begin with."""
+"""The roots that a store retains: checkpoints held by the protocol, and those needed for a restart."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ class Roots:
     def __init__(self, stable: int | None) -> None:
         self.held: dict[int, bytes] = {}
         self.stable = stable
-        """The stable checkpoint in the records on disk; None: nothing restarts from this store. The rules release the
-        checkpoint before it earlier than that record is written. Another thread may set it."""
+        """The stable checkpoint recorded on disk, or None if nothing restarts from this store. The protocol releases
+        the previous checkpoint before that record is written. Another thread may set this."""
         self._kept: set[tuple[int, bytes]] = set()
 
     def hold(self, sequence_number: int, root: bytes) -> None:

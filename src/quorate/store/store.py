@@ -1,4 +1,4 @@
-"""`Store`: what a service sees of its state on disk."""
+"""`Store`: a service's interface to its on-disk state."""
 
 from __future__ import annotations
 

@@ -118,7 +118,7 @@ class Tree:
         return self.nodes.read(path, self.nodes.digest_at(self._root, path))
 
     def digest_of_leaf(self, path: Path) -> bytes:
-        """The digest that a leaf has as it is now. It need not be read for that. Raises StoreDamaged."""
+        """Return a leaf's current digest without reading the leaf. Raises StoreDamaged."""
         for changes in (self._changed, self._frozen):
             if changes is not None and path in changes.contents:
                 return leaf_digest(path, changes.contents[path])
@@ -145,7 +145,7 @@ class Tree:
         self.count_growth(path, 0 if self._changed.originals.setdefault(path, before) == after else length)
 
     def revert(self) -> None:
-        """Go back to the newest checkpoint."""
+        """Roll back to the newest checkpoint."""
         for path, digest in self._changed.digests.items():
             self._garbage.suspect(path, digest)
         self._changed = ChangedLeaves()
@@ -202,7 +202,7 @@ class Tree:
         self._roots.hold(self._newest, root)
 
     def release(self, keep: Collection[int]) -> None:
-        """Forget all checkpoints except the newest, and those under the sequence numbers *keep*."""
+        """Discard all checkpoints but the newest and those whose sequence numbers are in *keep*."""
         self._roots.release({*keep, self._newest})
 
     def fetch(self, sequence_number: int, path: Path) -> bytes | None:
@@ -235,7 +235,7 @@ class Tree:
 
     @property
     def damage(self) -> str | None:
-        """What was found damaged; None: nothing."""
+        """The corruption found, or None."""
         return self.nodes.damage
 
     def scrub(self, sequence_number: int) -> None:
@@ -278,7 +278,7 @@ class Tree:
     def _collect(self, steps: int, newest: bytes) -> Iterator[int]:
         self._drop_roots()
         if self._opened_at not in (None, self._roots.stable):
-            # Not earlier: what the process before has left may be the first half of a transfer.
+            # Not earlier: the previous process may have left a partial state transfer.
             self._opened_at = None
             self.nodes.spares.clear()
             self._garbage.sweep()
@@ -296,7 +296,7 @@ class Tree:
         self._is_trusted = False
 
     def gather(self, root: bytes) -> None:
-        """Begin to bring this tree onto the disk. No garbage is removed until it is adopted."""
+        """Start fetching the tree with this root to disk. No garbage is removed until it is adopted."""
         if isinstance(self._gathering, Pruning):
             self._gathering = Pruning(self.nodes, root, self._gathering.after)
             return
@@ -320,8 +320,8 @@ class Tree:
         self._gathering = Pruning(self.nodes, self._gathering.root)
 
     def find_lacking(self) -> dict[Path, bytes] | None:
-        """Do a little of the work. Returns further nodes that have to be fetched, with their digests; None: there was
-        nothing to do, as the disk or the peers are behind."""
+        """Scan a few nodes, and return the paths and digests of those to fetch. Return None while waiting for the disk
+        or for peers."""
         assert self._gathering is not None
         if self.nodes.is_unreadable and not self._renew(self._gathering.root):
             return None

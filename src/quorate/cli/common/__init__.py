@@ -1,1 +1,1 @@
-"""What the commands share: options, output, prompts and signals."""
+"""Shared CLI helpers: options, output, prompts and signals."""

@@ -42,7 +42,7 @@ class GatewayCertificate:
             if seen == self._seen:
                 return
             self._seen = seen
-            self._make_context()  # a mistake must not spoil the context in use
+            self._make_context()  # invalid files must not break the active context
             self._load(self.context)
             self.expires, self.refused = self._end(), None
         except ConfigurationError as error:

@@ -39,7 +39,7 @@ timeout_option: Final = click.option(
 
 
 def _refuse_empty(ctx: click.Context, param: click.Parameter, path: str) -> str:
-    if not path:  # as from a variable that is not set
+    if not path:  # e.g. an unset shell variable
         raise click.BadParameter("a path cannot be empty; / is the whole volume.")
     return path
 

@@ -11,7 +11,7 @@ from rich.progress import BarColumn, Progress, TextColumn
 
 @contextmanager
 def reading_bar(what: str, total: int, visible: bool) -> Iterator[Callable[..., None]]:
-    """Shows how much of a file was read."""
+    """Show a progress bar for reading a file."""
     console = Console(stderr=True)
     hidden = not (visible and console.is_terminal)
     columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.percentage:>3.0f} %"))

@@ -27,7 +27,7 @@ def signals_as_ctrl_c() -> Iterator[None]:
             last = time.monotonic()
             raise KeyboardInterrupt
 
-    if threading.current_thread() is not threading.main_thread():  # only that one may set handlers
+    if threading.current_thread() is not threading.main_thread():  # only it may set signal handlers
         yield
         return
     is_under_nohup = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN

@@ -80,7 +80,7 @@ class Terms(NamedTuple):
 
     @property
     def quorums(self) -> Quorums:
-        """The sizes of the group's quorums."""
+        """The cluster's quorum sizes."""
         return quorums_of(self.replicas)
 
     def plan(self) -> list[Step | Change]:
@@ -223,7 +223,7 @@ def _enter_namespaces(terms: Terms, output: Path | None, as_json: bool) -> None:
 
 
 async def _run(terms: Terms, output: Path | None) -> Verdict:
-    """Run in a new folder. It is kept if --output asks for it, or if something was broken."""
+    """Run a chaos test in a new folder, which is kept with --output or after a violation."""
     folder = output or Path(tempfile.mkdtemp(prefix="quorate-chaos-"))
     stays = output is not None
     try:

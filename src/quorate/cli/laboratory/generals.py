@@ -76,7 +76,7 @@ class BadInput(click.ClickException):
 
 
 class _Generals(click.Group):
-    """Turns errors of the generals into one sentence and exit code 2."""
+    """Command group that reports errors in one sentence, with exit code 2."""
 
     def invoke(self, ctx: click.Context) -> object:
         try:
@@ -94,7 +94,7 @@ class _Output(NamedTuple):
 
 
 class _Size(NamedTuple):
-    """A problem without its traitors."""
+    """The problem's parameters, apart from the traitors."""
 
     n: int
     m: int

@@ -100,9 +100,9 @@ def proposed(core: Core, sequence_number: int, batch: OpenBatch, excused: int, h
 
 
 def end_gaps(core: Core, accepted: int, heard: int, travel: int) -> None:
-    """End the gap of each sample whose proposal came, if all proposals before it came too: a primary that holds back an
-    earlier one is late with both. There is no gap if other requests were in progress before it. *travel* is
-    the network's time for the batch that has just come."""
+    """Record the request-to-proposal gap of each sample whose proposal and all earlier ones have arrived: a primary
+    that holds back an earlier one is late with both. There is no gap if other requests were in progress before it.
+    *travel* is the network's time for the batch that has just come."""
     pace, open_gaps = core.pace, []
     done = core.last_executed + (core.tentative is not None)
     for ordered in pace.ordered:
@@ -147,8 +147,8 @@ def is_busy(core: Core) -> bool:
 
 
 def allowed(core: Core) -> int | None:
-    """The longest gap that is allowed at the moment; None: too little is known. When another replica has left the view,
-    half as much is allowed for a few samples, so that a quorum leaves or nobody does."""
+    """Return the maximum allowed request-to-proposal delay, or None with too few samples. When another replica has left
+    the view, half as much is allowed for a few samples, so that a quorum leaves or nobody does."""
     pace = core.pace
     if len(pace.agreements) < GAPS or not core.settings.slow_primary_factor:
         return None

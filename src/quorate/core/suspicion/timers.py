@@ -63,7 +63,7 @@ def on_view_left(core: Core) -> None:
 
 
 def is_handed_over_idle(core: Core) -> bool:
-    """Whether the primary ends this view while nothing waits here. Then nothing was late (TIMER-3)."""
+    """Whether the primary steps down with no work pending here, so nothing was late (TIMER-3)."""
     is_handed_over = core.hand_overs.view == core.view or core.primary in leavers(core)
     return is_handed_over and core.mode is Mode.NORMAL and not has_work(core)
 
@@ -74,7 +74,7 @@ def has_work(core: Core) -> bool:
 
 
 def excuses_silence(core: Core) -> bool:
-    """TIMER-13: whether the view failed for a primary that is silent. More time would not have helped it.
+    """TIMER-13: whether the view failed because its primary was silent. More time would not have helped it.
 
     Example: of 31 replicas the next 10 primaries are dead. They cost 10 timeouts. With doubling they would cost 244.
 
@@ -198,16 +198,16 @@ def rings_at(core: Core) -> int:
 
 
 def time_for_network(core: Core) -> int:
-    """TIMER-14: the time for the messages, and for the requests that wait or that a parked proposal may lack. It is at
-    most ten times `view_change_timeout_ms` (LINK-2)."""
+    """TIMER-14: return the network allowance for protocol messages, pending requests, and requests that a deferred
+    proposal may lack. It is at most ten times `view_change_timeout_ms` (LINK-2)."""
     size = core.waiting.total_bytes + (core.settings.request_bytes_max if core.parked else 0)
     network = core.network
     return ROUND_TRIPS * network.round_trip + COPIES * network.carrying(size)
 
 
 def is_own_fault(core: Core) -> bool:
-    """Whether another primary would change nothing, as the trouble is this replica's own: its service cannot execute
-    anything, it lags and is catching up, or it hears too few others."""
+    """Whether the delay is local, so a view change would not help: the service is blocked, this replica is catching up,
+    or it hears too few peers."""
     return guard.stops_execution(core) or checkpoints.is_catching_up(core) or catches_up(core) or awaits_quorum(core)
 
 

@@ -67,7 +67,7 @@ def told(slot: Slot | None) -> set[bytes]:
 
 
 def others_for(core: Core, slot: Slot, digest: bytes) -> set[int]:
-    """The other backups that accepted this digest, and the other replicas that have left the view."""
+    """Return the peers that accepted this digest as backups, or have left the view."""
     voters = slot.prepared_by(digest) - {core.primary}
     return (voters | leavers(core)) - {core.replica_id}
 
@@ -101,8 +101,8 @@ def asks(core: Core) -> bool:
 
 
 def ask_at(core: Core) -> int | None:
-    """When to ask for the proposals that others have. Each is asked for once. Peers answer no second STATUS within half
-    a status interval, so there is a little more than that between two questions."""
+    """Return the time to request proposals that peers have. Each is asked for once. Peers answer no second STATUS
+    within half a status interval, so there is a little more than that between two questions."""
     reach, patience = core.reach, core.patience
     if not reach.vouched:
         return None
@@ -162,9 +162,9 @@ def is_awaited(core: Core) -> bool:
 
 
 def end_wait(core: Core, since: int) -> None:
-    """Count how long this backup waited. Several proposals that were waited for at the same time count once. Until a
-    proposal comes in time again it is one outage, of which only a part counts (`LONGEST`), unless others have left the
-    view."""
+    """Record how long this backup waited for a proposal. Several proposals that were waited for at the same time count
+    once. Until a proposal comes in time again it is one outage, of which only a part counts (`LONGEST`), unless others
+    have left the view."""
     reach = core.reach
     if core.now <= since + core.patience:
         return

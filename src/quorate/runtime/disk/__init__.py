@@ -1,1 +1,1 @@
-"""What a replica writes to disk, and what it reads at a start."""
+"""A replica's persistence, and its loading at startup."""

@@ -1,4 +1,4 @@
-"""Which batch is being executed, in a file that outlives the process.
+"""Crash-loop protection: a file that records the batch being executed.
 
 An operation may kill the process: it never ends until somebody ends the process, it takes all memory, or it crashes the
 interpreter. The batch is ordered, so it is executed again after the restart, and kills the process again, for ever.
@@ -50,8 +50,7 @@ _SHOWN_MAX: Final = 120
 
 
 class Suspect(NamedTuple):
-    """The batch during which the process died last, or that it is executing now, or that the service could not
-    execute."""
+    """The batch that last crashed the process, is executing now, or failed in the service."""
 
     batch: Batch
     deaths: int
@@ -60,7 +59,7 @@ class Suspect(NamedTuple):
     """The first bytes of the operation that was being executed; empty if there was none yet."""
     operation_bytes: int
     is_present: bool = False
-    """Whether the process is executing it now, or ended during it."""
+    """Whether the batch is executing, or was when the process ended."""
 
     def describe(self) -> str:
         """Describe the operation and its client for display."""
@@ -103,7 +102,7 @@ class Executing:
         self._has_died = self._count_death()
         notes = _read(self._map)
         self.words: Final = memoryview(self._map)[_OPERATION_AT:_LAST_WORDS_AT]
-        """Where the operation that is next is noted, with `note_operation`."""
+        """The buffer in which `note_operation` records the next operation."""
         self._suspect = notes.suspect
         self._wary_until = 0 if notes.suspect is None else notes.suspect.batch.sequence_number + WARY
 
@@ -133,8 +132,7 @@ class Executing:
         self._map[_PRESENT_AT:_DONE_AT] = _NOTHING
 
     def objection(self, sequence_number: int, digest: bytes) -> str | None:
-        """Why a batch may not be executed: the process died of it too often, and no operator had it skipped. Else
-        None."""
+        """Return the reason to refuse a batch that crashed the process too often and is not skipped, or None."""
         suspect = self._suspect
         if suspect is None or self.deadly(sequence_number) != digest or self.is_skipped(sequence_number, digest):
             return None
@@ -150,7 +148,7 @@ class Executing:
         )
 
     def deadly(self, sequence_number: int) -> bytes | None:
-        """The digest of the batch of this number, if the process died of it too often."""
+        """Return this batch's digest if it has crashed the process too often."""
         suspect = self._suspect if self._has_died else None
         if suspect is None or suspect.deaths < DEATHS_MAX or suspect.batch.sequence_number != sequence_number:
             return None
@@ -178,7 +176,7 @@ class Executing:
         return status.st_ino, status.st_mtime_ns, status.st_size
 
     def is_wary(self, sequence_number: int) -> bool:
-        """Whether the process died shortly before this number."""
+        """Whether this sequence number closely follows a crash."""
         return sequence_number < self._wary_until
 
     def _done(self) -> int:
@@ -243,7 +241,7 @@ def _open(path: Path, incarnation: bytes) -> mmap.mmap:
         try:
             if os.read(descriptor, len(head)) != head or os.fstat(descriptor).st_size != _SIZE:
                 os.ftruncate(descriptor, 0)
-                # Written, not only made longer: a disk that is full must refuse now, not when the map is written to.
+                # Write real bytes, so that a full disk fails now and not on a write to the map.
                 os.pwrite(descriptor, head.ljust(_SIZE, b"\0"), 0)
             return mmap.mmap(descriptor, _SIZE)
         finally:

@@ -49,7 +49,7 @@ class RecordedLeaves:
         self._changed.clear()
 
     def search(self, sequence_number: int, root: bytes) -> Iterator[None]:
-        """There is nothing to search."""
+        """Do nothing: no search is needed."""
         return iter(())
 
     def take(self) -> Mapping[Path, Change]:
@@ -60,8 +60,7 @@ class RecordedLeaves:
 
 
 class SearchedLeaves:
-    """Searches the tree where its digests differ from those that were written last. That costs as much as what
-    changed."""
+    """Finds changed leaves by comparing digests with the last written tree, in time proportional to the changes."""
 
     def __init__(self, service: Service) -> None:
         self._fetch = service.fetch

@@ -23,13 +23,13 @@ class CompiledKeeper(Keeper):
         super().__init__(journal, states)
         self._journal = journal
         self.writer = journal.writer
-        """The compiled part."""
+        """The native writer."""
         self._unfinished: deque[tuple[int, Callable[[], None]]] = deque()
-        """The numbers of the commits in progress, and what is to be called after each."""
+        """Pending commit numbers, each with its callback."""
         self._trouble = 0
         self._stable = 0
         self.is_listening = False
-        """Whether the event loop calls this keeper when the disk has news, and not a compiled driver."""
+        """Whether disk notifications come from the event loop instead of a native driver."""
 
     def commit(self, records: Sequence[Record], then: Callable[[], None]) -> None:
         """Write *records*, as `Keeper.commit` says."""
@@ -43,7 +43,7 @@ class CompiledKeeper(Keeper):
             asyncio.get_running_loop().add_reader(self.writer.fileno(), self._hear)
 
     def keep_state(self, sequence_number: int, leaves: Mapping[Any, Change]) -> Future[list[Path]]:
-        """Write a state. Records that name one wait for it."""
+        """Write a checkpoint's state. Records that refer to it wait for the write."""
         self.writer.announce_state()
         state = super().keep_state(sequence_number, leaves)
         state.add_done_callback(self._end_state)

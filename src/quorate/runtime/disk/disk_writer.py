@@ -45,13 +45,13 @@ class GivenUp(Exception):
 
 
 class CheckedFile(Protocol):
-    """What a keeper needs of a journal to check its file."""
+    """The journal interface for background integrity checks."""
 
     path: Path
 
     @property
     def passes(self) -> int:
-        """Number of complete passes that `look` has made."""
+        """Number of completed integrity scans by `look`."""
 
     def look(self, size: int) -> Damage | None:
         """Check that the file is in its place, and its next *size* bytes."""
@@ -64,7 +64,7 @@ class CheckedFile(Protocol):
 
 
 class States(Protocol):
-    """Where a keeper writes checkpoints: `storage.state.StateLog`, or `runtime.disk.stored_state.StoredStates`."""
+    """Checkpoint storage: `storage.state.StateLog` or `runtime.disk.stored_state.StoredStates`."""
 
     @property
     def spare_bytes(self) -> int:
@@ -79,14 +79,14 @@ class States(Protocol):
         """Whether `write` needs leaves to be supplied again to repair those files. Thread-safe."""
 
     def write(self, sequence_number: int, changes: Mapping[Any, Any], /) -> list[TreePath]:
-        """Write what changed. Returns the leaves that have to be written once more."""
+        """Write the changes. Return the leaves that must be rewritten."""
 
     def stabilise(self, sequence_number: int) -> None:
         """Mark a checkpoint as stable, so that earlier states can be dropped."""
 
     @property
     def passes(self) -> int:
-        """Number of complete passes that `look` has made."""
+        """Number of completed integrity scans by `look`."""
 
     def look(self, size: int) -> Damage | None:
         """Check that the files are in their places, and their next *size* bytes."""
@@ -112,11 +112,11 @@ class Keeper:
         self._passes = dict.fromkeys(self._writers, 0)
         self._pauses = dict.fromkeys(self._writers, 0)
         self.damages: Counter[str] = Counter()
-        """What was found damaged while the replica ran."""
+        """Counts of disk corruption detected at run time."""
         self.when_damaged: Callable[[str], None] = lambda what: None
         """Called on the event loop when something is found damaged."""
         self.when_changed: Callable[[], None] = lambda: None
-        """Called on the event loop when trouble begins or ends."""
+        """Called on the event loop when a disk failure begins or ends."""
 
     @property
     def trouble(self) -> str | None:
@@ -351,8 +351,8 @@ def _call(loop: asyncio.AbstractEventLoop, what: Callable[[], None]) -> None:
 
 
 def _speak_of_a_state(records: Sequence[Record]) -> bool:
-    """Whether a state has to be on disk before these records. The state of a checkpoint is already there. A fetched
-    one is on its way."""
+    """Whether these records must wait for a state to reach the disk. The state of a checkpoint is already there. A
+    fetched one is on its way."""
     return any(isinstance(record, CheckpointRecord | StableRecord) for record in records)
 
 

@@ -1,4 +1,4 @@
-"""The folders in which a replica keeps its votes and its state, and what it finds there when it starts."""
+"""A replica's storage folders for votes and state, and their loading at startup."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ STORAGE_FOLDER: Final = "storage"
 DAMAGED_FILE: Final = "votes.damaged"
 """File name under which a corrupt vote log is set aside."""
 _HISTORY: Final = re.compile("[0-9a-f]{32}")
-"""A folder in `storage` is named after the incarnation of the cluster that it belongs to."""
+"""Pattern of the per-incarnation folder names in `storage`."""
 _NOT_THIS_NEWCOMER: Final = "it became a member, but not from this folder"
 NOT_RESTORED: Final = "what this incarnation began with is not here: copy the folder that `quorate restore` made"
 
@@ -56,9 +56,9 @@ class Found(NamedTuple):
     votes_lost: str | None
     """Why the replica's votes are lost, so that it must recover. None if it has them."""
     damage: str | None
-    """Which file of its state is damaged, and how."""
+    """Description of a damaged state file, if any."""
     keeper: Keeper | None
-    """Writes to the disk; None where nothing is written."""
+    """The disk writer, or None without persistence."""
     conditions: Conditions | None = None
     """The settings and code recorded with the storage, or None without storage."""
 
@@ -70,8 +70,8 @@ class Found(NamedTuple):
 
 
 def storage_of(folder: ReplicaFolder) -> Path:
-    """The folder in which a replica keeps what belongs to the present incarnation of the cluster. Each incarnation
-    has its own, so histories are never mixed."""
+    """Return the replica's storage folder for the current incarnation. Each incarnation has its own, so histories are
+    never mixed."""
     return folder.path / STORAGE_FOLDER / folder.configuration.incarnation
 
 
@@ -114,8 +114,8 @@ def find(folder: ReplicaFolder) -> Found:
 
 
 def _sync_found(folder: ReplicaFolder, journal: FileJournal) -> None:
-    """DISK-1: the last process may have died between a write and its sync. This one must not repeat votes, or vote
-    under a `cluster.toml`, that a power cut could still take back."""
+    """DISK-1: fsync the loaded files, as the last process may have died before its sync. This one must not repeat
+    votes, or vote under a `cluster.toml`, that a power cut could still undo."""
     try:
         journal.sync_loaded()
         sync_folder(folder.path)
@@ -150,7 +150,7 @@ def go_on_with(found: Found, folder: ReplicaFolder, has_lost_votes: bool) -> Fou
 
 
 def _with_state(found: Found, folder: ReplicaFolder, journal: FileJournal) -> Found:
-    """Give the service the state of the stable checkpoint, and a keeper for the next ones."""
+    """Load the stable checkpoint into the service, and attach a writer for later ones."""
     service, records, lost = found.service, found.records, found.votes_lost
     place, owner, is_synced = storage_of(folder), owner_of(folder), folder.configuration.settings.durability == "sync"
     if (tree := tree_of(service)) is not None:

@@ -122,7 +122,7 @@ class KeptService(ServiceWrapper):
         return self._keep(sequence_number, {**self._changed.take(), **copies})
 
     def _find_changes(self, sequence_number: int, root: bytes) -> Iterator[None]:
-        """Find what changed, and what has to be written once more. One step is one node."""
+        """Find the leaves that changed or need rewriting, one node per step."""
         yield from self._changed.search(sequence_number, root)
         for path in self._wanted:
             self._copies[path] = self._leaf(sequence_number, path, root)

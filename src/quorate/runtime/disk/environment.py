@@ -1,5 +1,5 @@
-"""What executes a replica's batches: the service's source, Python, Quorate and the settings. When a replay gives other
-results (DISK-7), the differences from the first execution are the probable cause."""
+"""The execution environment: the service's source, Python, Quorate and the settings. When a replay gives other results
+(DISK-7), the differences from the first execution are the probable cause."""
 
 from __future__ import annotations
 

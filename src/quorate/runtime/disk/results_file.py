@@ -68,7 +68,7 @@ class ResultsFile:
         with suppress(OSError), open(os.open(self._path, os.O_RDWR | os.O_CREAT, 0o600), "r+b", 0) as file:
             if os.fstat(file.fileno()).st_ino != self._inode:  # the mapped file was deleted, and this is a copy
                 file.write(self._map[:])
-            system.sync_data(file.fileno())  # `mmap.flush` would hold Python's lock meanwhile
+            system.sync_data(file.fileno())  # `mmap.flush` would hold the GIL
 
     def _explain(self, sequence_number: int) -> str:
         return f"{probable_cause(self._periods, sequence_number)}. {_REMEDY}"

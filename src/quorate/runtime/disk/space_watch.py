@@ -24,14 +24,14 @@ from quorate.services.store import tree_of
 INTERVAL_SECONDS: Final = 1.0
 SHORT_INTERVAL_SECONDS: Final = 0.1
 _SCARCE_BYTES: Final = 1 << 30
-"""With less room, a fast writer could use it up within the longer interval."""
+"""Free space below which a fast writer could fill the disk within the longer interval."""
 _CONNECT_SECONDS: Final = 1.0
 _WITHOUT_DISK: Final = Space(RESERVE_MAX, RESERVE_MAX)
-"""Withdraws what a replica has reported while it had a disk."""
+"""A dummy measurement that withdraws a now diskless replica's earlier report."""
 
 
 def measure(folder: ReplicaFolder, spare_bytes: int) -> Space | None:
-    """The space of a replica whose state files have *spare_bytes*. None: the file system does not tell."""
+    """Measure a replica's disk space, counting *spare_bytes* in its state files. None if unavailable."""
     place, configuration = storage_of(folder), folder.configuration
     try:
         usage, device = shutil.disk_usage(place), place.stat().st_dev
@@ -100,7 +100,7 @@ class SpaceWatch:
                 result.set_result(measure(self._folder, spare_bytes))
 
     def _is_connecting(self, node: Node) -> bool:
-        """Whether a new cluster still connects. A report would make it look used to its last replica."""
+        """Whether a new cluster's replicas are still connecting. A report would make it look used to the last one."""
         if len(node.first_heard()) < self._folder.configuration.replica_count - 1:
             self._unconnected_at = time.monotonic()
         return not self._replica.last_executed and time.monotonic() < self._unconnected_at + _CONNECT_SECONDS

@@ -1,4 +1,4 @@
-"""Answers questions about recent batches, and saves what `quorate repair` needs when the replica stops."""
+"""Serves reports on recent batches, and saves the data for `quorate repair` at shutdown."""
 
 from __future__ import annotations
 

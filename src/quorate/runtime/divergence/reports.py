@@ -40,7 +40,7 @@ def _digest(seed: bytes, *parts: object) -> str:
 
 
 def title_of(operation: bytes, has_classes: bool, shows_data: bool = True, size: int | None = None) -> str:
-    """An operation in words."""
+    """Describe an operation."""
     if has_classes and (targets := targets_of(operation)):
         return _clip(" + ".join(dict.fromkeys(target.title(shows_data) for target in targets)))
     return f"the operation {show_operation(operation, size)}" if shows_data else "an operation"
@@ -119,6 +119,6 @@ class Reporter:
 
 
 def _clip(text: str) -> str:
-    """Keep both ends, since a list that was appended to differs at its end."""
+    """Shorten a text in the middle, since an appended list differs at its end."""
     half = (TEXT_MAX - 3) // 2
     return text if len(text) <= TEXT_MAX else f"{text[:half]}...{text[-half:]}"

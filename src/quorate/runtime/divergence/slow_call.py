@@ -23,7 +23,7 @@ class SlowCall(NamedTuple):
 
     title: str
     sequence_number: int
-    """0: it is in no batch, like a read."""
+    """The call's batch, or 0 if unordered, like a read."""
 
 
 def write_slow_call(folder: Path, call: SlowCall | None) -> None:
@@ -36,7 +36,7 @@ def write_slow_call(folder: Path, call: SlowCall | None) -> None:
 
 
 def read_slow_call(folder: Path, configuration: ClusterConfiguration, pid: int) -> SlowCall | None:
-    """What the process *pid* is executing. Raises ConfigurationError."""
+    """Return the slow call that process *pid* is executing. Raises ConfigurationError."""
     with suppress(OSError, ValueError, msgspec.DecodeError):
         writer, call = msgspec.json.decode((folder / SLOW_CALL_FILE).read_bytes(), type=tuple[int, SlowCall])
         if writer == pid:

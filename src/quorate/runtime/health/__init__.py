@@ -1,1 +1,1 @@
-"""What a replica knows and reports about its own health."""
+"""A replica's health checks and reports."""

@@ -9,11 +9,11 @@ from quorate.core.quorum import Quorums
 
 
 class Disagreement(NamedTuple):
-    """Replicas that came to different states."""
+    """Replicas whose states have diverged."""
 
     sequence_number: int
     groups: tuple[tuple[int, ...], ...]
-    """The replicas with one digest each, the largest group first."""
+    """Replicas grouped by digest, the largest group first."""
 
 
 def find_disagreement(signed: Mapping[int, Mapping[int, str]], quorums: Quorums) -> Disagreement | None:
@@ -35,7 +35,7 @@ def find_disagreement(signed: Mapping[int, Mapping[int, str]], quorums: Quorums)
 
 
 def describe_disagreement(found: Disagreement, quorums: Quorums) -> str:
-    """Say who differs from whom."""
+    """Describe which replicas disagree."""
     first, *others = found.groups
     at = f"at sequence number {found.sequence_number}"
     if len(first) >= quorums.weak and not any(len(group) >= quorums.weak for group in others):
@@ -45,7 +45,7 @@ def describe_disagreement(found: Disagreement, quorums: Quorums) -> str:
 
 
 def name_replicas(replicas: list[int] | tuple[int, ...]) -> str:
-    """`replica 2`, or `replicas 0, 1 and 3`."""
+    """Format ids as `replica 2`, or `replicas 0, 1 and 3`."""
     *front, last = map(str, replicas)
     return f"replicas {', '.join(front)} and {last}" if front else f"replica {last}"
 

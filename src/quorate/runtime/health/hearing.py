@@ -1,5 +1,5 @@
-"""What a replica has heard from each of the others lately. An open connection alone proves little: it may carry
-nothing, or only one way."""
+"""Peer liveness, judged by recent STATUS messages. An open connection alone proves little: it may carry nothing, or
+only one way."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from quorate.messages.protocol import Status
 from quorate.messages.report import Heard
 
 LAG_SECONDS: Final = 3
-"""A replica that keeps up has executed after this time what the others had. That covers a STATUS and a few round trips
-of 300 ms, if it has to ask."""
+"""Time within which a healthy replica catches up with its peers. That covers a STATUS and a few round trips of 300 ms,
+if it has to ask."""
 _LAG: Final = LAG_SECONDS * 1_000_000
 _MARK_INTERVAL: Final = 50_000
 """Minimum interval between progress samples of one replica, in microseconds."""
 _SILENT_INTERVALS: Final = 50
-"""A replica sends STATUS at least every ten status intervals."""
+"""Silence threshold in status intervals. A replica sends STATUS at least every ten."""
 _SILENT_SECONDS_MIN: Final = 5.0
 
 
@@ -28,7 +28,7 @@ class Hearing:
         self._marks: dict[int, deque[tuple[int, int]]] = {}
         """Each replica's (time, last executed) samples, back to the newest that is `LAG_SECONDS` old."""
         self.first_executed: Final[dict[int, int]] = {}
-        """By replica what it had executed when this process first heard it."""
+        """Each peer's last executed number when this process first heard from it."""
 
     def link_opened(self, replica_id: int, now: int) -> None:
         """Discard a replica's earlier STATUS messages, since it may have restarted."""
@@ -66,5 +66,5 @@ class Hearing:
 
 def is_silent(seconds: float, status_interval_ms: int) -> bool:
     """Whether *seconds* without a STATUS is too long for this status interval."""
-    # No division: a liar may name an interval that no float holds.
+    # Avoid division: a faulty peer may report an interval that overflows a float.
     return seconds > _SILENT_SECONDS_MIN and 1000 * seconds > _SILENT_INTERVALS * status_interval_ms

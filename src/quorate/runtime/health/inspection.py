@@ -50,7 +50,7 @@ _CHECKSUM_US: Final = 20
 """Extra cache time per batch checksum, since a long window makes reports costlier."""
 _BATCH_PAUSE_FACTOR: Final = 50
 _BATCH_CREDIT_US: Final = 5_000_000
-"""Reports of batches may take a fiftieth of the time, and 0.1 seconds in a burst."""
+"""Time budget for batch reports: a fiftieth of the time, with bursts of 0.1 seconds."""
 _BUSIEST_MAX: Final = 5
 _HANDSHAKE_REASONS: Final = frozenset(refusal.text for refusal in Refusal if refusal is not Refusal.MOVED)
 
@@ -98,12 +98,12 @@ class Inspector:
         self._settings = settings_of(parts.folder.configuration)
 
     def watch(self, connections: Mapping[str, int], dialers: Mapping[int, Dialer]) -> None:
-        """Report on these too: the counters of connections by reason, and the replicas to which this one connects."""
+        """Include the connection counters and outgoing links in reports."""
         self._connections = connections
         self._dialers = dialers
 
     def answer(self, link: Link, inspect: Inspect) -> None:
-        """Send the report to whoever asked. A monitor gets no data with it, and one that was removed gets nothing."""
+        """Answer INSPECT. A monitor's report omits user data, and a removed monitor gets none."""
         is_client = self._parts.replica.core.tables.may_use(inspect.client)
         if not is_client and self._monitors.name_of(inspect.client) is None:
             link.close("its key may not ask any more")
@@ -137,7 +137,7 @@ class Inspector:
         return self._latest if is_client else self._latest_for_monitors
 
     def brief_report(self) -> Report:
-        """The fields of the protocol and of the disk. They tell whether this replica votes, and need no system call."""
+        """Report only the protocol and disk fields. They tell whether this replica votes, and need no system call."""
         parts = self._parts
         told = parts.replica.report()
         signed = {str(number): digest for number, digest in told.checkpoints.get(parts.folder.replica_id, {}).items()}
@@ -240,7 +240,7 @@ class Inspector:
         return replace(told, peers=peers, batches_behind=behind, not_ready=not_ready)
 
     def _link_state(self, replica_id: int) -> str:
-        """`connected`, or why not."""
+        """Return `connected`, or why the link is down."""
         if self._parts.roster.replica(replica_id) is not None:
             return CONNECTED
         dialer = self._dialers.get(replica_id)
@@ -267,7 +267,7 @@ def settings_of(configuration: ClusterConfiguration) -> dict[str, object]:
 
 
 def _versions_of(service: Service) -> list[str]:
-    """The versions of the replicated classes that this machine has kept. A file that was only put here is untried."""
+    """The class versions stored on this machine. A file that was merely copied here is untested."""
     if not isinstance(service, ObjectsService) or service.versions is None:
         return []
     try:

@@ -45,7 +45,7 @@ class Report(Protocol):
 
     @property
     def last_executed(self) -> int:
-        """Every batch up to this number is executed."""
+        """The highest executed sequence number."""
 
     @property
     def is_waiting(self) -> bool:
@@ -53,15 +53,15 @@ class Report(Protocol):
 
     @property
     def disk_alarm(self) -> bool:
-        """Whether the cluster refuses growth."""
+        """Whether low disk space blocks growth."""
 
     @property
     def view_changes(self) -> int:
-        """How many views were left since the start."""
+        """Number of view changes since startup."""
 
     @property
     def agreed_time(self) -> int:
-        """In microseconds since 1970."""
+        """The agreed time, in microseconds since 1970."""
 
     @property
     def checkpoints(self) -> dict[int, dict[int, str]]:
@@ -80,7 +80,7 @@ class Sources(NamedTuple):
     """Raises InvariantViolation."""
     disk: Callable[[], Disk] = Disk
     certificate_refused: Callable[[], str | None] = lambda: None
-    """Why its changed certificate files are not in use."""
+    """Why the updated certificate files were rejected."""
 
 
 class Condition(NamedTuple):
@@ -120,12 +120,12 @@ class HealthChecker:
 
     @property
     def certificate_refused(self) -> str | None:
-        """Why the replica's changed certificate files are not in use; None: they are, or there are none."""
+        """Why the updated certificate files were rejected, or None."""
         return self._sources.certificate_refused()
 
     @property
     def disk(self) -> Disk:
-        """What is known of the replica's disk."""
+        """The disk's health status."""
         return self._sources.disk()
 
     @property
@@ -140,7 +140,7 @@ class HealthChecker:
 
     @property
     def recent_view_changes(self) -> int:
-        """How many views were left within the last minute."""
+        """Number of view changes in the last minute."""
         since = self._clock.now() - MINUTE
         return sum(1 for moment in self._changed_at if moment >= since)
 
@@ -151,7 +151,7 @@ class HealthChecker:
             await asyncio.sleep(LOOK_SECONDS)
 
     def poll(self) -> None:
-        """Check if that is due. Time that was not observed does not count as stalled."""
+        """Run the health check if it is due. Time that was not observed does not count as stalled."""
         now = self._clock.now()
         if now < self._idle_until and self._sources.trouble() is None:
             self._moved_at = now
@@ -159,7 +159,7 @@ class HealthChecker:
             self.look()
 
     def look(self) -> None:
-        """Check once, and log what is new."""
+        """Run the health check, and log changes."""
         now = self._clock.now()
         report = self._sources.report()
         if report.last_executed != self._executed or not report.is_waiting:
@@ -203,7 +203,7 @@ class HealthChecker:
         yield from self._conditions_of_invariants()
 
     def _conditions_of_invariants(self) -> Iterator[Condition]:
-        """A broken invariant is logged, and the replica goes on: it might be broken at all replicas alike."""
+        """Check the invariants. A violation is only logged, as it might affect all replicas alike."""
         if self._clock.now() - self._checked_at >= INVARIANTS:
             self._checked_at, self._broken = self._clock.now(), None
             try:

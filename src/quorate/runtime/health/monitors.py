@@ -28,7 +28,7 @@ _Report = TypeVar("_Report", bound=Report)
 
 
 def line_for(public_key: str, name: str) -> str:
-    """The line of the file that admits a monitor."""
+    """Format a monitor's line in the monitors file."""
     return f"{public_key} {name}"
 
 

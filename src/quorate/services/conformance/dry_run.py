@@ -33,7 +33,7 @@ class DryRun(NamedTuple):
     returned: list[bool]
     """For each call that ended, whether it did so without an exception."""
     exceeded: str | None
-    """The limit that the next call exceeded."""
+    """The limit exceeded by the first unfinished call."""
 
 
 def dry_run(module: str, operations: Sequence[bytes]) -> DryRun:

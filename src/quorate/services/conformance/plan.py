@@ -26,7 +26,7 @@ class Step(msgspec.Struct, array_like=True, frozen=True):
 
 
 class Plan(msgspec.Struct, frozen=True):
-    """What a child process runs."""
+    """The test plan for a child process."""
 
     service: str
     """Where the class is: `module:Class`."""
@@ -47,7 +47,7 @@ class Finding(msgspec.Struct, frozen=True):
     """A conformance violation, described by `problem`."""
 
     index: int
-    """The index of the first operation at which it shows."""
+    """Index of the first operation that shows the problem."""
     problem: str
     summary: str | None = None
     """For differing answers, a description of the problem without the answers' bytes."""
@@ -57,7 +57,7 @@ class Finding(msgspec.Struct, frozen=True):
 
 
 class Transcript(msgspec.Struct):
-    """What a service did in one process."""
+    """The record of a service's run in one process."""
 
     results: list[bytes]
     digests: dict[int, bytes]

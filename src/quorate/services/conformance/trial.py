@@ -20,7 +20,7 @@ _QUERIED = 64
 
 @dataclass(frozen=True)
 class _Held:
-    """A checkpoint that the trial goes back to."""
+    """A checkpoint that the trial reverts to."""
 
     index: int
     """The index of the operation before the checkpoint."""
@@ -42,7 +42,7 @@ class Trial:
         self.transcript = Transcript([], {}, [], [])
         self._held: list[_Held] = []
         self._work: dict[int, int] = {}
-        """What each operation cost when it was first executed."""
+        """Each operation's cost in its first execution."""
 
     def run(self) -> Transcript:
         """Run the checks, stopping at the first fatal finding, and return the transcript."""

@@ -14,7 +14,7 @@ class BadNode(QuorateError):
 
 
 class Holder(Protocol):
-    """Whatever holds checkpoints: a service, a table."""
+    """A service or table that holds checkpoints."""
 
     def fetch(self, sequence_number: int, path: Path) -> bytes | None:
         """The bytes of a node of a held checkpoint."""
