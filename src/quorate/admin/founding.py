@@ -1,8 +1,8 @@
 """A cluster without a dealer (docs/operations/founding.md): each private key is made where it is used, and anybody puts
 `cluster.toml` together from the public files.
 
-The cluster's id follows from all that the file says, and the incarnation from the fingerprint. So whoever assembles it
-has no choice that the fingerprint would hide.
+The cluster id is derived from the file's contents, and the incarnation from the fingerprint. So whoever assembles the
+file cannot alter it without changing the fingerprint.
 """
 
 from __future__ import annotations

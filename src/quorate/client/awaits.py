@@ -138,7 +138,7 @@ class Awaits:
                 self._send(replica, awaited.frame)
 
     def follow(self, replica_count: int) -> None:
-        """Wait for the replicas of a later configuration from now on."""
+        """End all pending waits, and use the quorums of a new configuration from now on."""
         self.close()
         self._quorums = quorums_of(replica_count)
         self._room.quorums = self._quorums

@@ -267,9 +267,9 @@ class Session:
             self._send_to_next_group(sent, now)
 
     def _send_to_next_group(self, sent: Outstanding, now: int) -> None:
-        """Send the current request to the new replicas. If it has become too large, cut it, if need be to nothing. It
-        keeps its timestamp, so either the whole or the cut one is executed (REQ-2). The number of results tells which
-        operations are left (EXEC-3)."""
+        """Resend the current request after a reconfiguration, without the trailing operations that no longer fit.
+        It keeps its timestamp, so only one version is executed (REQ-2). The number of results tells which operations
+        remain (EXEC-3). An access change that no longer fits fails."""
         request, frame = sent.request, self._authenticator.seal(sent.request, True)
         if len(frame) > self._configuration.settings.request_bytes_max:
             operations = first_that_fit(self._configuration, request.operations)

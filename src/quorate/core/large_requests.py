@@ -10,11 +10,11 @@ SEP-2  A backup fills in the requests that it has from their clients. If one is 
        comes. A parked proposal is no vote.
 SEP-3  If a request does not come soon, the backup fetches the batch. It uses the batch if its requests are authentic
        here, or if f matching PREPAREs vouch for the digest. The digest does not say how large the request is, so the
-       network gets the time for the largest: a client that is late costs no more than one that sends much.
+       wait allows for transmitting the largest: a late client costs no more than one that sends much.
 SEP-4  A backup passes a client's request on to the primary, which may not have got it. It passes on a small one at
        once, and once more later. It passes on a large one when the client sends it again, or when the primary has been
-       idle for a while and has not proposed it, or after half of the view-change timeout. The network's time
-       is added, for the client's copy to the primary and for the proposal.
+       idle for a while and has not proposed it, or after half of the view-change timeout. These delays grow by
+       the transmission time of the client's copy to the primary, and of the proposal.
 """
 
 from __future__ import annotations

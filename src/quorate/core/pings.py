@@ -36,7 +36,8 @@ PONG: Final = b"PONG".ljust(24, b"\0")
 PING_INTERVALS: Final = 9
 """Status intervals between periodic PINGs. An idle peer sends a STATUS every ten."""
 EARNED_TIMEOUTS: Final = 20
-"""Maximum LINK-9 extension, in timeouts. By default that covers three frames of maximum size at 20 Mbit/s."""
+"""Maximum extra wait for an answer while its sender's bytes keep arriving, in timeouts (LINK-9).
+By default that covers three frames of maximum size at 20 Mbit/s."""
 STATE: Final[Subject] = ()
 """The subject of every state fetch. At most one is outstanding per peer."""
 CERTIFICATE: Final[Subject] = b"certificate"

@@ -10,7 +10,7 @@ from quorate.errors import ConfigurationError
 
 
 def need_empty(folder: Path, *, only_warns: bool = False) -> None:
-    """Make the folder if it is missing. Raises ConfigurationError unless it is empty."""
+    """Create the folder if it is missing. If it is not empty, raise ConfigurationError, or warn with *only_warns*."""
     try:
         if not folder.exists():
             folder.mkdir()

@@ -15,7 +15,7 @@ class RelayedOrder:
 
     colleague: int
     said: Utterance
-    """The colleague's direct report."""
+    """The commander's order, as the colleague reported it to this lieutenant."""
     others: Mapping[int, Order]
     """The colleague's report as relayed by each other lieutenant, after majority voting. Empty in OM(1)."""
     counts_as: Order

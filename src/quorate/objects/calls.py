@@ -169,7 +169,7 @@ def _has_instances(value: Any) -> bool:
 
 
 def _without_sets(value: Any) -> Any:
-    """Replace each nested set with a sorted list. It is copied only if there is a set in it."""
+    """Replace each nested set with a sorted list, without changing *value*."""
     kind = type(value)
     if kind in PLAIN:
         return value

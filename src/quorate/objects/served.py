@@ -55,7 +55,7 @@ class Served:
         for stored in self.classes.values():
             self._by_name.setdefault(stored.kind.name, []).append(stored)
         self._removed: Final[dict[str, set[str]]] = {}
-        """Modules of removed classes, by class name. "" stands for the one stored under the bare name."""
+        """Modules of removed classes, by class name. "" marks a catalogue key without a module."""
         for key, history in catalogue.classes.items():
             if key not in self.classes:
                 module, _, name = key.rpartition(":")

@@ -191,7 +191,7 @@ class StoredClass:
 
     @property
     def is_strict(self) -> bool:
-        """Whether a value that mismatches its own class is rejected, regardless of annotation."""
+        """Whether a stored value is rejected if it no longer fits its class's definition, whatever the annotation."""
         return not (self.is_lenient or self.is_migrating or self.is_neutral)
 
     def key_of(self, name: str) -> bytes:

@@ -36,7 +36,7 @@ _decode_leaf = msgspec.msgpack.Decoder(list).decode
 _KEYS_A_LEAF: Final = 3
 """Fixed cost of hashing a leaf, in units of one key."""
 _KEYS_A_NODE: Final = 30
-"""Cost of hashing an inner node of the default shape, in the same units."""
+"""Cost of hashing an inner node of the default shape, in units of one key."""
 
 _KEYS_SORTED_AS_FAST: Final = 8
 """Cost of sorting one key by leaf, relative to iterating over one sorted key."""

@@ -188,7 +188,7 @@ class ReplicaNode:
 
     def _open_store(self, records: list[Record]) -> None:
         """Open the service's store, ignoring a full disk. A real process with no room for its first checkpoint exits,
-        which would only be a longer crash."""
+        so simulating that would only prolong the crash."""
         if self.service.tree is not None:
             is_full, self.disk.is_full = self.disk.is_full, False
             open_on(self.service.tree, self.disk.store, records, Random(f"{self.address} {self.incarnation}"))

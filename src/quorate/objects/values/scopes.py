@@ -100,7 +100,7 @@ class Scope:
         return self.renamed.get(f"{module}:{name}", self.renamed.get(name))
 
     def of_stand_in(self, parts: Parts) -> Parts:
-        """Return the parts to keep in the stand-in for a value whose class is not found."""
+        """Return the data to keep in the placeholder for a value whose class is missing or no longer fits."""
         return parts
 
     def admit(self, layout: Layout) -> None:

@@ -103,7 +103,7 @@ def _one_of(size: int, names: frozenset[bytes]) -> bytes:
 
 
 def _tree_of_lengths(longest: int, body: Callable[[int], bytes], number: int = 0) -> bytes:
-    """Build a regex for each length up to *longest* with the digit prefix *number*, followed by its body.
+    """Build one regex for any length up to *longest*, followed by its body. *number* has the digits matched so far.
 
     It is a trie, so the matcher tries at most ten branches per digit instead of one per length.
     """
