@@ -20,7 +20,7 @@ from quorate.monitor.doctor import Finding, HangingDisk
 from quorate.monitor.processes import why_stuck
 from quorate.runtime.disk.durability import STORAGE_FOLDER, check_settings, owner_of, storage_of
 from quorate.runtime.disk.results_file import highest_noted
-from quorate.runtime.divergence.slow_call import SlowCall, read_slow_call
+from quorate.runtime.divergence.slow_call import WAIT_FOR_INSTALL, SlowCall, read_slow_call
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.lifetime import LOCK_FILE, has_started
 from quorate.storage.votes import FileJournal
@@ -60,9 +60,11 @@ def stuck_calls(directory: Path, configuration: ClusterConfiguration, replicas: 
 
 
 def _describe_stuck(call: SlowCall, pids: dict[int, int], directory: Path, configuration: ClusterConfiguration) -> str:
-    title, number = call
+    title, number = call.title, call.sequence_number
     where, kill = f" (sequence number {number})" if number else "", f"`kill -9 {' '.join(map(str, pids.values()))}`"
     said = f"{title}{where} has not returned at {name_replicas(list(pids))}"
+    if call.is_state_transfer:
+        return f"{said}; {WAIT_FOR_INSTALL}"
     if number and _was_executed(number, pids, directory, configuration):
         return f"{said}. Its batch was executed before, so do not skip it: wait, or {kill} and start again"
     skip = f"`quorate skip {shlex.quote(str(directory))} {number}`, " if number else ""

@@ -24,7 +24,7 @@ from quorate.objects.naming import Target
 from quorate.objects.surroundings import current_surroundings
 from quorate.runtime.disk.attempts import note_operation, show_operation
 from quorate.runtime.divergence.reports import title_of
-from quorate.runtime.divergence.slow_call import SlowCall
+from quorate.runtime.divergence.slow_call import WAIT_FOR_INSTALL, SlowCall
 from quorate.runtime.service_exits import WithoutExits, raise_as_exception
 from quorate.runtime.telemetry import Telemetry
 
@@ -239,16 +239,16 @@ class SlowCalls:
             slow = _describe_running(call)
             if (lasted := now - self._since) >= self._due:
                 self._due = lasted + min(lasted, _REPEAT_SECONDS)
-                self._tell(call, slow.title, lasted)
+                self._tell(call, slow, lasted)
         if slow != self._published:
             self._published = slow
             self._publish(slow)
 
-    def _tell(self, call: Call, title: str, seconds: float) -> None:
+    def _tell(self, call: Call, slow: SlowCall, seconds: float) -> None:
         fields: dict[str, object] = {"call": call.method, "seconds": round(seconds), **call.fields()}
         if call.operation is not None:
             fields["operation"] = show_operation(call.operation)
-        fields |= {"what": title, "remedy": _ENDLESS}
+        fields |= {"what": slow.title, "remedy": WAIT_FOR_INSTALL if slow.is_state_transfer else _ENDLESS}
         self._telemetry.say(logging.WARNING, "service-is-slow", fields)
 
 
@@ -261,4 +261,5 @@ def _describe_running(call: Call) -> SlowCall:
         title = title_of(call.operation, has_classes=surroundings is not None)
     else:
         title = f"the service's `{call.method}`"
-    return SlowCall(title, 0 if call.context is None or call.method == "query" else call.context.sequence_number)
+    number = 0 if call.context is None or call.method == "query" else call.context.sequence_number
+    return SlowCall(title, number, is_state_transfer=call.method == "install")

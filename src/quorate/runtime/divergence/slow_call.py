@@ -16,6 +16,7 @@ from quorate.runtime.divergence.reports import TICK, title_of
 from quorate.services.registry import has_classes
 
 SLOW_CALL_FILE: Final = "slow-call"
+WAIT_FOR_INSTALL: Final = "wait: installing a fetched state takes time in proportion to its size"
 
 
 class SlowCall(NamedTuple):
@@ -24,6 +25,8 @@ class SlowCall(NamedTuple):
     title: str
     sequence_number: int
     """The call's batch, or 0 if unordered, like a read."""
+    is_state_transfer: bool = False
+    """Whether it installs a fetched state. That is expected to be slow, and a restart would only repeat it."""
 
 
 def write_slow_call(folder: Path, call: SlowCall | None) -> None:
