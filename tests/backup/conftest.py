@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+import gc
 from pathlib import Path
 
 import pytest
 
 from quorate.folders.folder import ClusterFolder
 from support.backups import Made, make_backup, make_cluster
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _small_heap() -> None:
+    """A restore collects garbage. Scanning all that earlier tests have left in this process would take seconds."""
+    gc.freeze()
 
 
 @pytest.fixture(scope="module")
