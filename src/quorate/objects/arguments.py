@@ -20,8 +20,9 @@ from quorate.objects.words import WORDS, bind_words
 def read_arguments(
     stored: StoredClass, method: Method, written: msgspec.Raw, state_format: int, *, has_types: bool = True
 ) -> tuple[dict[str, Any], int | None]:
-    """The arguments by name, and the caller's ticket if it waits for a lock. Raises TypeError if the method does not
-    take them, or whatever a validator raises."""
+    """Decode a call's arguments. Return them by name, with the caller's waiter id if it is queued for a lock. Raises
+    TypeError if the method does not take them, or whatever a validator raises.
+    """
     problem, ticket = "", None
     if has_types:
         bound, problem = codec.read_arguments(written, stored.scope, is_strict=stored.is_strict)

@@ -67,11 +67,11 @@ class Raised(msgspec.Struct, array_like=True, frozen=True, tag=1):
 
 
 class ReturnedWithTypes(Returned, frozen=True, tag=2):
-    """The successful answer to a `WITH_TYPES` operation."""
+    """The successful answer to an operation in the typed encoding (`WITH_TYPES`)."""
 
 
 class RaisedWithTypes(msgspec.Struct, array_like=True, frozen=True, tag=3):
-    """The error answer to a `WITH_TYPES` operation."""
+    """The error answer to an operation in the typed encoding (`WITH_TYPES`). *index* identifies the failed call."""
 
     index: int
     error: msgspec.Raw
@@ -106,9 +106,11 @@ def encode_all(value: Any, parts: Iterable[Any]) -> bytes:
 
 
 def stands_for(stored: Any, given: Any) -> bool:
-    """Whether a client that read *stored* would get *given*. The two need not be equal, because a client restores the
-    types that state format 2 dropped. A record with extra fields does not match, as only the client knows their
-    defaults."""
+    """Whether the value *given* by a client matches the *stored* one, as that client would have decoded it.
+
+    This is looser than `==`, because a client restores the types that state format 2 dropped. A record with extra
+    fields does not match, as only the client knows their defaults.
+    """
     if stored == given:
         return not _has_other_member(stored, given)
     if isinstance(given, UnknownRecord) and isinstance(stored, dict) and (stored or isinstance(stored, StandIn)):

@@ -76,8 +76,9 @@ SPECIAL_METHODS: Final = frozenset(
 )
 """The special methods that clients may call despite the leading underscore."""
 unassigned: Final[set[int]] = set()
-"""Ids of new objects that have had no assignment yet. Comparing fields would miss an assignment of the default
-value."""
+"""The `id()` of each new object that has had no field assigned yet. This is tracked because comparing values would miss
+an assignment of the default.
+"""
 
 
 @dataclass_transform(eq_default=False, kw_only_default=True, field_specifiers=(dataclasses.field,))
@@ -108,7 +109,9 @@ def replicated(cls: type[_Class]) -> type[_Class]:
 
 
 def _adopt_dataclass(cls: type[Any]) -> bool:
-    """Return whether `@dataclass` generated the constructor. If so, restore the factory defaults that it removed."""
+    """Return whether `@dataclass` generated the class's constructor. If so, put back the `default_factory` fields that
+    `@dataclass` removed from the class attributes.
+    """
     own = vars(cls)
     if "__dataclass_params__" not in own or "__init__" not in own or is_written_out(own["__init__"]):
         return False
@@ -214,8 +217,9 @@ class Kind:
 
     @cached_property
     def unannotated(self) -> frozenset[str]:
-        """Names of unannotated data attributes, such as `n = 0`. These may be constants that the next version changes,
-        so, as in Python, an object has its own value only after an assignment."""
+        """Names of the class's unannotated data attributes, such as `n = 0`. They may be constants that a later version
+        changes, so an object stores its own value only once it is assigned, as in Python.
+        """
         annotated = {name for base in self.cls.__mro__ for name in annotations_of(base)}
         names = (name for name in dir(self.cls) if name not in annotated and not name.startswith("__"))
         members = {name: inspect.getattr_static(self.cls, name, None) for name in names}
@@ -223,8 +227,9 @@ class Kind:
 
     @cached_property
     def varying(self) -> list[str]:
-        """The fields whose default depends on the call, such as `quorate.now`. Such a default must not be visible
-        unless it is stored."""
+        """Names of the fields whose default factory depends on the call, such as `quorate.now`. Their values must stay
+        hidden until the object is stored, as each read would compute a different one.
+        """
         return [name for name, make in self.defaults.items() if needs_surroundings(make)]
 
     @cached_property
@@ -279,37 +284,37 @@ class Kind:
 
     @cached_property
     def migrations(self) -> dict[str, str]:
-        """The name or fingerprint of each migration, by target."""
+        """The explicit name or code digest of each migration, keyed like `upgrades`."""
         return {target: fingerprint(function) for target, function in self.upgrades.items()}
 
     @cached_property
     def migrations_without_names(self) -> dict[str, str]:
-        """A digest of each migration that ignores renamed identifiers, by target."""
+        """A code digest of each migration that ignores renamed identifiers, keyed like `upgrades`."""
         return {target: digest_without_names(function) for target, function in self.upgrades.items()}
 
     @cached_property
     def computations(self) -> dict[str, list[str]]:
-        """Digests of each migration's operators, constants and assigned fields, by target."""
+        """Digests of each migration's operators, constants and assigned fields, keyed like `upgrades`."""
         return {target: computation_of(function) for target, function in self.upgrades.items()}
 
     @cached_property
     def chains(self) -> dict[str, list[Link]]:
-        """The migrations of the class and its bases in method resolution order, by target."""
+        """The migrations of the class and its bases in method resolution order, keyed like `upgrades`."""
         return chains_of(self.cls, self.upgrades)
 
     @cached_property
     def code_of_migrations(self) -> dict[str, str]:
-        """A digest of each migration and the helpers that it uses, by target."""
+        """A digest of each migration and the helpers that it uses, keyed like `upgrades`."""
         return digests_with_helpers(self.cls, self.upgrades, self.sources)
 
     @cached_property
     def used_by_migrations(self) -> dict[str, set[str]]:
-        """The `quorate` functions that each migration refers to, by target."""
+        """The `quorate` functions that each migration refers to, keyed like `upgrades`."""
         return {target: names_of_quorate(function) for target, function in self.upgrades.items()}
 
     @cached_property
     def upgrades_without_result(self) -> set[str]:
-        """The targets whose migration never returns a value."""
+        """The keys of `upgrades` whose migration function never returns a value."""
         return {target for target, function in self.upgrades.items() if has_no_result(function)}
 
     @cached_property
@@ -328,8 +333,9 @@ class Kind:
 
     @cached_property
     def unimported(self) -> list[str]:
-        """Modules of this version that are imported only inside a method, and not yet
-        (`objects.checks.class_values`)."""
+        """Names of this code version's modules that are not imported yet, because only a method imports them. Used by
+        `objects.checks.class_values`.
+        """
         return sorted(self.modules - sys.modules.keys())
 
     @cached_property
@@ -345,7 +351,9 @@ class Kind:
 
     @cached_property
     def problem(self) -> str:
-        """Why the class cannot be used, or "". It still loads, as state format 2 may have run it."""
+        """An error message if a field's descriptor would not return the stored value, or else "". Such a class is
+        unusable but must still load, as it may have been in use under state format 2.
+        """
         for name in self.fields:
             is_managed = inspect.isdatadescriptor(inspect.getattr_static(self.cls, name))
             probes = {one: object() for one in self.fields}
@@ -432,8 +440,9 @@ def with_their_fields(classes: Iterable[type]) -> list[type]:
 
 
 def _falls_back(instance: Any, name: str) -> bool:
-    """Whether an unset field's descriptor returns another field's value. In a new object it would return its default
-    instead."""
+    """Whether reading the unset field *name* returns another field's value, through its descriptor. Such a fallback
+    would not work in a new object, where every field starts with its default.
+    """
     return any(shows(instance, name, other) for other in list(vars(instance).values()))
 
 
@@ -458,7 +467,9 @@ def _fields_of(cls: type) -> tuple[str, ...]:
 
 
 def _upgrades_of(cls: type, fields: Iterable[str]) -> dict[str, Callable[..., Any]]:
-    """The methods `upgrade_FIELD(old)` and `upgrade(self, old)`, in the order in which they run."""
+    """Return a class's migration methods in running order: each `upgrade_FIELD(old)` under its field's name, then
+    `upgrade(self, old)` under the key "".
+    """
     found = {}
     for target in (*fields, ""):
         function: Any = getattr(cls, name := name_of_migration(target), None)
@@ -537,7 +548,7 @@ class _EveryObject:
 
     @reads
     def names(self, after: str | None, count: int) -> list[str]:
-        """Names of objects of this class."""
+        """List up to *count* names of this class's objects, starting after the name *after*."""
         raise NotImplementedError
 
     def delete(self) -> bool:

@@ -1,4 +1,4 @@
-"""Rules for the deliveries of a `Queue`."""
+"""Helpers for `Queue` deliveries: returning an item, visibility timeouts, and the item size limit."""
 
 from __future__ import annotations
 
@@ -11,15 +11,17 @@ from quorate.objects.surroundings import now, reply_bytes_max
 from quorate.objects.values import codec
 
 _DELIVERY_BYTES: Final = 256
-"""Reply overhead around the item of a `Taken`."""
+"""Bytes reserved in the reply of `Queue.take` for everything but the item itself."""
 
 
 class Delivering:
-    """The base class of `Queue`. State format 3 has frozen its public methods, so `GIVE_BACK` is a special call."""
+    """Marker base class of `Queue`, which enables the built-in call `GIVE_BACK`. That cannot be an ordinary method,
+    because state format 3 has frozen the public methods of `Queue`.
+    """
 
 
 def _give_back(queue: Any, number: int) -> None:
-    """Put the item of a delivery that nobody has seen at the end of the queue. That does not count as a try."""
+    """Requeue the item of delivery *number*, which no consumer has seen, without counting a delivery attempt."""
     queue._catch_up()
     if number in queue.hidden:
         taken = queue._end_delivery(number)

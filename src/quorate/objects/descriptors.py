@@ -62,14 +62,15 @@ def restore(instance: Any, name: str, value: Any, fields: Collection[str]) -> bo
 
 
 def is_fixed_in(restored: Any, original: Any, name: str) -> bool:
-    """Whether `restore` has pinned a value that the original's `__dict__` does not hold. The original's getter uses a
-    fallback, which the restored instance would no longer follow."""
+    """Whether *restored* has a value for *name* in its `__dict__` that *original* does not have there. If so, the
+    original's getter computes a fallback, which restoring has turned into a fixed value.
+    """
     own = getattr(restored, "__dict__", {})
     return name in own and not (name in vars(original) and _is_same(vars(original)[name], own[name]))
 
 
 def assign(instance: Any, name: str, value: Any) -> None:
-    """Run the setter. Raises TypeError if the getter then returns another value: none may change silently."""
+    """Assign a field through its setter. Raises TypeError if it then reads back differently: data would be altered."""
     object.__setattr__(instance, name, value)
     is_no_value = isinstance(value, property)  # a dataclass takes a property for a default
     if is_no_value or not shows(instance, name, value, _is_equal):
@@ -78,7 +79,7 @@ def assign(instance: Any, name: str, value: Any) -> None:
 
 @contextmanager
 def unreadable(cls: type, name: str, reason: str) -> Iterator[None]:
-    """Make reading a field raise TypeError at each instance that lacks it."""
+    """Within the block, reading *name* on an instance that has not set it raises TypeError with *reason*."""
     member, is_inherited = inspect.getattr_static(cls, name), name not in vars(cls)
     setattr(cls, name, _Unreadable(reason, getattr(cls, name)))
     try:

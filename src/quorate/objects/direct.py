@@ -60,10 +60,10 @@ class Plan(NamedTuple):
     only_reads: bool
     row_work: int
     rewrite_work: int
-    """The charge for the object's row if the method leaves it unchanged."""
+    """Work charged for writing the object's row when the method leaves it unchanged."""
     byte_work: int
     charges_net_changes: bool
-    """See `ChangedRows.charged`."""
+    """Whether only rows that really changed are charged as work (`ChangedRows.charged`)."""
     repeats_failures: bool
     """Whether `objects.execution` must rerun a call that raises, to detect changed module globals."""
     is_given_up: bool = False
@@ -71,7 +71,7 @@ class Plan(NamedTuple):
 
 
 class Entries:
-    """The containers of an object during a direct call, and their changes, which the extension commits."""
+    """An object's `Map` and `Log` fields during a fast-path call. The native extension commits their changed rows."""
 
     __slots__ = ("containers", "rows")
 
@@ -83,18 +83,20 @@ class Entries:
 
 
 class _NeedsPython(BaseException):
-    """Aborts a direct call. It is a `BaseException`, so that a method's `except Exception` misses it."""
+    """Aborts a native fast-path call. It is a `BaseException`, so that `except Exception` does not catch it."""
 
 
 class DirectHost:
-    """The `surroundings.Host` of a fast-path call. Falls back if the method needs more than a token."""
+    """The `surroundings.Host` of a native fast-path call. It supports only fencing tokens. Any other use, such as
+    setting a timer, aborts the call so that Python runs it again.
+    """
 
     def __init__(self, token_floor: Callable[[], int]) -> None:
         self.token_floor: Final = token_floor
         self.was_needed = False
 
     def leave(self, *_: Any, **__: Any) -> NoReturn:
-        """Abandon the direct call, so that `objects.execution` executes it."""
+        """Abort the native fast-path call, so that `objects.execution` runs it again in Python."""
         self.was_needed = True
         raise _NeedsPython
 
@@ -103,7 +105,7 @@ class DirectHost:
 
 
 class Request(NamedTuple):
-    """State shared by consecutive direct calls with the same context."""
+    """State shared by consecutive native fast-path calls with the same context."""
 
     context: Context
     surroundings: Surroundings
@@ -115,7 +117,7 @@ class Request(NamedTuple):
 
 
 def begin_request(served: Served, context: Context, token_floor: Callable[[], int], reply_bytes_max: int) -> Request:
-    """Create the shared state for the direct calls of one context."""
+    """Create the state that the native fast-path calls of one context share."""
     host, guard = DirectHost(token_floor), served.class_values
     surroundings = Surroundings(context, host)
     guard.begin_call()
@@ -136,8 +138,11 @@ def plans_of(served: Served, state_format: int) -> dict[str, dict[str, Plan]]:
 
 
 def is_exempt(served: Served, calls: Sequence[Call], state_format: int) -> bool:
-    """Whether these calls are free of charge, and keep their changes if the result is too large. State formats 3 and 4
-    grant that to all that the native extension of format 3 could execute."""
+    """Whether an operation is exempt from the work budget, and from rollback when its result is too large.
+
+    For compatibility, state formats 3 and 4 exempt what the native extension of format 3 could execute: a single call
+    on a class with only `int`, `str` and `bytes` fields.
+    """
     if state_format >= features.UNIFORM_LIMITS or len(calls) != 1 or calls[0].method in OF_SERVICE:
         return False
     try:

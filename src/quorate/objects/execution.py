@@ -1,4 +1,4 @@
-"""One operation on replicated objects.
+"""Executes one operation on replicated objects.
 
 A method runs on objects that are made from their rows, and the rows are written when it has returned. So a method that
 raises changes nothing, and what a method keeps elsewhere is no part of the state.
@@ -75,7 +75,7 @@ class _Used(msgspec.Struct):
     loaded: Loaded
     is_new: bool
     as_it_was: bytes | None
-    """Its row before the call, or None if it is stored unconditionally."""
+    """The object's encoded row before the call, for detecting changes. None if it is stored in any case."""
     is_unassigned: bool = False
     """Whether the object is new, was opened by a method, and has had no field assigned."""
 
@@ -116,12 +116,12 @@ class Execution:
         self.hashes: dict[int, int] = {}
         """Hashes of the loaded objects, by id (`surroundings.hash_of`)."""
         self._changes = 0
-        """The value of `rows.changes` without the method's own writes."""
+        """Number of row writes not made by the running method. If `rows.changes` is higher, the method has written."""
         self._is_migrating = False
         self._timer_arguments: list[dict[str, Any]] = []
         self._only_reads = False
         self._hidden: ExitStack | None = None
-        """Hides the fields with varying defaults while a read-only method runs."""
+        """During a read-only method, hides a new object's fields with call-dependent defaults like `quorate.now`."""
         self._tickets: dict[bytes, int | None] = {}
         """The current call's lock queue ticket, if any, by object key."""
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
@@ -130,7 +130,9 @@ class Execution:
 
     @property
     def work(self) -> int:
-        """The charge to the budget. Reading a container is free, since logging may do it at one replica only."""
+        """The work units that this operation has used. Container reads are free, as logging may cause them at one
+        replica only.
+        """
         return self._load_work + ROW_WORK * self._rows.charged(self._context.state_format)
 
     def call(self, call: Call, *, has_types: bool) -> bytes:
@@ -264,8 +266,9 @@ class Execution:
         return self._used[key].loaded.instance
 
     def _new(self, stored: StoredClass, name: str) -> Loaded:
-        """Build an object from its defaults. A read does not store it, as the client may lack write access, so defaults
-        that vary are hidden from reads."""
+        """Build a new object from its defaults. A read-only call does not store it, as the client may lack write
+        access. Such a call therefore cannot read fields with call-dependent defaults, like `quorate.now`.
+        """
         key, varying = stored.key_of(name), stored.kind.varying
         if not self._only_reads or not varying:
             return stored.load(self._rows, key, None)
@@ -398,7 +401,7 @@ class Execution:
 
     @property
     def time_offset(self) -> int:
-        """See `timers.time_offset`."""
+        """The total number of microseconds by which the agreed time was set back."""
         return timers.time_offset(self._rows)
 
     def set_timer(self, due: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:

@@ -21,10 +21,11 @@ _NO_SPACE: Final = "the replicas' disks lack room: write less, delete data, or e
 _ALWAYS_ALLOWED: Final = frozenset({"renew", "release", "resign", "take", "done"})
 """Built-in methods allowed even on a full disk, so that lease holders can finish and queues can drain."""
 _ALLOWED_DURING_ALARM: Final = frozenset({"acquire", "stand", WAIT.name})
-"""Methods allowed during a disk alarm, as a cleanup may need a lock. Leases are unbounded in number, so the headroom
-still applies."""
+"""Built-in methods allowed during a disk alarm, as a cleanup job may need a lock. They must still fit into the disk
+headroom, because the number of leases is unbounded.
+"""
 _DISCARD_BYTES: Final = 128
-"""Maximum bytes that clearing a container adds at first. Later ticks remove its entries."""
+"""Maximum temporary growth of the state from clearing a container, whose entries are garbage-collected later."""
 
 
 def refuse_growth(

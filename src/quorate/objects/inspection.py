@@ -36,7 +36,7 @@ class _Inspection:
 
     @reads
     def catalogue(self) -> Any:
-        """The catalogue, for `objects.evolution.plan`."""
+        """Return the version and migration history of all classes, for previewing an upgrade."""
 
     @reads
     def show(self, field: str | None, cursor: str | None, limit: int) -> Any:

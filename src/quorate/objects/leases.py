@@ -17,7 +17,7 @@ from quorate.objects.surroundings import call_at, cancel_call, current_surroundi
 
 
 def call_at_expiry(until: datetime, method: Callable[..., None], *arguments: Any, alias: bytes = b"") -> int:
-    """Like `call_at`, but an outage postpones the call."""
+    """Set a timer for the end of a lease, and return its number. Unlike with `call_at`, an outage postpones it."""
     if (stored := _rows_and_time()) is None or until <= now():
         return call_at(until, method, *arguments)
     (rows, time), check = stored, until - timedelta(microseconds=lease_grace.WATCH)
@@ -33,13 +33,13 @@ def has_grace(timer: int) -> bool:
 
 
 def permit_timer(semaphore: Queued, token: int) -> int:
-    """Return the timer of a permit, or 0."""
+    """Return the number of the expiry timer of the semaphore permit *token*, or 0 if it has none."""
     row = row_of(semaphore) if _rows_and_time() else None
     return 0 if row is None else row.rows.get(row.key + encode(int(token))) or 0
 
 
 def move_permit_timer(semaphore: Queued, token: int, until: datetime | None, method: Callable[[], None]) -> None:
-    """Replace the timer of a permit, or only cancel it if *until* is None."""
+    """Reschedule the expiry timer of a semaphore permit for *until*, or cancel it if *until* is None."""
     if _rows_and_time() and (row := row_of(semaphore)):
         cancel_call(permit_timer(semaphore, token))
         if until is not None:
@@ -47,7 +47,9 @@ def move_permit_timer(semaphore: Queued, token: int, until: datetime | None, met
 
 
 def _rows_and_time() -> tuple[Rows, int] | None:
-    """Return None in an older format, and outside of a cluster."""
+    """Return the timers' row store and the agreed time. None outside a cluster, or in a format without grace
+    periods.
+    """
     surroundings = current_surroundings()
     if surroundings is None or surroundings.context.state_format < features.LEASE_GRACE:
         return None

@@ -40,7 +40,7 @@ class QueueRow(NamedTuple):
     ticket: int | None
 
     def read(self) -> tuple[list[waiters.Waiter[int]], int]:
-        """The waiters and their timer."""
+        """Return the queued waiters, and the number of the timer that expires them (0 if there is none)."""
         row = self.rows.get(self.key)
         return ([], 0) if row is None else _decode(row)
 

@@ -38,7 +38,7 @@ def served_parameters(function: Callable[..., Any]) -> list[inspect.Parameter]:
 
 
 class Method:
-    """A method callable by a client or timer. *given* binds its class's type variables."""
+    """A replicated class's method that clients or timers can call. *given* binds the class's type variables."""
 
     def __init__(self, owner: type, name: str, function: Callable[..., Any], given: Given | None = None) -> None:
         self.owner: Final = owner
@@ -166,8 +166,9 @@ class Method:
             ) from None
 
     def read_result(self, written: msgspec.Raw, scope: Scope, *, has_types: bool) -> Any:
-        """Decode a result. The items of a `Queue[Job]` may be from older clients, or from programs whose `Job` is in
-        another module: they are converted."""
+        """Decode the method's result. For a generic class such as `Queue[Job]` it is converted to the type argument, as
+        it may come from an older client, or from a program whose `Job` is in another module.
+        """
         is_ready_made = self.owner.__module__ == "quorate.batteries"
         read, unfit = partial(codec.read_answer, scope=scope, refuses_renames=not is_ready_made), ""
         if has_types:

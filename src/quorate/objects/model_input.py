@@ -28,7 +28,7 @@ def models_among(classes: Iterable[type]) -> list[type]:
 
 @contextmanager
 def classes_kept(models: list[type], scope: Scope) -> Iterator[None]:
-    """Within the block, wrap the validators of *models* so that values from `old` regain their classes."""
+    """Within the block, make the pydantic *models* restore the classes of values from a migration's `old` argument."""
     own = {cls: vars(cls)[_VALIDATOR] for cls in models}
     for cls, validator in own.items():
         setattr(cls, _VALIDATOR, _Validator(cls, validator, scope))

@@ -1,4 +1,4 @@
-"""Names the calls in an operation and the fields in a row, for diagnostics. No code of the user's runs."""
+"""Describes the calls in an operation and the fields in a row, for diagnostics, without running user code."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class Target(NamedTuple):
 
 
 def targets_of(operation: bytes) -> list[Target]:
-    """The calls of an operation; only the first if it is truncated."""
+    """Return the class, object and method of each call in *operation*, or of the first call if it is truncated."""
     with suppress(*UNREADABLE):
         return [Target(call.kind, call.name, call.method) for call in decode_calls(operation) if call != WITH_TYPES]
     # msgspec reads no incomplete document, so each possible end of the three names is tried.
@@ -62,8 +62,11 @@ def show_answer(answer: bytes) -> str:
 
 
 class Fields:
-    """Maps the rows with the given *keys* to the fields that they store. The key of a container's head names its owner,
-    but that of an entry does not, so the containers of these objects are looked up with *get*."""
+    """Finds out which object field each row stores, for diagnostics.
+
+    The key of a container entry does not name its owner. So the containers of the objects in *keys* are read with
+    *get*, to learn their key prefixes.
+    """
 
     def __init__(self, keys: Iterable[bytes], get: Callable[[bytes], Any]) -> None:
         self._heads: dict[bytes, str] = {}

@@ -69,7 +69,7 @@ class Cluster(Protocol):
 
 
 class InClient(NamedTuple):
-    """Client-side implementations of a method (`quorate.blocking`). Both take the proxy and the arguments."""
+    """The blocking and async client-side versions of a method (`quorate.blocking`). Both take (proxy, *arguments)."""
 
     blocking: Callable[..., Any]
     later: Callable[..., Awaitable[Any]]
@@ -133,7 +133,7 @@ class Pending(Generic[_Result]):
 
 
 class _WatchedAs(Pending[Any]):
-    """A call that is watched through another method, if the replicas support typed calls."""
+    """A watched call that is sent as the method *other* (see `watched_as`), if the replicas support typed calls."""
 
     def __init__(self, call: Pending[Any], other: Method) -> None:
         super().__init__(call._opened, call.method, call._arguments)
@@ -167,18 +167,21 @@ class WithTicket(Pending[Any]):
 
 
 def wait_call(opened: object, ticket: int, *, is_waiting: bool) -> Pending[bool]:
-    """The call that takes or renews a place in the queue of a lock, or gives it up."""
+    """Build the call that joins or stays in a lock's wait queue, or leaves it if *is_waiting* is false."""
     return WithTicket(vars(opened)[_OPENED].call(WAIT, (is_waiting,), {}), ticket)
 
 
 def give_back_call(opened: object, number: int) -> Pending[None]:
-    """The call that returns a delivery to its queue."""
+    """Build the call that puts the taken item with delivery *number* back into its queue."""
     return vars(opened)[_OPENED].call(GIVE_BACK, (number,), {})  # type: ignore[no-any-return]
 
 
 def watched_as(name: str) -> Callable[[_Function], _Function]:
-    """Decorator: watching this method watches method *name* instead, which returns a tuple starting with this method's
-    result. So the watch also yields when the tuple's other items change."""
+    """Decorator that redirects watches of a method to the method *name*.
+
+    That method must return a tuple that starts with the decorated method's result. The watch yields only this first
+    item, but does so whenever any item changes.
+    """
 
     def mark(function: _Function) -> _Function:
         setattr(function, _WATCHED_AS, name)
@@ -237,7 +240,7 @@ def deletion(opened: Any) -> Pending[bool]:
 
 
 def call_on(opened: Any, method: Method, *arguments: Any) -> Pending[Any]:
-    """A call of one of Quorate's own methods on an object that `cluster.open` returned."""
+    """Build an unsent call of a built-in *method* on an object that `cluster.open` returned."""
     inside = getattr(opened, "__dict__", {}).get(_OPENED)
     if not isinstance(inside, _Opened):
         raise TypeError("pass an object that `cluster.open` returned")
@@ -278,7 +281,7 @@ def _is_older(cluster: Cluster) -> bool:
 
 
 def refuses_types(calls: tuple[Pending[Any], ...], answer: bytes) -> bool:
-    """Whether replicas rejected the typed encoding unexecuted, so the calls must be resent untyped."""
+    """Whether *answer* says that the replicas do not support typed calls. If so, resend *calls* untyped: none ran."""
     if b"LookupError" not in answer[:80]:  # spares decoding every result twice
         return False
     told = decode_answer(answer)
@@ -356,8 +359,11 @@ def aio(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, Awaitab
 
 @cache
 def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], Kind, OpenScope]:
-    """Build the proxy class, whose methods and properties call the cluster and whose fields raise AttributeError.
-    *types* are its type arguments, such as `str` in `quorate.Queue[str]`."""
+    """Build the proxy class of *cls*. Return it with the class metadata and the scope for decoding results.
+
+    Its methods and properties call the cluster, and its fields raise AttributeError. *types* are the type arguments,
+    such as `str` in `quorate.Queue[str]`.
+    """
     kind = kind_of(cls)
     given = dict(zip(getattr(cls, "__parameters__", ()), map(type_of, types), strict=False))
     scope = OpenScope([*with_their_fields(classes_of(given.values())), *kind.classes]) if given else kind.scope

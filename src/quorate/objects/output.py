@@ -1,4 +1,4 @@
-"""Attributes what methods print and log to their objects, and drops it when a call is executed again.
+"""Labels the printed and logged output of methods with their object, and suppresses it when a call is replayed.
 
 A call that prints nothing never gets here. `runtime.method_output` connects this module to a replica's streams.
 """
@@ -15,7 +15,7 @@ from quorate.objects.surroundings import Surroundings
 from quorate.objects.tracebacks import FRAMES_MAX, format_frames
 
 LINE_MAX: Final = 2000
-"""Longer lines are truncated."""
+"""Maximum length of an output line. Longer lines are truncated."""
 QUERY_LINES_MAX: Final = 1000
 
 
@@ -61,7 +61,7 @@ class MethodOutput:
                 self._held.append(line)
 
     def write_traceback(self, surroundings: Surroundings, error: Exception) -> None:
-        """Log the traceback of an exception whose frames reach no caller."""
+        """Log the user's frames of an exception whose traceback is not sent to any client."""
         frames = [
             (module, line, frame.f_code.co_name)
             for frame, line in walk_tb(error.__traceback__)

@@ -14,7 +14,7 @@ GARBAGE: Final = b"\0garbage"
 """Key of the number of cleared containers that await `sweep`. Each also has its own row."""
 
 ALIAS: Final = b"\xc1"
-"""First byte of an alias. It is invalid msgpack, so no place starts with it."""
+"""First byte of an alias, which is a second key for a Map entry. It is invalid msgpack, so no real key has it."""
 
 encode: Final = msgspec.msgpack.Encoder().encode
 
@@ -23,7 +23,7 @@ class Rows(Protocol):
     """A key-value store: a replica's table, or memory."""
 
     def get(self, key: bytes) -> Any:
-        """The row with this key; None: there is none."""
+        """Return the row with this key, or None if there is none."""
 
     def put(self, key: bytes, row: Any) -> None:
         """Set a row; None removes it."""
@@ -72,7 +72,7 @@ class ChangedRows:
         return {key: row for key, row in self.changed.items() if row != self._table.get(key)}
 
     def charged(self, state_format: int) -> int:
-        """The number of rows that count towards the budget."""
+        """Return the number of written rows that are charged to the operation's work budget."""
         return len(self.net() if state_format >= features.NET_CHANGES else self.changed)
 
     def pass_on(self) -> None:
@@ -90,9 +90,9 @@ class Entry(msgspec.Struct, array_like=True):
     stamp: tuple[int, int] | None = None
     """The (migration count, annotation checksum) when the value was written, or None for an untyped value."""
     key: bytes | None = None
-    """The encoded key. Empty if that equals the place; None if the place is the key's untyped encoding."""
+    """The encoded Map key. Empty if the row's key already contains it; None if that has its untyped encoding."""
     alias: bytes | None = None
-    """The place of the key's untyped encoding, whose row points to this entry."""
+    """The key suffix of a second row that points to this entry, for older clients that send keys without types."""
 
 
 read_entry: Final = msgspec.msgpack.Decoder(Entry).decode

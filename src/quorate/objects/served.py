@@ -31,7 +31,7 @@ class Served:
         """The version whose modules are currently loaded."""
         self._earlier: Final[dict[tuple[str, str, int, int], StoredClass]] = {}
         self.trouble: NotReady | None = None
-        """Set if this replica lacks a migration's version, so that a method cannot swallow the error."""
+        """The error raised if a migration's code version is missing here. Saved in case the method catches it."""
         self.scope: Final = self._scope_of(kinds)
         self._marking: Final = MarkingScope(homes=catalogue.homes, renamed=catalogue.renamed)
         exact = self._scope_of(kinds, is_exact=True)
@@ -50,7 +50,9 @@ class Served:
         self._by_class: Final = {
             one.kind.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
         }
-        """The classes by type, for `open_object`. Methods use a built-in class's values, so those must fit here."""
+        """The classes by Python type, for `open_object`. Here built-in classes check their stored values too, because
+        the calling method uses them.
+        """
         self._by_name: Final[dict[str, list[StoredClass]]] = {}
         for stored in self.classes.values():
             self._by_name.setdefault(stored.kind.name, []).append(stored)
@@ -132,8 +134,9 @@ class Served:
             raise
 
     def _earlier_scope(self, kinds: Mapping[str, Kind]) -> Scope:
-        """Return the decoding scope for an earlier version. If it lacks a class that has since come back, it must not
-        decode those values as a namesake's."""
+        """Return the classes for decoding values under an earlier code version. Values of a class that this version
+        lacks must not be decoded as another class of the same name.
+        """
         classes, homes = [cls for kind in kinds.values() for cls in kind.classes], self.catalogue.homes
         own = {(layout.name, layout.module) for layout in filter(None, map(layout_of, classes))}
         namesakes = ((name, home) for name, each in homes.items() if len(each) > 1 for home in each)
@@ -147,8 +150,9 @@ class Served:
 
 
 def _in_own_context(run: Callable[[StoredClass], Any], stored: StoredClass) -> Any:
-    """Run a migration and restore the `decimal` context. Its changes would otherwise be taken for settings of its
-    version."""
+    """Run a migration, then restore the `decimal` context, so that changes to it are not mistaken for the code
+    version's own settings. Such a change raises TypeError, except in a version from state format 2.
+    """
     context = note_context()
     try:
         result = run(stored)

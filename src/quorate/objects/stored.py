@@ -1,4 +1,4 @@
-"""The objects of a class in their rows. `objects.evolution.upgrade` migrates them.
+"""Loads and stores objects as table rows. A "stamp" is the id of an annotation (`objects.evolution.conversions`).
 
     Class/name    [number of migrations, [stamp of each field], {field: value}]
 
@@ -42,7 +42,7 @@ from quorate.objects.values.scopes import Scope
 _ROW: Final = b"\x93"
 """First byte of a row. In state format 2, rows are dictionaries instead."""
 _UNANNOTATED: Final = -1
-"""The stamp of unannotated fields."""
+"""The annotation id stored for fields that have no annotation."""
 _ONE_ITEM: Final = b"\x81"
 """msgpack's header of a one-entry map."""
 _NONE: Final = msgspec.Raw(b"\xc0")
@@ -60,7 +60,7 @@ def has_types(row: bytes) -> bool:
 
 
 def shapes_in(row: bytes) -> dict[str, int]:
-    """Return the stamps of a row's fields, by name. State format 2 has none."""
+    """Return the annotation id of each field in a row, by name. Empty for a row of state format 2."""
     if not has_types(row):
         return {}
     _, shapes, written = _read_row(row)
@@ -68,8 +68,9 @@ def shapes_in(row: bytes) -> dict[str, int]:
 
 
 def may_differ_in_one_shape(written: bytes) -> bool:
-    """Whether a value may contain an enum member or a named tuple. A new version can renumber the enum, or reorder a
-    tuple under `Any`, without changing any shape."""
+    """Whether an encoded value may contain an enum member or a named tuple. A new version can renumber the enum, or
+    reorder a tuple under `Any`, without changing any annotation's checksum.
+    """
     return encode(MEMBER) in written or encode(ITEMS) in written
 
 
@@ -84,17 +85,17 @@ class Fields(msgspec.Struct, frozen=True):
     values: dict[str, Any]
     """The declared fields present in the row."""
     lost: dict[str, tuple[int, Any]]
-    """Stored fields that the class does not declare, with their stamps."""
+    """Stored fields that the class does not declare, as (annotation id, value) by name."""
     misfits: dict[str, Misfit]
     """Fields whose values mismatch their annotations."""
 
     def unannotated(self, kind: Kind) -> dict[str, tuple[int, Any]]:
-        """Return the items of `lost` that are unannotated fields, excluding those that have become constants."""
+        """Return the stored fields that *kind* has as unannotated attributes, except formerly annotated ones."""
         return {name: one for name, one in self.lost.items() if one[0] == _UNANNOTATED and name in kind.unannotated}
 
 
 class Loaded(msgspec.Struct, eq=False):
-    """An object that a call uses."""
+    """A replicated object loaded for a call: its instance, row key and containers."""
 
     stored: StoredClass
     key: bytes
@@ -148,7 +149,7 @@ class Loaded(msgspec.Struct, eq=False):
         return list(value)
 
     def claim_containers(self, owners: codec.Owners) -> None:
-        """Claim the values of container fields, so that no other row can store them."""
+        """Register the container fields' values in *owners*, so that storing them in another row too is an error."""
         for name in self.attached:
             if isinstance(value := self.instance.__dict__.get(name), Container | dict | list):
                 owners.claim([value], f"{self.stored.kind.cls.__name__}.{name}")
@@ -187,7 +188,7 @@ class StoredClass:
     """Whether the class treats values as opaque, as built-in classes do."""
     version: str = ""
     step: int = 0
-    """See `conversions.Stage.step`."""
+    """Number of annotation changes up to this code version."""
 
     @property
     def is_strict(self) -> bool:
@@ -228,7 +229,7 @@ class StoredClass:
 
     @cached_property
     def typed_fields(self) -> typed.TypedCodec:
-        """The codec of what follows the `header` in a row."""
+        """The compiled codec of the object's fields, which follow `header` in its row."""
         kind = self.kind
         types = {name: type_of(None) if name in kind.containers else kind.types[name] for name in kind.fields}
         return typed.NO_CODEC if self._may_convert else self._compiler.fields(types)
@@ -299,7 +300,7 @@ class StoredClass:
         return Loaded(self, key, kind.make(values), dict(attached), lost, source)
 
     def refuse_other_behaviour(self, name: str, value: Any) -> None:
-        """Raise TypeError if *value*, assigned to a container field, has behaviour that would be lost."""
+        """Raise TypeError if a Map or Log field is given a value that it cannot imitate, such as a `defaultdict`."""
         if self._behaves_otherwise(value):
             raise TypeError(
                 f"{self.kind.cls.__name__}.{name} would not behave like a {type(value).__name__}: assign a plain "
@@ -321,8 +322,9 @@ class StoredClass:
 
     @with_equal_nesting
     def read(self, row: bytes, mutables: list[Any] | None = None) -> Fields:
-        """Decode a row's fields, converting any with a changed annotation where possible. *mutables* is given by a
-        migration, whose row is already converted through earlier versions."""
+        """Decode a row's fields, converting those whose annotation has changed. Only migrations pass *mutables*, which
+        collects the mutable values; their row has already been through the conversions of earlier versions.
+        """
         kind, fields, problem = self.kind, Fields({}, {}, {}), ""
         if has_types(row):
             written: bytes | msgspec.Raw
@@ -417,8 +419,9 @@ class StoredClass:
     def through_earlier_versions(
         self, written: bytes, stamps: dict[str, int], types: Mapping[str, Type], prefix: str = ""
     ) -> tuple[bytes, dict[str, int]]:
-        """Apply the conversions of earlier versions that the encoded fields have missed, and return the new encoding
-        and stamps. Each field's place is *prefix* plus its name."""
+        """Apply the type conversions of earlier code versions that the encoded fields have missed. Return the new
+        encoding and annotation ids. Each field's history is looked up under *prefix* plus its name.
+        """
         missed: dict[Stage, list[str]] = {}
         stages_since = partial(self.conversions.stages_since, has_names=may_differ_in_one_shape(written))
         for name in (name for name in stamps if name in types):
@@ -470,7 +473,7 @@ class StoredClass:
     # Migrations
 
     def _missed(self, level: int, targets: Collection[str]) -> list[tuple[int, Migration]]:
-        """Return the pending migrations of *targets* for a row at *level*, each with the resulting level."""
+        """Return (new migration count, migration) for each migration of *targets* after the first *level*."""
         migrations = self.history.migrations
         if any(one.target in targets for one in migrations[self.level : level]):
             raise TypeError(
@@ -548,7 +551,7 @@ class StoredClass:
         return entry
 
     def _entry_before(self, name: str, replaced: Declared | None, entry: Entry) -> Entry:
-        """Convert an entry for `old[name]`."""
+        """Return an entry as the version *replaced* would have stored it, for a migration's `old[name]`."""
         return self._entry_in(replaced, name, self._migrated_entry(name, entry))
 
     def _entry_in(self, version: Declared | None, name: str, entry: Entry) -> Entry:

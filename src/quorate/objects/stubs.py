@@ -17,13 +17,13 @@ from quorate.objects.values.typed import UNHANDLED, Compiler, TypedCodec
 _SCALARS: Final = frozenset({type(None), bool, int, str, bytes})
 """Argument types on the fast path. `float` is excluded, because the codec normalises NaN."""
 _decode_scalar: Final = msgspec.msgpack.Decoder(tuple[Literal[2], tuple[bool | int | float | str | None]]).decode
-"""Decodes a `ReturnedWithTypes`. msgspec allows no `bytes` beside `str`."""
+"""Decodes a successful answer with one scalar result. `bytes` is omitted: msgspec forbids it in a union with `str`."""
 _RETURNED: Final = encode_plain(ReturnedWithTypes([msgspec.Raw(b"\xc0")]))[:-1]
 """The constant prefix of a successful answer."""
 
 
 class Stub:
-    """Encodes the calls of one method. The results of a class that *is_generic* may need a conversion."""
+    """Encodes the calls of one method and decodes its results. With *is_generic*, results need the general codec."""
 
     def __init__(self, class_name: str, method: Method, scope: Scope, *, is_generic: bool) -> None:
         self.method: Final = method

@@ -24,25 +24,27 @@ from quorate.objects.values.hints import Misfit, check_classes
 
 TIMERS_MAX: Final = 10_000_000
 _SWEPT_MAX: Final = 100
-"""Maximum number of timers that one deletion or tick removes or links."""
+"""Maximum number of timers that one deletion or tick removes, or adds to their objects' lists."""
 _PAUSE_MIN: Final = 1_000_000
 _PAUSE_MAX: Final = 300_000_000
 _NUMBERS: Final = b"\0timer numbers"
 _HEAP: Final = b"\0timers"
-"""Key of the timer count. With an index appended, the key of a heap slot."""
+"""Row key of the number of timers. The heap's slots are stored under this key plus their index."""
 _INDEX: Final = b"\0timer index\0"
 _CALL: Final = b"\0timer call\0"
 _AWAITED: Final = b"\0timer methods"
 _SUSPENDED: Final = b"\0timer methods suspended"
 _NEXT: Final = b"\0timer next\0"
 _PREVIOUS: Final = b"\0timer previous\0"
-"""Key prefix of a timer's predecessor in its object's list. The list head is the negated `LIFE` of the object."""
+"""Key prefix of a timer's predecessor in its object's linked list. The head is the negated generation (`LIFE`)."""
 _UNLINKED: Final = b"\0timers unlinked"
-"""Key of the heap index below which timers of older formats may be in no list yet. Without this row there are no
-lists."""
+"""Row key of the progress in adding older formats' timers to per-object lists. It holds the heap index below which
+timers may still be unlinked. If the row is absent, no lists are kept.
+"""
 _ORPHANED: Final = b"\0timers orphaned"
-"""Key of the height of a stack of deleted objects that still have timers. With a position appended, that of one
-object's `LIFE`."""
+"""Row key of the size of the stack of deleted objects whose timers await removal. Each object's generation number
+(`LIFE`) is stored under this key plus its position.
+"""
 _LEASE: Final = b"\0timer lease\0"
 OFFSET: Final = b"\0time offset"
 LIFE: Final = b"\0\0life"
@@ -66,16 +68,16 @@ class Timer(msgspec.Struct, array_like=True):
     life: int
     """The object's generation, which distinguishes it from a recreated object of the same name."""
     parameters: dict[str, int] = msgspec.field(default_factory=dict)
-    """Maps each argument name to its annotation's stamp."""
+    """The id of each argument's annotation when the timer was set, by argument name."""
     pause: int = 0
     """The last retry delay, in microseconds."""
 
 
 class _Lease(msgspec.Struct, array_like=True):
-    """The lease that a timer ends. The timer's place in the heap is the lease's next check."""
+    """The lease state stored with an expiry timer. The timer is due when the lease has to be checked next."""
 
     ends: int
-    """In monotonic time."""
+    """When the lease expires, in microseconds of monotonic time (agreed time plus `time_offset`)."""
     had_grace: bool
     alias: bytes
     """The key of a row that holds the timer's number, or empty."""
@@ -89,7 +91,7 @@ _read_awaited: Final = msgspec.msgpack.Decoder(dict[tuple[str, ...], int]).decod
 
 @cache
 def method_named(cls: type, name: str) -> Method:
-    """A method that a timer calls. It may be a private one."""
+    """Return the `Method` called *name* for a timer. Unlike clients, timers may call private methods."""
     return Method(cls, name, getattr(cls, name))
 
 
@@ -111,7 +113,7 @@ def arguments_of(timer: Timer, method: Method, stored: StoredClass, *, is_strict
 
 
 def stamps_of(method: Method, stored: StoredClass) -> dict[str, int]:
-    """Return the annotation stamps of a method's parameters, by name (`objects.evolution.conversions`)."""
+    """Return the annotation id of each of a method's parameters, by name (`objects.evolution.conversions`)."""
     return {name: stored.conversions.stamp_of(f"{method.name}.{name}", one) for name, one in method.types.items()}
 
 
@@ -178,20 +180,24 @@ def remove(rows: Rows, number: int) -> Timer | None:
 
 
 def mark_lease(rows: Rows, number: int, ends: int, alias: bytes) -> None:
-    """Make a timer that of a lease, which *ends* at this agreed time."""
+    """Mark timer *number* as the expiry timer of a lease that ends at the agreed time *ends*. If *alias* is not empty,
+    also store the number under that key.
+    """
     rows.put(_LEASE + encode(number), encode(_Lease(ends + time_offset(rows), False, alias)))
     if alias:
         rows.put(alias, number)
 
 
 def has_grace(rows: Rows, time: int, number: int) -> bool:
-    """Whether a timer's lease is in a grace period, even if its check still waits behind other timers."""
+    """Whether the lease of timer *number* is in a grace period, even if the timer is overdue and has not run yet."""
     lease = _running_lease(rows, number, time + time_offset(rows))
     return lease is not None and lease.had_grace
 
 
 def postpone_lease(rows: Rows, time: int) -> bool:
-    """If the first timer is due and its lease goes on, move it to the lease's end. Returns whether it did."""
+    """Reschedule the earliest timer for its lease's end, if it is due but the lease is still valid. Return whether it
+    was rescheduled.
+    """
     first, now = rows.get(_FIRST), time + time_offset(rows)
     if first is None or first[0] > now or (lease := _running_lease(rows, first[1], now)) is None:
         return False
@@ -214,7 +220,7 @@ def _running_lease(rows: Rows, number: int, now: int) -> _Lease | None:
 
 
 def take_due(rows: Rows, time: int) -> tuple[int, Timer] | None:
-    """Take out the first timer, if it is due. Returns it with its number."""
+    """Remove the earliest timer and return (number, timer), or return None if no timer is due."""
     first = rows.get(_FIRST)
     timer = None if first is None or first[0] > time + time_offset(rows) else remove(rows, first[1])
     return None if timer is None else (first[1], timer)
@@ -253,8 +259,9 @@ def some(rows: Rows, most: int) -> Iterator[Timer]:
 
 
 def of_object(rows: Rows, key: bytes, most: int) -> tuple[list[tuple[int, int, Timer]], bool]:
-    """Return an object's timers as (due, number, timer), earliest first, and whether the list is complete. At most
-    *most* are scanned: its own, or those of all objects while the lists are incomplete."""
+    """Return an object's timers as (due, number, timer), earliest first, and whether that is all of them. Up to *most*
+    timers are scanned. Until the per-object lists are built, this includes other objects' timers.
+    """
     life, found = rows.get(key + LIFE), []
     if life is None:
         return [], True
@@ -268,12 +275,12 @@ def of_object(rows: Rows, key: bytes, most: int) -> tuple[list[tuple[int, int, T
 
 
 def has_its_object(rows: Rows, timer: Timer) -> bool:
-    """False if the timer's object was deleted, even if it was created again."""
+    """Whether the timer's object still exists. An object that was deleted and recreated does not count."""
     return bool(rows.get(f"{timer.kind}/{timer.name}".encode() + LIFE) == timer.life)
 
 
 def start_lists(rows: Rows) -> None:
-    """Keep a list for each object from now on. `sweep` adds the existing timers."""
+    """Start keeping a linked list of timers for each object. `sweep` adds the existing timers later."""
     if rows.get(_UNLINKED) is None:
         rows.put(_UNLINKED, rows.get(_HEAP) or 0)
 
@@ -292,7 +299,7 @@ def needs_sweep(rows: Rows) -> bool:
 
 
 def sweep(rows: Rows) -> None:
-    """Link some timers of older formats, and remove some of deleted objects."""
+    """Do a bounded amount of cleanup: remove deleted objects' timers, and add older timers to per-object lists."""
     for _ in range(_SWEPT_MAX):
         if height := rows.get(_ORPHANED):
             life = rows.get(_ORPHANED + encode(height))

@@ -33,7 +33,7 @@ class LocalAnswer(bytes):
 
 
 def portable_frames(error: Exception, sources: Mapping[str, bytes]) -> list[Frame]:
-    """The innermost frames in the modules of *sources*, outermost first."""
+    """Return the last traceback frames of *error* in the modules of *sources* that are equal at all replicas."""
     # Where a resource runs out differs between replicas, and a migration runs the source of another version.
     # Python versions give a group different frames when `except*` or `contextlib.suppress` raises it again.
     if isinstance(error, RecursionError | MemoryError | ExceptionGroup) or is_outdated(error):

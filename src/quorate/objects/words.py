@@ -104,7 +104,7 @@ def _convert_items(options: list[Type], items: dict[Any, Any], *, is_array: bool
 
 
 def _item_types(declared: Type, keys: Iterable[Any], is_array: bool) -> dict[Any, Type] | None:
-    """The types of the items that *declared* accepts, by key or index. None: it accepts no such JSON value."""
+    """Return the item types that *declared* expects, by key or index, or None if it takes no such object or array."""
     if type(declared) is (Collection if is_array else Dictionary):
         return dict.fromkeys(keys, declared.parts[-1])
     if isinstance(declared, Row) and is_array:

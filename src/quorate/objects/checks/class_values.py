@@ -48,7 +48,7 @@ class _Member(NamedTuple):
     name: str
     value: Any
     is_argument: bool = False
-    """Whether the value is a default argument of the attribute."""
+    """Whether `value` is a default argument of the method `name`, rather than the attribute itself."""
 
     def refusal(self) -> TypeError:
         value = self.value
@@ -76,9 +76,12 @@ class Baseline(NamedTuple):
 
 
 class ClassValues:
-    """Detects mutation of replicated classes, their bases and nested mutable values, using snapshots. Record
-    descriptors are included, as they may hold a field's value. Snapshots are compared after each call. A per-request
-    check would miss a change that a later call reverts, so results would depend on how operations are grouped."""
+    """Detects and undoes a call's changes to class attributes, by comparing snapshots after each call.
+
+    It covers replicated classes, their bases, nested mutable values, and the descriptors of records, which may hold a
+    field's value. Checking once per request would miss a change that a later call reverts, so results would depend on
+    how operations are grouped.
+    """
 
     _decimal: Noted
 

@@ -199,8 +199,9 @@ class _Reader:
                 yield from self._of_target(node.target)
 
     def _order_of(self, node: ast.expr) -> tuple[str, str]:
-        """Return the warning for iterating over a set, and record its fields in `listed`. Comprehensions are not
-        recorded: their elements are not those of the fields."""
+        """Return the (reason, remedy) for iterating over the set *node*, and add the `self.x` fields in it to `listed`.
+        Fields inside a comprehension are not added, as the resulting set has other elements.
+        """
         if not any(isinstance(one, ast.comprehension) for one in ast.walk(node)):
             self.listed.update(re.findall(r"\bself\.(\w+)", ast.unparse(node)))
         return _ORDER
@@ -410,7 +411,7 @@ def _equals_only_itself(cls: ast.ClassDef | None) -> bool:
 
 
 def _is_frozen(cls: ast.ClassDef) -> bool:
-    """Whether instances are stored by value, so that a shared one is read back as two copies."""
+    """Whether the class is frozen and compares by value. A shared instance of it is read back as two copies."""
     settings = (*cls.decorator_list, *cls.bases, *cls.keywords, *(one for one in cls.body if type(one) is ast.Assign))
     return any(_FROZEN.search(ast.unparse(one)) for one in settings) and not _equals_only_itself(cls)
 

@@ -92,7 +92,7 @@ def _has_own_hash(record: Record) -> bool:
 
 
 def _hashed(record: Record) -> list[Type]:
-    """Return the types of the fields that are known to enter a record's hash."""
+    """Return the types of the fields that a record's hash is known to depend on."""
     declared = dataclasses.fields(record.cls) if dataclasses.is_dataclass(record.cls) else ()
     left_out = {one.name for one in declared if not (one.compare if one.hash is None else one.hash)}
     return [] if _has_own_hash(record) else [field for name, field in record.fields.items() if name not in left_out]

@@ -74,13 +74,13 @@ class Outline:
         return self._follow(f"{base}.{node.attr}") if base and isinstance(node, ast.Attribute) else ""
 
     def definition_of(self, node: ast.AST) -> tuple[Outline, ast.stmt] | None:
-        """The function, class or variable of the service that an expression names, and its file."""
+        """Resolve an expression to (file, definition) of a top-level function, class or variable, or return None."""
         module, _, name = self.name_of(node).rpartition(".")
         outline = self._modules.get(module) if module else self
         return None if outline is None or name not in outline._defined else (outline, outline._defined[name])
 
     def lineage(self, cls: ast.ClassDef) -> list[tuple[Outline, ast.ClassDef]]:
-        """A class and those of its bases that the service defines, the nearest first."""
+        """Return (file, class) for *cls* and each of its bases in the service's source, nearest first."""
         found = [(self, cls)]
         for outline, known in found:
             for base in known.bases:

@@ -161,8 +161,9 @@ def snapshots_of(value: Any) -> list[Snapshot]:
 
 
 class Watch:
-    """A fast identity check over many snapshots, without a Python call per value. The snapshots need comparing only if
-    it fails."""
+    """A fast check that none of many snapshotted values was modified. It compares identities, without a Python call per
+    value. Only if it fails do the snapshots have to be compared one by one.
+    """
 
     def __init__(self, snapshots: Iterable[Snapshot]) -> None:
         self.views: Final[list[Iterable[Any]]] = []
@@ -176,7 +177,7 @@ class Watch:
         self.seen: Final = list(chain.from_iterable(self.views))
 
     def is_untouched(self) -> bool:
-        """Whether all views still yield the identical objects."""
+        """Whether every watched value still contains the same objects as when this watch was created."""
         return all(map(operator.is_, chain.from_iterable(self.views), self.seen))
 
 

@@ -1,4 +1,4 @@
-"""The files in which the versions of a module are kept.
+"""The on-disk archive of a service module's source versions.
 
     replica-0/versions/3f0c9a5be1d27c44.py    a replica's own copy, which belongs to its state
     bank.versions/3f0c9a5be1d27c44.py         the staging folder beside `bank.py`, shared by one machine's processes
@@ -20,12 +20,15 @@ from quorate.objects.code.sources import is_whole, join, split, whole_source
 VERSIONS_FOLDER: Final = "versions"
 _DIGITS: Final = 16
 IMPORTS: Final = ".imports"
-"""Suffix of the file that adds imported modules, as first found, to a version archived by an older Quorate, which kept
-only the main module."""
+"""Suffix of a companion file that holds the user modules imported by an archived version. Older releases archived only
+the main module, so its imports are added later, as first found on disk.
+"""
 IMPORTS_END: Final = b"# These imports were found on disk.\n"
-"""The last line of an `IMPORTS` file, which distinguishes it from a version in a backup."""
+"""The last line of an imports file (`IMPORTS`). In a backup, it distinguishes such files from version sources."""
 NO_IMPORTS: Final = b"# This version was kept whole: it imports no module of the user's.\n" + IMPORTS_END
-"""The `IMPORTS` trailer of a single-file version, which would otherwise look like an incomplete older one."""
+"""The end of the imports file of a version that imports no user module. Without that file, the version would look like
+one that an older release archived without its imports.
+"""
 
 
 def version_of(source: bytes) -> str:
@@ -41,7 +44,9 @@ def file_name(source: bytes) -> str:
 
 
 def folder_of(module: Path) -> Path:
-    """The staging folder of a module. It stays in its place when `bank.py` becomes `bank/__init__.py`."""
+    """Return a module's staging folder, such as `bank.versions`. An existing one stays in use when `bank.py` becomes
+    `bank/__init__.py`.
+    """
     before = module.parent.with_name(f"{module.parent.name}.versions") if module.stem == "__init__" else None
     return before if before is not None and before.is_dir() else module.with_suffix(".versions")
 
@@ -66,14 +71,16 @@ def write_sources(folder: Path, sources: Iterable[bytes]) -> None:
 
 
 def with_completions(module: Path, files: Mapping[str, bytes]) -> dict[str, bytes]:
-    """Return *files* plus any missing `IMPORTS` files, built from the modules now on disk."""
+    """Return the archive's *files*, adding an imports file (`IMPORTS`) for each version that was archived without its
+    imported modules. These are read from the disk as it is now.
+    """
     older = {f"{version_of(own)}{IMPORTS}": own for name, own in files.items() if name.endswith(".py")}
     lacking = {name: own for name, own in older.items() if name not in files and not is_whole(own)}
     return {**files, **{name: whole_source(module, own) + IMPORTS_END for name, own in lacking.items()}}
 
 
 class Archive:
-    """The kept versions of a module: those that are staged, and those in the folder of a *replica*."""
+    """The archived source versions of a module, in its staging folder and optionally in a *replica*'s folder."""
 
     def __init__(self, module: Path, replica: Path | None = None) -> None:
         self.module: Final = module
@@ -83,22 +90,22 @@ class Archive:
 
     @property
     def folders(self) -> list[Path]:
-        """The folders that are read. The first is written."""
+        """The archive's folders. All are searched for versions, and only the first is written to."""
         return [*([self.replica / VERSIONS_FOLDER] if self.replica else []), folder_of(self.module)]
 
     def paths(self) -> list[Path]:
-        """The files of the versions. Their contents are not checked."""
+        """Return the paths of the archived versions, without verifying their contents."""
         return [path for folder in self.folders for path in folder.glob("*.py")]
 
     def read(self) -> dict[str, bytes]:
-        """All intact files by name."""
+        """Return the contents of all undamaged archive files, by file name."""
         files = dict(self.held)
         for folder in self.folders:
             files = read_sources(folder) | files
         return files
 
     def keep(self, source: bytes | None = None) -> None:
-        """Write all versions into the first folder, with a new *source*. Raises OSError."""
+        """Save all known versions, and *source* if given, in the first of `folders`. Raises OSError."""
         files = self.read()
         if source is not None:
             files[file_name(source)] = source
@@ -111,7 +118,7 @@ class Archive:
             self.held = files
 
     def with_imports(self, source: bytes) -> bytes:
-        """A version with the modules that it imports, also if an older Quorate has kept it."""
+        """Return *source* bundled with the user modules that it imports, which older releases did not archive."""
         if is_whole(source):
             return source
         kept = self.read().get(f"{version_of(source)}{IMPORTS}")

@@ -17,7 +17,7 @@ _UTF_8: Final = ("UTF-8", "C.UTF-8")
 """The UTF-8 locale names on macOS and Linux."""
 
 _machine_locale: str | None = None
-"""The machine's locale while the portable environment is active, or else None."""
+"""The machine's original locale while `set_portable` overrides it, or else None."""
 
 
 def set_portable(is_portable: bool) -> None:

@@ -80,7 +80,7 @@ _list_modules.register(_Folder, _Folder.iter_modules)
 
 
 def taken_names(root: Path) -> frozenset[str]:
-    """Return the built-in and already imported standard module names, which user files cannot shadow."""
+    """Return the names that user files cannot shadow: built-in modules, and standard modules already imported."""
     files = {name: getattr(sys.modules.get(name), "__file__", None) for name in sys.stdlib_module_names}
     imported = (name for name, file in files.items() if file is not None and not Path(file).is_relative_to(root))
     return frozenset((*sys.builtin_module_names, *imported))
@@ -99,7 +99,7 @@ class Modules:
         self._packages: set[str] = set()
         """The namespace packages, which have no file of their own."""
         self._unkept: set[str] = set()
-        """User modules that an unsealed version loaded from disk. The next version must not inherit them."""
+        """User modules that this version loaded from disk instead of its archive. The next must not inherit them."""
         self._hidden: dict[str | None, str] = {}
         """The files on disk that were hidden from this version, by module name."""
         self._imported: dict[str, ModuleType] = {}
@@ -122,7 +122,7 @@ class Modules:
             self._imported = {name: one for name, one in self._imported.items() if not own.is_library(name)}
 
     def disown(self) -> None:
-        """Keep the next version from inheriting any user module, whoever imported it."""
+        """Mark all imported user modules for removal from `sys.modules` when another version is activated."""
         self._unkept |= {name for name in list(sys.modules) if file_of(name) and not self.files.is_library(name)}
 
     def use(self) -> None:
@@ -160,7 +160,7 @@ class Modules:
                 self._other_folders.add(entry)
 
     def load(self) -> ModuleType:
-        """Use this version, and import its module."""
+        """Activate this version, then import and return the service's main module."""
         self.use()
         # A starting replica imports before it knows its state. Running replicas have to compute the same constants.
         with environment(is_portable=False), self._arithmetic.importing(self._import_again):

@@ -1,11 +1,11 @@
-"""The source of one version of a service: its module, and the user's other modules that it imports.
+"""Bundles the source of one service version: its main module, and the user modules that this imports.
 
-It is one text, so that it has one digest and is kept as one file. That is the module's own source. If the module
-imports others of its folder, one comment follows, with their paths and sources in JSON. Libraries and data files are no
-part of it.
+A bundle is a single text, so that it has one digest and is archived as one file. It starts with the main module's
+source. Any imported user modules follow in one comment, as JSON that maps paths to sources. Libraries and data files
+are not included.
 
-What dynamic imports will load cannot be read off a source. So a version that has any keeps each file and folder that
-one of its strings names, and it never finds a module of the user's that it has not kept (`objects.code.modules`).
+Dynamic imports cannot be resolved statically. A version that uses them therefore bundles every file and folder that its
+string literals name. It cannot import a user module outside its bundle (`objects.code.modules`).
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def whole_source(module: Path, own: bytes | None = None) -> bytes:
 
 
 def files_of(module: Path) -> dict[str, bytes]:
-    """The files of the version that is on disk now, by their paths below the root. Raises OSError."""
+    """Read *module* and the user modules that it imports, keyed by path below the import root. Raises OSError."""
     own, others = split(whole_source(module))
     return {path_below_root(module): own, **others}
 
@@ -111,7 +111,7 @@ def _gather(found: dict[str, bytes], root: Path, *, with_mentioned: bool) -> Non
 
 
 def _is_library(name: str, root: Path) -> bool:
-    """Whether a module is a library's, which Python prefers to a folder without `__init__.py`."""
+    """Whether importing *name* finds a library. Python prefers that to a folder in *root* without `__init__.py`."""
     top = name.partition(".")[0]
     elsewhere = [entry for entry in sys.path if Path(os.path.abspath(entry)) != root]
     return not (root / top / _PACKAGE).is_file() and (
@@ -150,14 +150,15 @@ def root_of(module: Path) -> Path:
 
 
 def is_users(path: str, root: Path, first: str) -> bool:
-    """Whether a file below *root* is user code. In a library folder, only the package of the service file *first*
-    is."""
+    """Whether *path*, relative to *root*, is user code. If *root* is a library folder such as `site-packages`, only the
+    package that contains the service's main file, *first*, counts.
+    """
     top = module_in(path).partition(".")[0]
     return top != "quorate" and (root.name not in _LIBRARIES or top == module_in(first).partition(".")[0])
 
 
 def _files_of(name: str, root: Path, first: str) -> list[str]:
-    """The file of a module below the root, if it is one of the user's; for `package.*` all files of the package."""
+    """Return the path of the user module *name* relative to *root*, if any, or all module paths for `package.*`."""
     stem = name.replace(".", "/")
     if not is_users(f"{stem}.py", root, first):
         return []
@@ -169,7 +170,7 @@ def _files_of(name: str, root: Path, first: str) -> list[str]:
 
 @lru_cache(maxsize=FILES_MAX)  # `quorate status` asks again and again
 def imports_of(path: str, source: bytes) -> tuple[str, ...]:
-    """Return all modules that a file may import, even inside functions, plus their parent packages and the file's."""
+    """Return the names of all modules that a file may import, even inside functions, including parent packages."""
     package = PurePosixPath(path).parent.parts
     try:
         named = [package, *(parts for node in ast.walk(ast.parse(source)) for parts in _named(node, package))]
@@ -200,7 +201,7 @@ def _mentioned(path: str, source: bytes, root: Path) -> Iterator[str]:
 
 @lru_cache(maxsize=FILES_MAX)
 def _words_in(source: bytes) -> tuple[str, ...]:
-    """The parts of all strings that look like a path or a dotted name."""
+    """Return the words in those string literals of *source* that could be a path or a dotted module name."""
     try:
         values = [node.value for node in ast.walk(ast.parse(source)) if isinstance(node, ast.Constant)]
     except (SyntaxError, ValueError, RecursionError):
@@ -210,7 +211,7 @@ def _words_in(source: bytes) -> tuple[str, ...]:
 
 
 def _files_below(folder: Path, root: Path) -> Iterator[str]:
-    """The Python files in a folder, but for virtual environments, hidden folders and kept versions."""
+    """Yield the Python files under *folder*, skipping virtual environments, hidden folders and version archives."""
     for place, folders, files in os.walk(folder):
         is_environment = "pyvenv.cfg" in files or "conda-meta" in folders
         folders[:] = sorted(name for name in folders if "." not in name and not is_environment)

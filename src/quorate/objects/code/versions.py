@@ -28,12 +28,13 @@ from quorate.objects.code.modules import Modules, taken_names
 from quorate.objects.code.sources import is_whole, root_of, whole_source
 
 _START_NS: Final = 10 * 10**9
-"""Maximum delay between an older Quorate's start and its archiving of the version."""
+"""Maximum time that a replica of an older release is assumed to take from its start to archiving its code version."""
 
 
 def stage(module: Path, source: bytes | None = None, replica: Path | None = None) -> str:
-    """Keep a *source* of a module, or the present one, in its staging folder or in the folder of a *replica*. Returns
-    its version. Raises OSError."""
+    """Archive a module's *source* (by default, the files on disk) and return its version id. It is written to the
+    *replica*'s folder if given, or else to the staging folder. Raises OSError.
+    """
     source = whole_source(module) if source is None else source
     Archive(module, replica).keep(source)
     return version_of(source)
@@ -59,7 +60,9 @@ def last_used(module: Path, started_ns: int, is_later: Callable[[str], bool]) ->
 
 
 def fallback_versions(archive: Archive) -> list[str]:
-    """Return the archived versions, newest first. Empty if the file on disk is one of them, and so not at fault."""
+    """Return the archived versions to try when the module on disk cannot be loaded, newest first. The list is empty if
+    the module on disk is itself archived, as an edit is then not the cause.
+    """
     kept = sorted(archive.paths(), key=lambda path: path.stat().st_mtime_ns, reverse=True)
     versions = list(dict.fromkeys(path.stem for path in kept))
     return [] if archive.module.is_file() and version_of(whole_source(archive.module)) in versions else versions
@@ -71,7 +74,9 @@ def staged(module: Path) -> list[str]:
 
 
 class Versions:
-    """The versions of one module, as a replica uses them. It starts with the files on disk, or a *kept* version."""
+    """Loads and switches between the code versions of a service module. The initial version is the archived one with
+    the id *kept*, or else the files on disk.
+    """
 
     def __init__(
         self, name: str, path: Path, kinds_of: Callable[[ModuleType], dict[str, Kind]], kept: str | None = None
@@ -91,7 +96,7 @@ class Versions:
             self._known[self.present] = modules, self._kinds_in(modules)
 
     def keep_in(self, replica: Path) -> None:
-        """Keep all versions in a replica's folder, now and when another is loaded. Raises OSError."""
+        """Archive all versions, including those loaded later, in the folder *replica*. Raises OSError."""
         self.archive.replica = replica
         self.archive.keep(self._source or None)
         if self._source:

@@ -27,7 +27,7 @@ from quorate.objects.values.typed import NO_CODEC, UNHANDLED, TypedCodec
 
 UNWRITTEN: Final = msgspec.Raw(b"\xc0")
 NEW: Final = (-1, 0)
-"""Placeholder (value, stamp) of an unwritten entry."""
+"""The `Entry.stamp` of a new entry whose value has not been written yet."""
 
 Migrated = dict[tuple[bytes, object], Entry]
 """Cache of the entries migrated during one call, by stored value and stamp."""
@@ -50,21 +50,23 @@ class Contents:
     converts: bool = False
     """Whether values are converted to their annotation when they are stored, as state format 2 did."""
     is_migrating: bool = False
-    """Whether values that do not fit the annotation are converted: a migration gets values without their classes."""
+    """Whether a migration is running. It works on plain data, so values are converted to fit the annotation."""
     is_plain: bool = False
     """Whether values are read without their classes, for a migration."""
     is_strict: bool = False
-    """See `StoredClass.is_strict`."""
+    """Whether a stored value is rejected if it no longer fits its class's definition."""
     own_stamp: int | None = None
-    """The stamp of the value annotation (`objects.evolution.conversions`), or None to use its shape."""
+    """The id of the values' annotation (`objects.evolution.conversions`), or None to use its checksum."""
     convert: Callable[[bytes, int], tuple[Any, str]] | None = None
-    """`codec.read_and_judge` for a value stored under another annotation. Raises Misfit."""
+    """Decodes and converts a value stored under an older annotation. Returns (value, error text), or raises Misfit."""
     typed: TypedCodec = NO_CODEC
-    """Containers try this codec first. `read` and `write` use the general one, which can run user code."""
+    """The fast compiled codec, which is tried first. `read` and `write` use the general one, which can run user
+    code.
+    """
 
     @cached_property
     def stamp(self) -> tuple[int, int]:
-        """The stamp of the entries that this version writes."""
+        """The (migration count, annotation id) that this code version stores with each entry."""
         return self.migrations, self.value.shape if self.own_stamp is None else self.own_stamp
 
     def read(self, entry: Entry, migrated: Migrated | None = None) -> Any:
@@ -160,14 +162,15 @@ class Container:
         self._head_key = head_key
         self._contents = contents
         self._live: dict[Any, Any] = {}
-        """The values that this call has assigned or read, by place."""
+        """The values that this call has assigned or read, by encoded Map key or Log item number."""
         self._entries: dict[Any, Entry] = {}
         """The decoded rows of live values, so that `flush` need not read them again."""
         self._keys: dict[Any, Any] = {}
-        """The keys that this call has added to a mapping, by place."""
+        """The Map keys that this call has added, by their canonical encoding."""
         self._current: dict[Any, tuple[Any, ...] | None] = {}
-        """The places of the live values that were assigned, or read from this version's encoding. Each has the
-        `_snapshot` of a frozen record, an empty one for an immutable value, or None if it has to be encoded."""
+        """Change detection for the values in `_live` that were assigned, or read in this version's encoding. Holds a
+        frozen record's `_snapshot`, () for an immutable value, or None if the value must be encoded and compared.
+        """
         self._migrated: Migrated = {}
 
     @classmethod
@@ -192,8 +195,9 @@ class Container:
         return bool(self._head_key)
 
     def flush(self, owners: codec.Owners | None = None, *, only_changes: bool = False) -> None:
-        """Write the values that were assigned or changed in place. One that was only read stays as it is, even if an
-        older version wrote it. With *only_changes*, so does one that was assigned an equal value."""
+        """Write back the values that were assigned or changed in place. Entries that were only read are not rewritten,
+        even if an older version wrote them. With *only_changes*, assignments of an equal value are skipped too.
+        """
         if not self._live:
             return
         contents, current = self._contents, self._current
@@ -284,6 +288,6 @@ def _snapshot(record: Any, fields: tuple[str, ...]) -> tuple[Any, ...]:
 
 
 def _matches(record: Any, fields: tuple[str, ...], snapshot: tuple[Any, ...]) -> bool:
-    """Compare by identity, because equal values such as 1 and True are stored differently."""
+    """Whether *record* is unchanged since *snapshot*. Uses `is`, as equal values like 1 and True encode differently."""
     present = _snapshot(record, fields) if type(record) is snapshot[0] else ()
     return len(present) == len(snapshot) and all(map(is_, present, snapshot))

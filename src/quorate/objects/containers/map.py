@@ -1,4 +1,5 @@
-"""`quorate.Map`. Its rows form a chain. So it keeps the order in which its keys came, and removes any of them at once:
+"""`quorate.Map`. Its rows form a doubly linked list, which keeps insertion order and allows constant-time removal. A
+"place" is the canonical encoding of a key:
 
 HEAD              [number of entries, first place, last place, PREFIX]
 PREFIX + place    [value, place before, place after, stamp, key]
@@ -178,7 +179,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return repr(self.copy())
 
     def _page(self, cursor: str | None, count: int) -> tuple[list[tuple[Any, Any]], str | None]:
-        """Return a page of items for `objects.inspection` and the next cursor, which needs no key class."""
+        """Return a page of (key, value) pairs for `objects.inspection`, and the next cursor, or None at the end."""
         head, items = self._head(), list[tuple[Any, Any]]()
         place = head.first
         if cursor is not None:
@@ -192,7 +193,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return items, None if place is None else place.hex()
 
     def _find(self, key: Any, *, is_to_be_set: bool = False) -> tuple[bytes, Entry | None]:
-        """Return a key's place (`keys.place_of`) and its entry, or None for the entry if it is absent."""
+        """Look up *key*. Return its canonical encoding and its entry, which is None if the key is absent."""
         contents, head = self._contents, self._head()
         is_untyped = contents.key is VARIABLE  # older clients send a UUID as text, and a tuple as a list
         if not is_untyped and not contents.is_lenient:
@@ -312,7 +313,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
             place = entry.before if is_backwards else entry.after
 
     def _head(self) -> _Head:
-        """Return the head, which is read once per call. To change it, pass a copy to `_put_head`."""
+        """Return the Map's header row, which is cached per call. To change it, pass a copy to `_put_head`."""
         head: _Head | None = self._cached_head
         if head is None:
             row = self._rows.get(self._head_key)
@@ -364,7 +365,7 @@ class _View(MappingView):
 
 
 def _alias_of(key: Any, place: bytes) -> bytes | None:
-    """Return the place under which an untyped client looks up *key*, or None if it needs no alias."""
+    """Return the alias row key under which older, untyped clients look up *key*, or None if *place* serves them too."""
     with suppress(TypeError, OverflowError, ValueError):
         return None if (untyped := calls.encode(key)) == place else ALIAS + untyped
     return None

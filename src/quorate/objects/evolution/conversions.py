@@ -1,7 +1,7 @@
 """The history of a class's annotations. A stored value is converted through each change in order, using the classes of
 the version that made it. So an idle value ends up the same as one that was used in every version.
 
-Each value is stored with the stamp of its annotation. That is the shape, unless an earlier annotation of the same place
+Each value is stored with its annotation's id, or stamp. That is its checksum, unless an earlier annotation of the place
 had this stamp, as after a change from `list` to `set` and back. The places are:
 
     name                a field
@@ -30,7 +30,7 @@ ENTRIES: Final = "[]"
 
 
 class Stage(NamedTuple):
-    """One activation of a code version."""
+    """A point in a class's upgrade history: the code version that was activated, and its migration count (`level`)."""
 
     step: int
     """Number of annotation changes before this activation."""
@@ -46,15 +46,15 @@ class Annotation(msgspec.Struct, array_like=True):
     stamp: int
     sketch: Sketch
     converts_from: Stage | None = None
-    """The version that this annotation replaced, or None if older values need no conversion to it."""
+    """The code version that preceded this annotation, or None if older values need no conversion."""
 
 
 Annotations = dict[str, list[Annotation]]
-"""The annotation history of each place, oldest first."""
+"""The annotation history of each field, container and method parameter, oldest first."""
 
 
 def places_of(kind: Kind) -> dict[str, Type]:
-    """Return the declared types of a class's fields, container entries and method parameters, by place."""
+    """Return a class's declared types, keyed by `field`, `[]field` for container entries, or `method.parameter`."""
     places = kind.types | {ENTRIES + name: kind.types[name].parts[-1] for name in kind.containers}
     for name in dir(kind.cls):
         function = inspect.getattr_static(kind.cls, name, None)
@@ -108,8 +108,11 @@ class Conversions:
         return self._changes[place, stamp]
 
     def stages_since(self, stamp: int, place: str, declared: Type, *, has_names: bool) -> Iterator[Stage]:
-        """Yield the earlier versions through which a value with this stamp must be converted. *has_names* means that it
-        names members or items, whose meaning may change while the annotation does not."""
+        """Yield the earlier code versions through which a value stored under annotation id *stamp* must be converted.
+
+        *has_names* means that the value may contain enum members or named tuples, whose definitions can change while
+        the annotation stays the same.
+        """
         own = self._so_far(place)
         own = own[next((number for number, one in enumerate(own) if one.stamp == stamp), len(own)) :]
         for before, after in pairwise(own):
@@ -122,7 +125,9 @@ class Conversions:
                 yield after.first
 
     def order_of(self, stage: Stage) -> tuple[int, bool]:
-        """Return a chronological sort key for stages. Within a step, the first version precedes the last."""
+        """Return a chronological sort key. Of stages with the same annotations, the one that introduced them is
+        first.
+        """
         return stage.step, all(one.first != stage for each in self._annotations.values() for one in each)
 
     def _so_far(self, place: str) -> list[Annotation]:

@@ -1,4 +1,4 @@
-"""Checks for inherited migrations. As with any method only the first one runs, and may call the next."""
+"""Checks for inherited migrations. Only the first in method resolution order runs, unless it calls `super()`."""
 
 from __future__ import annotations
 
@@ -25,7 +25,9 @@ class Link(NamedTuple):
 
 
 def chains_of(cls: type, targets: Iterable[str]) -> dict[str, list[Link]]:
-    """Return each target's migrations in method resolution order."""
+    """Return the migrations of *cls* and its bases in method resolution order, by migrated field ("" for the
+    object).
+    """
     chains: dict[str, list[Link]] = {}
     for target in targets:
         attribute = name_of_migration(target)
@@ -39,8 +41,11 @@ def chains_of(cls: type, targets: Iterable[str]) -> dict[str, list[Link]]:
 def objections_to(
     cls: type, target: str, chain: list[Link], *, run: Collection[str], old: Collection[Link]
 ) -> Iterator[str]:
-    """Yield the reasons why *chain* would repeat or skip a migration. *run* names those that the class has run. *old*
-    has the links of earlier versions, which may already have affected objects."""
+    """Yield an error message for each way in which inheritance would repeat or skip a migration.
+
+    *chain* has the migrations of *cls* and its bases. *run* names those that the class has already run. *old* has those
+    that earlier versions contained, which may already have affected objects.
+    """
     (first, *hidden), own, method = chain, cls.__name__, name_of_migration(target)
     is_new = first.name not in run
     if is_new and first.owner is not cls and first in old:

@@ -34,7 +34,7 @@ ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers, nor `
 _FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call", "name_of"})
 _FUNCTIONS_OF_CALLS: Final = frozenset({"now", "random", "caller"})
 _VERSIONS_MAX: Final = 100
-"""Maximum number of versions recorded per migration. Going back to an older one requires naming the migration."""
+"""Maximum length of `Migration.contained_in`. To roll back to an older version, the migration needs a name."""
 _UNCLEAR: Final = (
     "{change}. If it is a correction, for objects that are not migrated yet, write "
     '`@quorate.migration("{name}")` above it. If it is a new migration, for all objects, give it any other name there'
@@ -58,12 +58,12 @@ _ABANDONED: Final = (
 
 
 class Declared(msgspec.Struct, array_like=True):
-    """A class's fields and migration level in one version."""
+    """A class's fields and migration count (`level`) in one code version."""
 
     version: str
     level: int
     fields: dict[str, int]
-    """The annotation stamp of each field."""
+    """The id of each field's annotation, by field name."""
     step: int = 0
     """Number of annotation changes up to this version (`conversions.Stage`)."""
 
@@ -76,14 +76,16 @@ class Migration(msgspec.Struct, array_like=True):
     name: str
     before: int
     after: int
-    """The target's annotation checksums: `before` in the replaced version, `after` in the last with this migration."""
+    """Checksums of the migrated data's type, before this migration and in the last code version that contains it."""
     version: str = ""
     level: int = 0
-    """The version that introduced or last corrected the migration, and its level. That version runs it, so idle and
-    busy objects are migrated alike."""
+    """The code version that introduced or last corrected the migration, and that version's migration count. The
+    migration always runs with this code, so the result does not depend on when an object is next used.
+    """
     of_format_2: tuple[str, list[str] | None] | None = None
-    """For a migration from state format 2: the shape recorded in migrated objects. Their field names follow if the
-    shape refers to user classes, as it then differed between processes."""
+    """Recognises objects that had this migration under state format 2: (type checksum stored in them, field names). The
+    names are given only if the checksum covers user classes, as it then differed between processes.
+    """
     replaced: Declared | None = None
     """The class declaration that is migrated from. Objects that were not used under that version may lack some of its
     fields, or have them in an earlier form."""
@@ -94,8 +96,9 @@ class Migration(msgspec.Struct, array_like=True):
     fields: list[str] = []
     """Field names of the class version that runs the migration."""
     kept_by: Declared | None = None
-    """The last compatible version that has the migration unchanged. It is the fallback if the migration raises in its
-    own version, because the fix may be in a class that it uses."""
+    """The latest compatible code version that contains this migration unchanged. If the migration raises in its own
+    version, it is retried in this one, which may have fixed a class that it uses.
+    """
     contained_in: list[str] = []
     """The most recent versions that contain the migration."""
     without_names: str = ""
@@ -112,9 +115,9 @@ class History(msgspec.Struct, array_like=True):
     module: str
     migrations: list[Migration] = []
     level: int = 0
-    """Number of migrations that apply in the active version: all, unless it is a rollback."""
+    """Number of `migrations` that apply to the active code version. This is all of them, except after a rollback."""
     shapes: dict[str, int] = {}
-    """The shape (type checksum) of each migration target in the active version."""
+    """Type checksums in the active version: of each container's entries by field name, and of the object under ""."""
     containers: dict[str, tuple[bool, list[int]]] = {}
     """For each field that was ever a container: whether it is a Map, and checksums of its key types."""
     containers_of_format_2: list[str] = []
@@ -165,7 +168,7 @@ class Catalogue(msgspec.Struct, array_like=True):
         return next((name for name, history in namesakes if history.module == kind.module), kind.name)
 
     def namesakes(self, name: str) -> dict[str, History]:
-        """All classes that ever had this name."""
+        """Return the history of every class that was ever called *name*, by storage name."""
         return {key: history for key, history in self.classes.items() if key.rpartition(":")[2] == name}
 
 
@@ -220,8 +223,9 @@ def _forbidden_uses(kind: Kind) -> Iterator[str]:
 
 
 def _with_signature(names: list[str], earlier: list[list[str]]) -> list[list[str]]:
-    """Add a signature to the history, replacing those of equal length. One with reordered names is kept, since a
-    positional call could mean either."""
+    """Return a method's past parameter lists with *names* first, replacing those of equal length. One equally long list
+    with reordered names is kept, since a positional call could mean either.
+    """
     rivals = (one for one in earlier if len(one) == len(names))
     moved = [one for one in rivals if any(name in names and names[place] != name for place, name in enumerate(one))]
     return [names, *moved[:1], *(one for one in earlier if len(one) != len(names))]
@@ -235,8 +239,9 @@ def history_of_built_in(kind: Kind) -> History:
 
 
 def _give_names(catalogue: Catalogue, namesakes: list[Kind], last: Kind, replaced: str | None) -> list[str]:
-    """Assign storage names to classes that share a name, and return any objections. A class keeps its storage name when
-    it moves to another module: that is, when exactly one of that name disappears and one appears."""
+    """Assign storage names to classes that share a name, and return any reasons to refuse the upgrade. If exactly one
+    such class disappears and one appears, it counts as moved to another module, and keeps its storage name.
+    """
     known, modules = catalogue.namesakes(last.name).values(), {kind.module for kind in namesakes}
     for one in (one for one in known if one.module not in modules):
         for former in sorted(modules.intersection(one.former_modules) - {other.module for other in known})[:1]:
@@ -307,7 +312,7 @@ def _has_label(kind: Kind, target: str) -> bool:
 
 
 def _doubts(known: Migration, history: History, kind: Kind, version: str) -> list[str]:
-    """Return objections if a migration is ambiguous: either a fix of the *known* one, or new."""
+    """Return reasons to refuse an upgrade whose migration could be either a fix of *known* or a new migration."""
     title, replaced = _title_of(kind, known.target), history.declared and history.declared.version
     if known.is_abandoned and known.name == kind.migrations[known.target]:
         return [_ABANDONED.format(title=title)]
@@ -326,8 +331,9 @@ def _doubts(known: Migration, history: History, kind: Kind, version: str) -> lis
 
 
 def _repetition(last: Migration, history: History, kind: Kind) -> list[str]:
-    """Object to a new migration that would repeat the active one: it has only been given a name, or was edited and
-    still computes all that it did."""
+    """Return a reason to refuse the upgrade if its new migration would repeat *last*: it has only been given a name, or
+    was edited but still computes everything that *last* did.
+    """
     target, title = last.target, _title_of(kind, last.target)
     if history.declared is None or history.declared.version not in last.contained_in:
         return []
@@ -339,7 +345,7 @@ def _repetition(last: Migration, history: History, kind: Kind) -> list[str]:
 
 
 def _no_entries(target: str, history: History, kind: Kind) -> list[str]:
-    """Return an objection if an entry migration targets a renamed field, and so would never run."""
+    """Return a reason to refuse the upgrade if an `upgrade_FIELD` names a renamed field, and so would never run."""
     before = {} if history.declared is None else history.declared.fields
     gone = [name for name in before if name not in kind.fields]
     if not target or target in before or target in history.containers or not gone:
@@ -368,8 +374,9 @@ def _note_version(migration: Migration, history: History, kind: Kind, version: s
 
 
 def _stranded_entries(history: History, kind: Kind, level_before: int) -> list[str]:
-    """Object to a Map or Log that becomes a plain field without a migration: its entries would not move into the
-    object's row."""
+    """Return a reason to refuse the upgrade for each Map or Log that becomes a plain field without a migration. Its
+    entries would not be moved into the object's row.
+    """
     if history.level < level_before or any(not one.target for one in history.migrations[level_before : history.level]):
         return []
     return [
@@ -384,8 +391,11 @@ def _title_of(kind: Kind, target: str) -> str:
 
 
 def _level_of(history: History, own: list[Migration], shapes: dict[str, int], version: str) -> int:
-    """Return a version's migration level. A migration counts if the version contains it, or has the resulting fields.
-    Only the exact version that a migration replaced rolls it back."""
+    """Return how many of a class's migrations apply to *version*.
+
+    A migration applies if the version contains it, or has the fields that it produces. It is rolled back only by
+    returning to the exact version that preceded it.
+    """
     migrations, level = history.migrations, history.level
     for number, one in enumerate(migrations):
         if one in own or (not one.is_abandoned and one.before != one.after == shapes.get(one.target)):
@@ -399,8 +409,9 @@ def _level_of(history: History, own: list[Migration], shapes: dict[str, int], ve
 
 
 def _late_corrections(history: History, kind: Kind, own: list[Migration], shapes: dict[str, int]) -> list[str]:
-    """Object to corrections that would give a later migration unexpected fields. A correction runs with the class of
-    its own version."""
+    """Return reasons to refuse an upgrade that corrects an earlier migration. A correction runs with its own version's
+    class, so it is refused if the following migration expects other fields.
+    """
     objections = []
     for one in own:
         later = history.migrations[history.migrations.index(one) + 1 : history.level]
@@ -411,8 +422,9 @@ def _late_corrections(history: History, kind: Kind, own: list[Migration], shapes
 
 
 def _unclear_direction(history: History, kind: Kind, own: list[Migration], shapes: dict[str, int]) -> list[str]:
-    """Object to a version that drops the last migration and has the fields from before it: it may or may not be a
-    rollback."""
+    """Return reasons to refuse a version that drops the last migration and has the fields from before it. It is unclear
+    whether such a version is meant as a rollback.
+    """
     last = {one.target: one for one in history.migrations[: history.level] if not one.is_abandoned}
     return [
         _BACK_OR_ON.format(title=kind.cls.__name__, version=one.replaced.version)

@@ -57,7 +57,7 @@ def renamed_after(renamed: Renamed, before: Homes, after: Homes) -> Renamed:
 
 
 def _has(homes: Homes, name: str, modules: list[str]) -> bool:
-    """Whether a class of this name is in one of these modules, or has been."""
+    """Whether a class called *name* is or ever was defined in one of *modules*."""
     return any(module in home for home in homes.get(name, ()) for module in modules)
 
 

@@ -65,8 +65,9 @@ def _has_wrong_form(kind: Kind, name: str, member: Any, *, is_new: bool, have_fi
 
 
 def _has_wrong_name(kind: Kind, name: str, member: Any, *, is_new: bool) -> bool:
-    """Whether a member looks like a misnamed migration. It counts as a helper if the code uses it, or if it is private
-    and the class has a migration."""
+    """Whether a class member looks like a misnamed migration. Helpers are excluded: members that other code uses, and
+    private members of a class that has a migration.
+    """
     if not _is_code(member):
         return False
     could_be_one = name not in kind.methods or _could_take_old(kind.methods[name])

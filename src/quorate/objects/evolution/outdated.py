@@ -17,7 +17,7 @@ OUTDATED: Final = "__quorate_outdated__"
 _NOTE: Final = "What an earlier version has stored could not be brought up to date. It is kept: correct the class."
 
 _failures: Final[list[Exception | None]] = []
-"""The first fatal exception of each running call."""
+"""A stack with one item per running call: the first exception passed to `fail_call`, or None."""
 
 
 def mark_outdated(error: Exception) -> None:
@@ -28,7 +28,7 @@ def mark_outdated(error: Exception) -> None:
 
 
 def fail_call(error: Exception) -> None:
-    """Mark an exception as outdated, and make the current call fail with it even if it is caught."""
+    """Mark *error* as caused by data of an older version, and make the current call fail even if it is caught."""
     mark_outdated(error)
     if _failures and _failures[-1] is None:
         _failures[-1] = error

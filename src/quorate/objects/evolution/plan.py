@@ -22,7 +22,9 @@ class Plan(NamedTuple):
     changes: Sequence[str] = ()
     warnings: Sequence[str] = ()
     objections: Sequence[str] = ()
-    """Why replicas will refuse the upgrade. They also check the objects and timers, which the catalogue lacks."""
+    """Reasons why replicas will refuse the upgrade. They may find more, as they also check stored objects and
+    timers.
+    """
 
 
 def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, state_format: int) -> Plan:
@@ -46,7 +48,7 @@ def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, sta
 
 
 def unsorted_sets(kinds: Mapping[str, Kind]) -> list[str]:
-    """Warnings of sets whose order differs between replicas. They need no earlier version."""
+    """Return warnings about sets in *kinds* whose iteration order would differ between replicas."""
     return sorted({text for kind in kinds.values() for text in (kind.unsorted_loop, kind.unsorted_dump()) if text})
 
 

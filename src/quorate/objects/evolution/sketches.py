@@ -1,6 +1,6 @@
 """Stored descriptions of annotations, so that a new annotation converts only the parts of a value that changed.
 
-A 5 may stand for a `float`, and a `deque` for a sequence. They stay as they are when their record gains a field.
+For example, an `int` in a `float` field, or a `deque` in a sequence field, is not converted when a field is added.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class Sketch(msgspec.Struct, array_like=True):
         return Sketch(self.node, {name: earlier.records.get(name, {}) | own for name, own in self.records.items()})
 
     def converts(self, earlier: Sketch) -> bool:
-        """Whether any part of an *earlier* value has a different type now. New fields do not count."""
+        """Whether values stored under the annotation *earlier* need conversion. Added fields alone need none."""
         pairs = ((own, earlier.records.get(name, {})) for name, own in self.records.items())
         return self.node != earlier.node or any(new[one] != old[one] for new, old in pairs for one in new.keys() & old)
 
@@ -197,7 +197,9 @@ def _since(declared: Type, was: Node, records: _Records) -> Type:
 
 
 def _each_since(types: Iterable[Type], was: Node, records: _Records) -> tuple[Type, ...]:
-    """Apply `_since` to each type argument. Their number may change, as from `list[float]` to `tuple[float, float]`."""
+    """Return variants of the type arguments *types* that convert only what has changed since the annotation *was*. The
+    number of arguments may have changed, as from `list[float]` to `tuple[float, float]`.
+    """
     parts = list(types)
     alike = was.parts[0] if len(set(was.parts)) == 1 else _UNKNOWN
     olds = was.parts if len(was.parts) == len(parts) else [alike] * len(parts)

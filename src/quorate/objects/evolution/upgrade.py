@@ -46,15 +46,17 @@ def migrate(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
 
 
 def _empty(stored: StoredClass, rows: Rows, key: bytes, names: Set[str]) -> None:
-    """Clear containers dropped by a migration. The next migration may read them from `old`, so this runs after the last
-    one, or once a version reuses the name."""
+    """Clear the containers *names*, which a migration has dropped. The next migration may still read them from `old`,
+    so this is called only after the last migration, or when a version reuses the name.
+    """
     for name in sorted(names):
         stored.container(rows, key, name).clear()
 
 
 def _completed(stored: StoredClass, rows: Rows, key: bytes, row: bytes, dropped: Set[str]) -> tuple[bytes, Set[str]]:
-    """Return the row as this version would have written it, which the next migration expects, and the containers that
-    remain dropped."""
+    """Rewrite a row as the version *stored* would have written it, which the next migration expects. Return the new
+    row, and the names in *dropped* that this version does not use for a container.
+    """
     _empty(stored, rows, key, dropped & stored.kind.containers.keys())
     fields = stored.read(row)
     if not fields.misfits:
@@ -106,7 +108,7 @@ def _upgrade(
 
 
 def _note_former_containers(kind: Kind, fields: Fields, old: _Old) -> None:
-    """Mark plain fields that were a non-empty `Map` or `Log` as misfits, which `upgrade` must set."""
+    """Mark plain fields that used to be a non-empty `Map` or `Log` as mismatched, so that `upgrade` must set them."""
     for name in (name for name in kind.fields if name not in kind.containers):
         if isinstance(old.get(name), Container) and old[name].is_attached and old[name]:
             fields.values.pop(name, None)
@@ -128,8 +130,11 @@ def _call_upgrade(stored: StoredClass, instance: Any, old: _Old, *, may_return: 
 def _left_alone_by(
     run: Callable[[], object], instance: Any, names: list[str], misfits: Collection[str], old: _Old
 ) -> list[str]:
-    """Call *run*, and return the fields among *names* that it left at their defaults. One of the *misfits* also counts
-    if it was modified without reading *old*: its default was mistaken for the stored value."""
+    """Call the migration *run*, and return the fields among *names* that it left at their defaults.
+
+    *misfits* are the fields whose stored value no longer fits. They also count if the migration modified them in place
+    without reading *old*, as it then mistook the default for the stored value.
+    """
     own = instance.__dict__
     mutable = {name: own[name] for name in names if own[name] is not getattr(type(instance), name)}
     written = {name: codec.write(value) for name, value in mutable.items()}
@@ -160,13 +165,14 @@ class _Twins:
         self._seen: set[int] = set()
 
     def pair(self) -> None:
-        """Match each plain record with its typed twin. Call it before the migration, once both lists are filled."""
+        """Match each record's dictionary in `plain` with its instance in `typed`. Call this before the migration."""
         pairs = zip(self.plain, self.typed, strict=True)
         self._pairs = {id(one): (typed, codec.write(one)) for one, typed in pairs if isinstance(one, UnknownRecord)}
 
     def rejoin(self, value: Any) -> Any:
-        """Replace the unchanged plain records in *value* with their typed twins. Lists and dictionaries are changed in
-        place."""
+        """Replace each unchanged record dictionary in *value* with its paired instance, and return the result. Lists
+        and dictionaries are changed in place.
+        """
         if (pair := self._pairs.get(id(value))) is not None and codec.write(value) == pair[1]:
             return pair[0]
         if isinstance(value, list | deque | dict) and id(value) not in self._seen:

@@ -122,8 +122,9 @@ def read(
 def read_and_judge(
     written: bytes | msgspec.Raw, scope: Scope, mutables: list[Any] | None = None, *, is_plain: bool = False
 ) -> tuple[Any, str]:
-    """Like `read`, but also return an error message if a record's class is gone or does not fit. Such a record becomes
-    a stand-in, which passes `Any` but silently fails `isinstance`."""
+    """Decode like `read`, and return (value, error message). The message is empty unless a record's class is gone or
+    does not fit. Such a record becomes a placeholder, which passes `Any` but silently fails `isinstance`.
+    """
     reader = _Reader(scope, is_plain=is_plain)
     value = reader.read(written)
     if mutables is not None:
@@ -138,18 +139,23 @@ def read_answer(
     refuses_renames: bool = True,
     is_as_declared: Callable[[Any], bool] = lambda _: True,
 ) -> tuple[Any, str]:
-    """Decode a method's result or exception. Also return the name of any record or enum member that mismatches its
-    local class. With *refuses_renames*, a record with a renamed field becomes a placeholder. So does one of an unknown
-    class, which is reported unless *is_as_declared* accepts the value."""
+    """Decode a method's result or exception. Return the value, and the name of a record or enum member in it that does
+    not match its local class ("" if all do).
+
+    Such records become placeholders. With *refuses_renames*, a renamed field counts as a mismatch. An unknown class
+    counts unless *is_as_declared* accepts the value.
+    """
     reader = _Reader(scope, refuses_renames=refuses_renames)
     value = reader.read(written)
     return value, reader.misfit or (reader.unknown if reader.unknown and not is_as_declared(value) else "")
 
 
 def read_arguments(written: bytes | msgspec.Raw, scope: Scope, *, is_strict: bool = True) -> tuple[Any, str]:
-    """`read_and_judge` for client input. A client can bypass constructors, so their checks run on a copy. With
-    *is_strict*, a record with a renamed field is a mismatch. Raises TypeError for malformed bytes, or whatever the
-    checks raise."""
+    """Decode a client's arguments, and return (value, error message) like `read_and_judge`.
+
+    A client can bypass constructors, so their checks are rerun on a copy. With *is_strict*, a record with a renamed
+    field is a mismatch. Raises TypeError for malformed bytes, or whatever the checks raise.
+    """
     reader = _Reader(scope, _REPEATED_MAX, refuses_renames=is_strict)
     value = reader.read(written)
     if reader.to_validate:
@@ -160,7 +166,9 @@ def read_arguments(written: bytes | msgspec.Raw, scope: Scope, *, is_strict: boo
 
 
 def _check_argument(layout: Layout, made: Any, missing: list[str]) -> None:
-    """Validate an argument. Fields that an older client omits get their defaults, so no check may compute them."""
+    """Rerun the constructor's checks on a record argument. The *missing* fields, which an older client omitted, get
+    their defaults, so raise TypeError if the checks compute other values for them.
+    """
     defaults = {name: write(getattr(made, name)) for name in missing}
     checked = validate(layout, made, missing)
     for name in (name for name in missing if write(getattr(checked, name)) != defaults[name]):
@@ -187,10 +195,10 @@ class Owners:
     def __init__(self) -> None:
         self._ids: set[int] = set()
         self._claims: list[tuple[dict[int, Any], str]] = []
-        """Each row's values by id, and its title. Holding the values keeps their ids unique."""
+        """For each row, its mutable values by `id()` and its name for errors. The references keep the ids unique."""
 
     def __iter__(self) -> Iterator[int]:
-        """The ids of the values."""
+        """Iterate over the `id()` of every claimed value."""
         return (key for mutables, _ in self._claims for key in mutables)
 
     def claim(self, mutables: Iterable[Any], title: str) -> None:

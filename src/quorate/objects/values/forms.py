@@ -1,6 +1,6 @@
-"""The types of the standard library that are stored, each with the parts that it is written as.
+"""The encodings of standard library types: each is written as a numeric tag and a list of parts.
 
-The numbers are part of the state format: a number never gets another meaning.
+The tags are part of the state format, and must never change their meaning.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _ZONES_OF_THE_MACHINE: Final = ("localtime", "posix", "right/")
 
 
 class Form(NamedTuple):
-    """How the values of one type are written."""
+    """The encoding of one type: its tag, and the functions that split a value into parts and rebuild it."""
 
     tag: int
     parts: Callable[[Any], Iterable[Any]]
@@ -38,7 +38,7 @@ class Form(NamedTuple):
     make: Callable[..., Any]
     is_mutable: bool = False
     keys: slice | None = None
-    """The parts that must be distinct."""
+    """Selects the parts that are dictionary keys or set elements, and so must be distinct."""
 
 
 EACH: Final = slice(None)
@@ -141,7 +141,7 @@ FORMS: Final[dict[type, Form]] = {
     msgspec.Raw: Form(26, lambda raw: (bytes(raw),), msgspec.Raw),
     Ext: Form(27, lambda ext: (ext.code, bytes(ext.data)), Ext),
 }
-"""The forms by exact type. `objects.containers` adds the tags 28 and 29."""
+"""The encoding of each supported type, by exact type. `objects.containers` adds the tags 28 and 29."""
 BY_TAG: Final = {form.tag: form for form in FORMS.values()}
 INSTANCE: Final = 64
 """The tag of an instance of a user's class (`objects.values.instances.Parts`)."""
@@ -150,5 +150,5 @@ AGAIN: Final = 65
 
 
 def add_form(cls: type, form: Form) -> None:
-    """Register the form of another type."""
+    """Register *form* as the encoding of *cls*."""
     FORMS[cls] = BY_TAG[form.tag] = form

@@ -1,4 +1,4 @@
-"""What annotations say about values. They never change how a value is written. They are used to
+"""Parsed type annotations. They never change how a value is encoded. They are used to
 
 - refuse a value that is not what was declared (`check`);
 - convert a value that was stored under another annotation, or by a Quorate that kept no types (`adapt`);
@@ -69,16 +69,17 @@ class Strictly(Enum):
     """Which values `Type.adapt` may convert to a record or an enum member."""
 
     NOT = auto()
-    """Any value with matching fields or member name. State format 2 stored records as dictionaries."""
+    """Convert any value with matching fields or member name. State format 2 stored records as dictionaries."""
     BY_NAME = auto()
     """Reject instances of a differently named class."""
     FULLY = auto()
-    """Reject instances of another class, unless it may be a rename. Accept a program's dictionary only if the
-    constructor would merely assign its items."""
+    """Reject instances of another class, unless it may have been renamed. Convert a plain `dict` only if the record's
+    constructor would do no more than assign its items.
+    """
 
     @classmethod
     def unless(cls, is_lenient: bool) -> Strictly:
-        """Return the strictness for stored values."""
+        """Return `NOT` if *is_lenient*, or else `FULLY`."""
         return cls.NOT if is_lenient else cls.FULLY
 
 
@@ -115,7 +116,7 @@ class Type:
 
     @cached_property
     def shape(self) -> int:
-        """A checksum of `describe`."""
+        """A checksum of the type's structure, used to detect that an annotation has changed."""
         return crc32(self.describe().encode())
 
     def read_format_2(self, written: bytes | msgspec.Raw) -> Any:
@@ -155,7 +156,7 @@ class Type:
 
 ANY: Final = Type()
 VARIABLE: Final = Type(Any, "Any")
-"""A type variable. Its type is known to clients only."""
+"""An unbound type variable. It accepts any value, as only clients know the type argument."""
 PRESENT: Final = Type(Any, "Any")
 """Stands for pydantic's own types: None is rejected, and only pydantic can check other values."""
 
@@ -247,7 +248,7 @@ class Either(Type):
 
 
 class Constrained(Type):
-    """`Annotated[int, msgspec.Meta(gt=0)]`."""
+    """An annotation with msgspec constraints: `Annotated[int, msgspec.Meta(gt=0)]`."""
 
     def __init__(self, hint: Any, inner: Type) -> None:
         super().__init__(hint, inner.name)
@@ -272,7 +273,7 @@ class Collection(Type):
     a set matches only a set annotation: other code would iterate over it, in an order that differs between replicas."""
 
     keeps_class = False
-    """Whether `adapt` converts only the items (`objects.evolution.sketches`)."""
+    """Whether `adapt` keeps the collection's class and converts only its items (`objects.evolution.sketches`)."""
 
     def __init__(self, hint: Any, cls: type, parts: tuple[Type, ...]) -> None:
         super().__init__(hint, f"{cls.__name__}[{', '.join(part.name for part in parts)}]")
@@ -329,7 +330,7 @@ class Row(Collection):
 
 
 class Dictionary(Collection):
-    """`dict[str, int]`."""
+    """A mapping annotation: `dict[str, int]`."""
 
     def check(self, value: Any) -> None:
         if not isinstance(value, abc.Mapping):

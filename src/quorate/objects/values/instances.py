@@ -84,7 +84,7 @@ def generic_origin_of(cls: type) -> type | None:
 
 
 class Layout:
-    """Where the instances of one class keep their state."""
+    """Describes how a class's instances hold their state, and decomposes and rebuilds them for the codec."""
 
     def __init__(self, cls: type[Any], base: type[Any] | None) -> None:
         self.cls: Final = cls
@@ -171,8 +171,9 @@ class Layout:
                 )
 
     def _refuse_unset(self, value: Any, missing: list[str]) -> None:
-        """Raise TypeError for an unset field, unless the instance shows its class's default. Decoding treats a missing
-        field as newly added, and gives it that default."""
+        """Raise TypeError if a field in *missing* has no constant default that the instance falls back to. Decoding
+        would treat the field as newly added, and give it the default.
+        """
         for name in missing:
             if self.fields[name] is None or not hasattr(value, name):
                 raise TypeError(f"`{self.name}.{name}` is not set: set it, or give the field a default such as None")
@@ -238,7 +239,7 @@ class Layout:
         return made
 
     def _assemble(self, parts: Parts) -> Any:
-        """The instance, without the fields that have descriptors."""
+        """Build an instance from *parts*, leaving unset the fields that descriptors manage."""
         if (self.base is None) != (not parts.base):
             raise TypeError
         if self.base is Enum:
@@ -271,7 +272,7 @@ class Layout:
         return made
 
     def _completed(self, attributes: dict[str, Any]) -> dict[str, Any]:
-        """Add defaults for missing attributes. If a record has become a model, its stored fields count as set."""
+        """Add defaults for missing attributes. If the class has become a pydantic model, stored fields count as set."""
         missing = (name for name in self._attributes if name not in attributes and name not in self.descriptors)
         defaults = self._defaults(missing)
         if FIELDS_SET in defaults:
@@ -281,15 +282,16 @@ class Layout:
         return attributes | defaults
 
     def _with_extras_as_fields(self, attributes: dict[str, Any]) -> dict[str, Any]:
-        """Move a model's extras that have since become fields."""
+        """Return *attributes* with any pydantic extra values that are now declared fields moved to those fields."""
         extras = attributes.get(EXTRA) or {}
         gained = {name: one for name, one in extras.items() if name in self.fields and name not in attributes}
         others = {name: one for name, one in extras.items() if name not in gained}
         return attributes | gained | {EXTRA: others} if gained else attributes
 
     def _with_fields_as_extras(self, attributes: dict[str, Any]) -> dict[str, Any]:
-        """Move unknown fields to the extras, as an older client needs. A plain attribute would hide later
-        assignments."""
+        """Move undeclared fields into a pydantic model's extras, if it allows them. An older client needs this, as a
+        plain attribute would hide later assignments.
+        """
         if not allows_extras(self.cls):
             return attributes
         known = {name: one for name, one in attributes.items() if name in self._attributes or name.startswith("_")}
@@ -516,14 +518,16 @@ def _attributes_of(record: Any) -> dict[str, Any]:
 
 
 def has_names(parts: Parts) -> bool:
-    """Whether the value is stored by field, item or enum member names. A new version may change them, so migrations get
-    it as plain data."""
+    """Whether *parts* is a record, named tuple or enum member. A new version may change their field or member names, so
+    migrations receive them as plain data.
+    """
     return not parts.base or not {ITEMS, MEMBER}.isdisjoint(parts.attributes or ())
 
 
 def plain(parts: Parts) -> Any:
-    """Convert an instance to plain data: a dictionary for a record, the value for an enum. The dictionary is hashable,
-    and is stored as an instance again, as are named tuples and enum members, matched by name."""
+    """Convert an instance to plain data for a migration: a hashable dictionary for a record, the value for an enum.
+    Records, named tuples and enum members remember their class name, and are stored as instances again.
+    """
     if parts.base and has_names(parts) and type(parts.base[0]) in _STAND_INS:
         named: Any = _STAND_INS[type(parts.base[0])](parts.base[0])
         named.parts, named.is_mutable = parts, False

@@ -26,7 +26,7 @@ from quorate.objects.values.instances import EXTRA, FIELDS_SET, ITEMS, MEMBER, P
 from quorate.objects.values.scopes import Renamed
 
 OWN_PLACE: Final = frozenset({str, bytes, int})
-"""Key types whose place is their ordinary encoding."""
+"""Map key types whose ordinary encoding is already canonical."""
 _AS_MSGSPEC_WRITES_THEM: Final = frozenset({type(None), date, timedelta, UUID})
 _EXPONENT_MAX: Final = 4000
 _RATIO: Final = Ext(0, b"/")
@@ -54,7 +54,7 @@ def place_of(key: Any) -> bytes:
 
 
 class Mark(NamedTuple):
-    """A checksum of the part of a class definition that a key's place depends on."""
+    """A checksum of the part of a class definition that a Map key's encoding depends on."""
 
     cls: str
     name: str
@@ -63,8 +63,9 @@ class Mark(NamedTuple):
 
 
 def marks_of(key: Any) -> Iterator[Mark]:
-    """Yield checksums of the record fields and enum values that a key's place depends on. If one changes, lookups no
-    longer find the stored keys."""
+    """Yield checksums of the record fields and enum values that a Map key's encoding depends on. If one changes,
+    lookups no longer find the stored keys.
+    """
     if type(key) in (tuple, list, frozenset, set):
         yield from (found for part in key for found in marks_of(part))
     elif (parts := parts_of(key)) is not None:
@@ -99,8 +100,9 @@ def changed_classes(marks: Sequence[Mark], stored: Mapping[str, int], renamed: R
 
 
 def lookalikes(marks: Sequence[Mark], stored: Mapping[str, int]) -> Iterator[str]:
-    """Yield the key's new classes that have the same fields or members as a stored class. They may be renames by a
-    client, which replicas cannot see."""
+    """Yield the names of classes in a Map key that the Map has not seen, but that have the fields or members of a
+    stored key's class. A client may have renamed that class, which replicas cannot know.
+    """
     for mark in marks:
         if mark.name not in stored and not _has_class(stored, mark.cls):
             member = mark.name.removeprefix(mark.cls)

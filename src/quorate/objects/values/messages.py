@@ -25,7 +25,7 @@ _MAY_DIFFER: Final = re.compile(r"\{|<module '| \(/| from '/|renaming '/")
 
 
 def without_addresses(text: str) -> str:
-    """The text without memory addresses. State formats 1 and 2 do no more than this, since their results must stay."""
+    """Mask the memory addresses in *text*. This is the only normalisation in the frozen state formats 1 and 2."""
     return _ADDRESS.sub("...", text)
 
 

@@ -51,7 +51,7 @@ _NAMED_IN_REPLIES: Final = (
     "quorate.objects.instances",
     "quorate.objects.upgrade",
 )
-"""Modules named in replies that a client may not have imported: one omitted by `import quorate`, and former paths."""
+"""Modules that a client imports on demand when a reply names them, as `import quorate` does not load them."""
 
 
 class Scope:
@@ -114,7 +114,7 @@ class Scope:
 
 
 class OpenScope(Scope):
-    """A client's scope: every class that it has sent or imported. May differ between processes."""
+    """A client's class registry for decoding: every class that it has sent or imported. It varies by process."""
 
     def find(self, name: str, module: str) -> Layout | None:
         """The class of this name."""
@@ -133,12 +133,12 @@ class OpenScope(Scope):
         return super().find(name, module)
 
     def admit(self, layout: Layout) -> None:
-        """Remember the class."""
+        """Register a class that is being encoded, so that replies can be decoded with it."""
         self._known.setdefault(layout.name, {})[layout.module] = layout
 
 
 class MarkingScope(Scope):
-    """An empty scope that marks values whose class name is or was ambiguous."""
+    """A decoding scope without classes. It marks ambiguous class names, so that clients match the module too."""
 
     def of_stand_in(self, parts: Parts) -> Parts:
         """Return the stand-in's parts, marked for exact lookup if the class name is ambiguous."""
@@ -161,9 +161,9 @@ class NotingScope(Scope):
         self.names: Final[set[tuple[str, str]]] = set()
 
     def find(self, name: str, module: str) -> None:
-        """Note the class."""
+        """Record the looked-up name and module in `names`, and return None."""
         self.names.add((name, module))
 
     def add_all(self, classes: Iterable[type]) -> None:
-        """Note these classes too."""
+        """Record the name and module of each storable class in `names`."""
         self.names.update((layout.name, layout.module) for layout in filter(None, map(layout_of, classes)))

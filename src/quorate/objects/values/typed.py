@@ -76,13 +76,13 @@ class _Converter(msgspec.Struct, frozen=True):
     """Converts between the values of one annotation and what msgpack can represent."""
 
     atoms: frozenset[type] = frozenset()
-    """Types that need no conversion, and so bypass the functions."""
+    """Types that msgpack handles directly, so that `lower` (encoding) and `lift` (decoding) are skipped."""
     lower: Callable[[Any, _Mutables], Any] = _unsupported
     lift: Callable[[Any], Any] = _unsupported
     schema: Any = Any
     """The type with which msgspec validates and decodes directly, or `Any` if it cannot."""
     is_immutable: bool = False
-    """Whether no value that it lifts can change in place."""
+    """Whether all values that this converter decodes are immutable."""
     frozen_fields: tuple[str, ...] = ()
     """The fields of a frozen record, if all are immutable. `object.__setattr__` can still replace them."""
 
@@ -121,7 +121,7 @@ class TypedCodec:
             return UNHANDLED
 
     def write(self, value: Any, owners: Owners | None = None, title: str = "") -> bytes | None:
-        """`codec.write` for a value that fits the annotation. None: it is not handled, and *owners* is unchanged."""
+        """Encode a value like `codec.write`. Return None, leaving *owners* unchanged, if it needs the general codec."""
         if (converter := self._converter) is _NOTHING:
             return None
         mutables: _Mutables = {}
@@ -135,7 +135,7 @@ class TypedCodec:
         return written
 
     def write_any(self, value: Any) -> bytes:
-        """`codec.write` for a value that need not fit the annotation, such as a result."""
+        """Encode a value that need not fit the annotation, such as a result, falling back to the general codec."""
         return self.write(value) or write(value)
 
 
@@ -376,7 +376,9 @@ def _list(item: _Converter) -> _Converter:
 
 
 def _form(cls: type, leading: list[_Converter], *repeated: _Converter) -> _Converter:
-    """Build a converter for a `Form` with the *leading* parts, followed by any number of groups of *repeated* ones."""
+    """Build a converter for a tagged collection type, such as `tuple` or `deque`. *leading* converts its first parts,
+    and *repeated* is applied cyclically to the rest.
+    """
     form, start = FORMS[cls], len(leading)
     tag = TAGS[form.tag]
     columns = [(slice(index, index + 1), one) for index, one in enumerate(leading)]
@@ -500,8 +502,9 @@ def _instance(layout: Layout, attributes: _Converter, *base: _Converter) -> _Con
 
 
 def _plain_record(layout: Layout, fields: dict[str, _Converter]) -> _Converter:
-    """For a record that keeps its fields in its `__dict__`. This is the usual entry of a container, so each direction
-    is one flat function."""
+    """Build a converter for a record that keeps its fields in its `__dict__`. This is the most common container entry,
+    so encoding and decoding are inlined for speed.
+    """
     cls, names, is_mutable = layout.cls, tuple(fields), layout.is_mutable
     head = [TAGS[INSTANCE], layout.name, layout.module, is_mutable]
     steps = [(name, one.atoms, one.lower, one.lift) for name, one in fields.items()]
