@@ -1,1 +1,1 @@
-"""Administration of a cluster, without a terminal: members, founding and renewal."""
+"""Cluster administration, independent of the command line: reconfiguration, founding and renewal."""

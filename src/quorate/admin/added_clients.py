@@ -46,8 +46,10 @@ def open_client(folder: Path, authority: Authority, passphrase_of: PassphraseSou
 def renew(
     cluster: ClusterFolder, authority: Authority, named: Sequence[Added], passphrase_of: PassphraseSource
 ) -> list[tuple[Path, str]]:
-    """Issue a certificate for each client that is *named*, recorded, or listed in `cluster.toml`. Return pairs of file
-    and client name. Raises OSError."""
+    """Issue a certificate for each client that is in *named*, was recorded by `note`, or is listed in `cluster.toml`.
+
+    Returns (certificate file, client name) pairs. Raises OSError.
+    """
     place = cluster.authority() / _FOLDER
     for client in named:
         note(cluster.authority(), client.name, client.folder)

@@ -27,11 +27,14 @@ class DivergenceWatch:
         self._examined: list[Divergence] = []
         self._after = 0
         self._blamed = 0
-        """The latest batch reported as divergent. A stable checkpoint above it ends the follow-up reports."""
+        """Sequence number of the last reported divergence. Until a checkpoint passes it, new ones may be follow-ups."""
         self._reported: deque[tuple[str, bool]] = deque(maxlen=_REMEMBERED_MAX)
 
     async def news(self, client: AsyncClient, answers: Sequence[Answer | NoAnswer]) -> list[Divergence]:
-        """Return the new divergences. A batch must differ in two polls, so that slightly slower replicas count."""
+        """Return the divergences in this poll's *answers* that have not been reported yet.
+
+        A batch must differ in two consecutive polls, which gives slower replicas time to report their results.
+        """
         found = compare_answers(answers, self._after)
         batches = list(takewhile(lambda one: one.sequence_number in self._previous, found))
         self._previous = {one.sequence_number for one in found}

@@ -31,7 +31,7 @@ from quorate.messages.members import Membership, decode_members
 
 
 class Change:
-    """One run of a reconfiguration command. *command* lists its arguments, by which a rerun finds saved progress."""
+    """One run of a reconfiguration command. Its progress is saved under its arguments, *command*, for a rerun."""
 
     def __init__(self, options: Options, command: list[str]) -> None:
         self._options = options
@@ -44,7 +44,7 @@ class Change:
         self.when_left: Callable[[Member], object] = lambda member: None
 
     async def run(self, make_wish: Callable[[ClusterStatus], DesiredChange]) -> ClusterConfiguration:
-        """Resume this command's saved change, or else carry out a new one. Return the new configuration."""
+        """Resume this command's saved change, or carry out the one from *make_wish*. Return the new configuration."""
         key_file = client_folder_of(self._options.directory) / KEY_FILE
         passphrase = self._options.ui.passphrase(key_file) if is_encrypted(key_file) else None
         async with connect(self._options.directory, passphrase=passphrase) as client:
@@ -95,7 +95,10 @@ class Change:
         return pending
 
     async def _is_still_open(self, client: AsyncClient, standing: ClusterStatus, pending: PendingChange) -> bool:
-        """Whether a change with no completed step can resume: it is not cancelled, and has its proposal and folders."""
+        """Whether a saved change, none of whose steps has taken effect, can be resumed.
+
+        It cannot if it was cancelled, or if its proposal or a new replica's folder is gone.
+        """
         if standing.change is not None:  # this command's change, or one to wait for
             return True
         if pending.accepted_at:
@@ -108,7 +111,7 @@ class Change:
         return all(identify(folder).can_run(one) for one, folder in folders.items())
 
     async def _take_steps(self, client: AsyncClient, standing: ClusterStatus, pending: PendingChange) -> None:
-        """Submit the remaining reconfiguration steps, and wait until the cluster works."""
+        """Submit the remaining reconfiguration steps, and wait until the new configuration's replicas are voting."""
         wish, newcomers = pending.wish, [one.public_key for one in pending.wish.joining]
         while steps := _steps_of(standing, wish):
             await self._take(client, steps[0], standing.change, pending)
@@ -119,7 +122,7 @@ class Change:
         await self._watcher.until_all_vote(client, newcomers)
 
     async def _until_harmless(self, client: AsyncClient, standing: ClusterStatus, wish: DesiredChange) -> ClusterStatus:
-        """Check that the remaining steps are safe, retrying for `--timeout` seconds while the new links open."""
+        """Poll until the remaining steps are safe, and return that status. New links get `--timeout` seconds."""
         patience = time.monotonic() + self._options.timeout
         while True:
             try:
@@ -133,7 +136,7 @@ class Change:
             standing = await standing_of(client, GLANCE_SECONDS)
 
     async def _announce(self, client: AsyncClient, standing: ClusterStatus, wish: DesiredChange) -> ClusterStatus:
-        """Describe the change and ask for confirmation. Return a fresh status, as the answer may come much later."""
+        """Describe the change and ask for confirmation. Return the cluster's status, polled again after a prompt."""
         if not (steps := await self._checked_steps(standing, wish)):
             return standing
         for line in describe(standing.configuration, standing.settings, steps[-1]):
@@ -200,8 +203,10 @@ def _other_meaning(pending: PendingChange) -> RequestFailed:
 
 
 def _steps_of(standing: ClusterStatus, wish: DesiredChange) -> list[Membership]:
-    """Return the remaining steps. Raises RequestFailed if a change other than the first step is in progress, even if no
-    steps remain, as that change may undo this one."""
+    """Return the reconfiguration steps still needed to carry out *wish*.
+
+    Raises RequestFailed if a different change is in progress, even if no steps remain: it might undo *wish*.
+    """
     steps = all_steps(standing.configuration, standing.settings, wish, standing.working)
     if (change := standing.change) is not None and not (steps and is_same_step(steps[0], change.membership)):
         raise another_change()
@@ -209,7 +214,7 @@ def _steps_of(standing: ClusterStatus, wish: DesiredChange) -> list[Membership]:
 
 
 async def _as_proposed(client: AsyncClient, step: Membership) -> Membership:
-    """Return another administrator's equivalent proposal, whose first primary may differ, or else *step*."""
+    """Return the membership of an open proposal that matches *step* apart from its first primary, or else *step*."""
     for proposal in (await client.access.proposals()).rows:
         if isinstance(operation := decode_operation(proposal.operation), ChangeMembers):
             proposed = decode_members(operation.membership, Membership)

@@ -13,7 +13,7 @@ from quorate.monitor.survey import ask_all
 
 
 async def set_time_back(client: AsyncClient, timeout: float) -> int:
-    """Check the clocks and reset the time. Returns the number of seconds by which it was set back."""
+    """Reset the cluster's agreed time if it is ahead of the replicas' clocks. Return the seconds it was set back."""
     replicas = assess(client.configuration, await ask_all(client, timeout)).replicas
     quorums = quorums_of(client.configuration.replica_count)
     # Clocks that are wrongly behind look the same to the replicas. After a reset to them, every deadline would

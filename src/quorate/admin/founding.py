@@ -1,5 +1,5 @@
-"""A cluster without a dealer (docs/operations/founding.md): each private key is made where it is used, and anybody puts
-`cluster.toml` together from the public files.
+"""Founds a cluster without a trusted dealer (docs/operations/founding.md). Each member generates its own private key,
+and anyone can assemble `cluster.toml` from the members' public files.
 
 The cluster id is derived from the file's contents, and the incarnation from the fingerprint. So whoever assembles the
 file cannot alter it without changing the fingerprint.
@@ -99,8 +99,8 @@ def first_of(configuration: ClusterConfiguration, path: Path) -> ClusterConfigur
 def with_present_addresses(first: ClusterConfiguration, present: ClusterConfiguration) -> ClusterConfiguration:
     """Return the founding configuration with the current addresses, for a replica that starts late.
 
-    In a later configuration it would count as having lost its votes, and with old addresses it might not learn of the
-    changes.
+    Started in a later configuration, the replica would be treated as having lost its stored votes, and with old
+    addresses it might not learn of the changes.
     """
     addresses = {one.public_key: {"host": one.host, "port": one.port} for one in present.replicas}
     replicas = tuple(replace(one, **addresses.get(one.public_key, {})) for one in first.replicas)
@@ -116,7 +116,7 @@ def refuse_unless_assembled(configuration: ClusterConfiguration, path: Path) -> 
 
 
 def _assembled_again(file: ClusterConfiguration) -> ClusterConfiguration | None:
-    """Rebuild a configuration from the choices that `quorate join` shows. Returns None if they are invalid."""
+    """Rebuild *file* from only the fields that `quorate join` displays. Return None if they are invalid."""
     administrators = [ClientEntry(one.name, one.public_key) for one in file.clients]
     try:
         again = assemble(file.replicas, administrators, file.service, file.settings, file.approvals)
@@ -136,16 +136,21 @@ def _statement(old: ClusterConfiguration, new: ClusterConfiguration) -> bytes:
 def refuse_former_replicas(
     old: ClusterConfiguration, replicas: Sequence[Member], earlier: Sequence[Member] = ()
 ) -> None:
-    """Raise ConfigurationError if a removed replica's key would be readmitted. It may have been stolen. *earlier* are
-    replicas from before a restore, which the chain does not know."""
+    """Raise ConfigurationError if *replicas* include the key of a removed replica, which may have been stolen.
+
+    *earlier* lists the replicas from before a restore, which the configuration chain of *old* does not record.
+    """
     former = {one.public_key for one in (*old.former_replicas(), *earlier)} - {one.public_key for one in old.replicas}
     if names := ", ".join(one.name for one in replicas if one.public_key in former):
         raise ConfigurationError(f"this key of {names} has left the cluster: `quorate member prepare` makes a new one")
 
 
 def endorse(folder: ReplicaFolder, successor: ClusterConfiguration) -> ClusterConfiguration:
-    """Sign this replica's approval of a restored cluster as the successor of its own. The replica never runs the old
-    one again, and signs for no other successor. Raises OSError and ConfigurationError."""
+    """Return *successor*, a restored cluster's configuration, with this replica's signed endorsement added.
+
+    The replica never runs the old cluster again, and endorses no other successor. Raises OSError and
+    ConfigurationError.
+    """
     path, old = folder.path / ENDORSED_FILE, folder.configuration
     text = tomli_w.dumps({"ended": old.incarnation, "successor": fingerprint(successor)})
     if folder.has_endorsed and path.read_text(encoding="utf-8", errors="replace") != text:
@@ -159,7 +164,7 @@ def endorse(folder: ReplicaFolder, successor: ClusterConfiguration) -> ClusterCo
 
 
 def endorsers(old: ClusterConfiguration, new: ClusterConfiguration) -> list[str]:
-    """The names of the old replicas that have signed for the new cluster."""
+    """Return the names of the replicas of *old* that have validly endorsed *new* as its successor."""
     statement, signatures = _statement(old, new), new.endorsements
     return [
         old.name_of(at)
@@ -171,7 +176,8 @@ def endorsers(old: ClusterConfiguration, new: ClusterConfiguration) -> list[str]
 def endorsements_needed(old: ClusterConfiguration) -> int:
     """Return the number of old replicas that must endorse a successor.
 
-    It exceeds f, so one is correct. It also leaves the rest short of a quorum, so they cannot revive the old cluster.
+    The number exceeds f, so at least one endorser is correct, and the other replicas are too few to revive the old
+    cluster.
     """
     return witnesses_needed(old.replica_count)
 

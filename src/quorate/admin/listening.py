@@ -30,7 +30,7 @@ class Listener(NamedTuple):
 
 
 def probe_replicas(cluster: ClusterFolder, here: Mapping[int, Path], gateway: Listener | None) -> LocalReplicas:
-    """Try to bind the address of each replica in *here*. Return each one's obstacle or None, by public key."""
+    """Try to bind each local replica's address. Return, by public key, why it cannot listen, or None if it can."""
     local = {}
     with ExitStack() as probes:
         if gateway is not None:

@@ -39,8 +39,9 @@ RESERVED_NAMES: Final = (CLIENT_FOLDER, APPLICATION_FOLDER, AUTHORITY_FOLDER)
 async def change_members(
     options: Options, leaving: Sequence[str] = (), joining: Sequence[Member] = (), count: int = 0
 ) -> ClusterConfiguration:
-    """Add, remove or replace replicas. *leaving* are ids or names. The newcomers are either *joining*, which run
-    already, or *count* replicas whose folders are made in the cluster's folder."""
+    """Add, remove or replace replicas. *leaving* has the ids or names of those to remove. To add replicas, pass either
+    *joining*, which must already be running, or *count*, to create that many in the cluster's folder.
+    """
     if isinstance(leaving, str) or not all(isinstance(one, str) for one in leaving):  # "12" would mean 1 and 2
         raise ConfigurationError(f"invalid leaving {leaving!r}: expected a list of strings, such as ['2']")
     if not 0 <= count <= REPLICAS_MAX:
@@ -96,7 +97,7 @@ async def move_member(options: Options, replica: str, host: str, port: int) -> C
 
 
 async def change_settings(options: Options, settings: Mapping[str, bool | int | str]) -> ClusterConfiguration:
-    """Give settings new values at all members."""
+    """Change cluster-wide settings, and return the new configuration."""
     wanted = {name: checked_setting(name, value) for name, value in settings.items()}
     for name in wanted.keys() & NEVER_LIVE:
         raise ConfigurationError(
@@ -119,7 +120,10 @@ def checked_setting(name: str, value: bool | int | str) -> bool | int | str:
 
 
 def wish_for(wanted: dict[str, bool | int | str], standing: ClusterStatus) -> DesiredChange:
-    """Build the change for these settings. It is forced if any replica reports another value, as after a local edit."""
+    """Build the reconfiguration request for the settings *wanted*.
+
+    A new configuration is forced if any replica reports a different value, as it may after a local edit.
+    """
     differs = any(told.get(name, value) != value for told in standing.told_settings for name, value in wanted.items())
     return DesiredChange(settings=wanted, number_min=standing.configuration.number + differs)
 

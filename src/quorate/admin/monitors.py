@@ -29,7 +29,7 @@ def load_requester(folder: Path, passphrase_of: PassphraseSource) -> tuple[KeyPa
 
 
 def admit(directory: Path, entry: ClientEntry, own_folder: Path) -> list[str]:
-    """Add the monitor to the replicas' folders that are here. The lines returned say how to add it to the others."""
+    """Add a monitor's key to the local replica folders. Return instructions, as lines, for the remote replicas."""
     line = line_for(entry.public_key, entry.name)
     _append(own_folder / LINE_FILE, line)
     here = _present(replica_folders(directory))
@@ -45,7 +45,7 @@ def admit(directory: Path, entry: ClientEntry, own_folder: Path) -> list[str]:
 
 
 def copy_monitors(source: Path, newcomer: Path) -> None:
-    """Give a new replica the monitors of the replica in *source*, or of one in that cluster's folder."""
+    """Copy the monitors file to the new replica folder *newcomer* from *source*, a replica's or cluster's folder."""
     directory = source.parent if source.name == CLIENT_FOLDER else source
     for folder in _present(replica_folders(directory) if (directory / CLIENT_FOLDER).is_dir() else [source]):
         with suppress(OSError):  # most replicas have no monitors

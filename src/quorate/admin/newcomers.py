@@ -55,7 +55,10 @@ def make_newcomers(
 
 
 def _shared_host(configuration: ClusterConfiguration) -> str | None:
-    """Return the replicas' common host, or this machine's most used name if most run here, or else None."""
+    """Return the host for new replicas, or None if there is no obvious one.
+
+    It is the host that all replicas share or, if most run on this machine, their most common name for it.
+    """
     hosts = Counter(member.host for member in configuration.replicas)
     if len(hosts) > 1:
         hosts = Counter({host: replicas for host, replicas in hosts.items() if not is_elsewhere(host)})
@@ -63,7 +66,7 @@ def _shared_host(configuration: ClusterConfiguration) -> str | None:
 
 
 def _unused_names(directory: Path, configuration: ClusterConfiguration) -> Iterator[str]:
-    """Names that no replica has had. A script that repeats `remove` with a name must not hit a newcomer."""
+    """Yield replica names that were never used, so that a repeated `member remove NAME` cannot remove a new replica."""
     for number in count(configuration.replica_count):
         name = f"replica-{number}"
         if not ((directory / name).exists() or replica_named(configuration, name) or has_left(configuration, name)):
@@ -115,10 +118,11 @@ def retire(directory: Path, member: Member) -> bool:
 
 @contextmanager
 def retiring_former(directory: Path) -> Iterator[None]:
-    """Retire the former replicas in *directory* once the block has begun a new incarnation.
+    """On successful exit, destroy the keys of the removed replicas whose folders are in *directory*.
 
-    A new incarnation forgets who has left. The folder of a replica that missed its own removal would then look like
-    a member's."""
+    Wrap code that starts a new incarnation in this. A new incarnation has no record of removals, so the folder of a
+    replica that missed its own removal would look like a member's.
+    """
     former: list[Member] = []
     with suppress(ConfigurationError):  # the caller reports the error
         former = named_former_replicas(latest_configuration(directory, load_configuration(directory / CLIENT_FOLDER)))

@@ -34,7 +34,7 @@ from quorate.runtime.lifetime import hold_folder
 
 _DAY: Final = 24 * 3600 * 1_000_000
 _DAYS_MAX: Final = 30
-"""Maximum age of a cluster file when it is endorsed. Fencing tokens continue from its time, which must be recent."""
+"""Maximum age in days of a cluster file at endorsement. Its timestamp seeds fencing tokens, so it must be recent."""
 
 
 class Origin(NamedTuple):
@@ -48,7 +48,7 @@ class Origin(NamedTuple):
 
 
 class OwnBackup(NamedTuple):
-    """Command-line options for the backup against which an endorser checks a successor."""
+    """Options of `quorate endorse`: the operator's own backup, against which the restored state is verified."""
 
     backup: Path
     keys: Path | None
@@ -90,7 +90,7 @@ def begin_with_backup(new: ClusterConfiguration, origin: Origin, near: Path, ui:
 
 
 def warn_of_other_address(old: ClusterConfiguration, member: Member, source: str, ui: UI) -> None:
-    """Warn if *source* gives an existing replica a different address. It may predate a move."""
+    """Warn if *member*, read from the file *source*, has another address in *old*. The file may be outdated."""
     for one in named_replicas(old):
         if one.public_key == member.public_key and (one.host, one.port) != (member.host, member.port):
             ui.warn(f"{one.name} was last at {one.address}, unlike in {source}")
@@ -135,7 +135,11 @@ def endorse(
 
 
 def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) -> tuple[ReplicaFolder, First]:
-    """Restore one replica. Its `cluster.toml` is replaced last, so an interruption leaves the old one in effect."""
+    """Restore one replica from *backup* into the cluster of *file*. Return its folder and the initial checkpoint.
+
+    *wanted* is the expected fingerprint of *file*. `cluster.toml` is replaced last, so an interruption leaves the old
+    configuration in effect.
+    """
     present = read_cluster_file(file, wanted)
     new = founding.first_of(present, file)
     beginning, key_pair = _beginning_of(new, file), load_key(folder / KEY_FILE, ui.passphrase)

@@ -37,7 +37,7 @@ def refuse_old_format(standing: ClusterStatus) -> None:
 
 
 async def refuse_harm(standing: ClusterStatus, step: Membership, ignore_old_clients: bool = False) -> None:
-    """Raise an error if a step would stop running clients, or needs replicas, links or addresses that it lacks."""
+    """Raise an error if a reconfiguration step would break running clients or leave the cluster unable to work."""
     refuse_outdated_clients(standing, ignore_old_clients)
     _refuse_lower_limits(standing, settings_in(step))
     _refuse_newer_setting(standing, settings_in(step))
@@ -47,7 +47,10 @@ async def refuse_harm(standing: ClusterStatus, step: Membership, ignore_old_clie
 
 
 async def refuse_taken_addresses(step: Membership) -> None:
-    """Raise ConfigurationError if a replica moves to where another listens. Replicas compare only the spelling."""
+    """Raise ConfigurationError if *step* moves a replica to another replica's address.
+
+    Host names are resolved here, because the replicas compare them only as strings.
+    """
     for moving in (step.replicas[at] for at in step.moved):
         others = [one for one in step.replicas if one != moving and one.port == moving.port]
         wanted, *taken = await asyncio.gather(*map(_addresses_if_known, (moving, *others)))
@@ -73,7 +76,10 @@ def refuse_outdated_clients(standing: ClusterStatus, ignore: bool) -> None:
 
 
 def _refuse_end_of_recovery(standing: ClusterStatus, step: Membership) -> None:
-    """Raise ConfigurationError if a replica that may have lost its votes would stay in a group that has no recovery."""
+    """Raise ConfigurationError if *step* shrinks the cluster to f = 0 but keeps a replica that is not voting.
+
+    That replica may need the recovery protocol, which requires at least four replicas.
+    """
     if quorums_of(len(step.replicas)).faults or not quorums_of(standing.configuration.replica_count).faults:
         return
     down = {member.public_key for member in standing.configuration.replicas} - set(standing.working)
@@ -82,7 +88,7 @@ def _refuse_end_of_recovery(standing: ClusterStatus, step: Membership) -> None:
 
 
 def refuse_dead_links(standing: ClusterStatus, step: Membership) -> None:
-    """Raise ConfigurationError if the members of a step could form no quorum, as links between them are down."""
+    """Raise ConfigurationError if broken links would keep the replicas of *step* from forming a quorum."""
     configuration, working = standing.configuration, standing.working
     ids = {member.public_key: at for at, member in enumerate(configuration.replicas)}
     group = [

@@ -65,8 +65,10 @@ def _stat(path: Path) -> object:
 
 
 async def run_upgrade(client: Path, service: str) -> tuple[str, str]:
-    """Run `quorate upgrade`. Returns its output and its warnings, or raises RequestFailed with its error. It gets its
-    own process, because importing an edit may hang or exit, and all replicas end with this one."""
+    """Run `quorate upgrade` in a subprocess, and return (stdout, stderr). Raises RequestFailed if it fails.
+
+    Importing edited code may hang or exit, which in the supervisor's process would take all replicas down.
+    """
     command = [*own_command(), "upgrade", "--dir", str(client), service]
     process = await asyncio.create_subprocess_exec(
         *command, stdin=DEVNULL, stdout=PIPE, stderr=PIPE, env=environment_of_child()

@@ -57,7 +57,7 @@ def remedy_for(configuration: ClusterConfiguration) -> str:
 
 
 def start_new_history(cluster: ClusterFolder) -> ClusterFolder:
-    """Give the members of *cluster* a new incarnation, in which nobody has voted. None of them may run."""
+    """Reset *cluster* to a new, empty incarnation, discarding the replicas' storage. All replicas must be stopped."""
     with retiring_former(cluster.path):
         renewed = renew_incarnation(cluster)
     for folder in cluster.replicas():
@@ -67,7 +67,7 @@ def start_new_history(cluster: ClusterFolder) -> ClusterFolder:
 
 
 def renew(directory: Path, ui: UI) -> None:
-    """Renew the cluster in *directory*, and say what to copy where. Refuses if a process uses one of its folders."""
+    """Reset the cluster in *directory* to an empty state, and list the files to distribute. Fails if it is running."""
     if (directory / CLUSTER_FILE).exists() and not load_configuration(directory).has_dealer:
         raise ConfigurationError(f"no single member can reset this cluster: to begin empty, {_FOUND_ANEW}")
     cluster = load_cluster(directory, ui.passphrase)
@@ -128,7 +128,7 @@ def renew_certificates(directory: Path, clients: Sequence[Path], ui: UI) -> None
 
 
 def _create_first_authority(cluster: ClusterFolder, ui: UI) -> None:
-    """Create the authority of a cluster that is turning TLS on. If a member trusts one, it is only kept elsewhere."""
+    """Create a certificate authority for a cluster that is enabling TLS, unless it has one here or elsewhere."""
     if cluster.authority().exists() or any(cluster.path.glob(f"*/{AUTHORITY_FILE}")):
         return
     seed, client_key = secrets.token_bytes(SEED_BYTES), cluster.client() / KEY_FILE
@@ -142,7 +142,7 @@ def _create_first_authority(cluster: ClusterFolder, ui: UI) -> None:
 def _install_authority(
     authority: Authority, cluster: ClusterFolder, members: list[Path], clients: Sequence[Path], ui: UI
 ) -> None:
-    """Make those members and clients of this cluster trust *authority* that trust none yet."""
+    """Write the certificate of *authority* to each of this cluster's folders that has no `authority.pem` yet."""
     own = [one for one in clients if load_client(one, ui.passphrase)[1].cluster_id == cluster.configuration.cluster_id]
     for folder in (*members, *own):
         if not (folder / AUTHORITY_FILE).exists():

@@ -55,7 +55,7 @@ class ClusterStatus:
         return len(self._answers) >= quorums_of(self.configuration.replica_count).quorum
 
     def require_quorum(self) -> None:
-        """Raise RequestFailed unless a quorum has answered. Fewer may not know of a change."""
+        """Raise RequestFailed unless a quorum has answered. Fewer replicas might all have missed a reconfiguration."""
         if not self.has_quorum:
             raise RequestFailed(
                 f"too few replicas answer to determine the cluster's state; `{own_name()} status` says more"
@@ -111,31 +111,31 @@ class ClusterStatus:
 
     @property
     def outdated_clients(self) -> list[str]:
-        """The names of the clients that cannot follow a change, and are connected to f + 1 replicas."""
+        """Names of the clients too old to follow a reconfiguration that are connected to at least f + 1 replicas."""
         told = (set(answer.outdated_clients) for answer in self._answers)
         counts = Counter(name for names in told for name in names)
         return sorted(name for name, count in counts.items() if count > self.report.f)
 
     @property
     def approved_version(self) -> str | None:
-        """The version of the classes that was approved last, where that takes several administrators."""
+        """The last version of the replicated classes that the administrators approved, if f + 1 replicas report one."""
         told = Counter(answer.approved_version for answer in self._answers)
         return next((version for version, count in told.items() if version and count > self.report.f), None)
 
     def is_idle_since(self, earlier: ClusterStatus) -> bool:
-        """Whether all replicas work, have nothing to do, and have done nothing since an earlier survey."""
+        """Whether all replicas are healthy and idle, and have made no progress since the poll *earlier*."""
         positions = [[(one.view, one.last_executed) for one in survey._answers] for survey in (self, earlier)]
         idle = [one for one in self._answers if one.status == NORMAL and not (one.is_waiting or one.change)]
         return len(idle) == len(self.answers) and positions[0] == positions[1]
 
     def has_given_up(self, since: int) -> bool:
-        """Whether the change accepted at *since* is gone: f + 1 replicas are past that number, and report no change."""
+        """Whether f + 1 replicas have executed sequence number *since* and no longer report a pending change."""
         past = [answer for answer in self._answers if answer.last_executed >= since]
         return sum(not answer.change for answer in past) > self.report.f
 
 
 async def standing_of(client: AsyncClient, timeout: float) -> ClusterStatus:
-    """Poll all replicas. The wait grows beyond `SURVEY_SECONDS` only while no quorum answers, as all may be busy."""
+    """Poll all replicas for their status. Without a quorum of answers, retry with longer waits until *timeout*."""
     seconds = SURVEY_SECONDS
     while True:
         answers = await ask_all(client, min(timeout, seconds))

@@ -34,7 +34,7 @@ class StartPlan(NamedTuple):
 
     @property
     def spare(self) -> int:
-        """How many more replicas may fail, if those elsewhere run. Below zero there is no quorum."""
+        """Number of further replicas that may fail, assuming the remote ones run. Negative if there is no quorum."""
         return len(self.runnable) + len(self.elsewhere) - quorums_of(self.configuration.replica_count).quorum
 
     def require_quorum(self) -> None:

@@ -47,7 +47,7 @@ from quorate.wording import printable
 PROGRESS_SECONDS: Final = 10.0
 """Interval between progress messages during startup."""
 STRAGGLER_SECONDS: Final = 15.0
-"""Extra wait for the remaining replicas once a quorum is up, added to the quorum's startup time."""
+"""Once a quorum is up, the other replicas get this many seconds to start, plus the time that the quorum took."""
 REPLICA_COMMAND: Final = "replica"
 LAB_COMMAND: Final = "lab-replica"
 _POLL_SECONDS: Final = 0.1
@@ -80,7 +80,7 @@ class Supervisor:
         metrics: Sequence[str] = (),
         reloads: bool = False,
     ) -> None:
-        """*metrics* has an address for each replica and then one for the gateway, or none at all."""
+        """Set up the supervisor. *metrics* is empty, or has a metrics address for each replica and then the gateway."""
         self._local = local
         self._reloads = reloads
         self._emit = emit
@@ -94,9 +94,9 @@ class Supervisor:
         self._replicas: dict[str, Child] = {}
         """The started replicas, by public key because names can be reused."""
         self._newcomers: dict[Member, int] = {}
-        """The sequence number at which each newcomer's change was accepted."""
+        """For each joining replica, the sequence number at which the reconfiguration that adds it was accepted."""
         self._retired_in = 0
-        """The latest configuration whose former replicas were retired."""
+        """Number of the last configuration for which the keys of removed replicas were destroyed."""
         self._gateway: Child | None = None
         self._end: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._is_starting = True
@@ -199,7 +199,7 @@ class Supervisor:
         return child
 
     async def _look(self, client: AsyncClient) -> ClusterStatus:
-        """Poll the status and follow membership changes: start newcomers, and stop those of a cancelled change."""
+        """Poll and return the cluster's status. Start joining replicas, and stop any whose admission was cancelled."""
         standing = await standing_of(client, _ANSWER_SECONDS)
         self._cluster, change = self._cluster._replace(configuration=standing.configuration), standing.change
         members = {one.public_key: one for one in named_replicas(standing.configuration)}
@@ -259,7 +259,8 @@ class Supervisor:
         """Wait for the replicas, and report each once it answers and is connected to its local peers. The wait for a
         quorum is unlimited, since a replica may have a large state to load.
 
-        A change may have given a replica an address that nobody reaches. So in the end a quorum is enough."""
+        The wait for the other replicas is limited, as a reconfiguration may have given one an unreachable address.
+        """
         patience = math.inf
         up: set[str] = set()
         began = said = time.monotonic()
@@ -320,14 +321,16 @@ class Supervisor:
         return None
 
     def _describe_waiting(self, waiting: set[int]) -> str:
-        """Which replicas are not up yet, and how much each of them has to read."""
+        """Describe the replicas in *waiting*, each with the size of the stored data that it must load."""
         folders = self._cluster.replicas()
         sizes = {replica_id: _stored_bytes(folders[replica_id]) >> 20 for replica_id in sorted(waiting)}
         return ", ".join(f"replica {replica_id}, which reads {size:,} MB" for replica_id, size in sizes.items())
 
     def _is_up(self, replica_id: int, answer: Answer, are_enough_up: bool) -> bool:
-        """Whether a replica is started and connected. A view change delays this only until a quorum is up, as a replica
-        that left its view alone may wait for ever."""
+        """Whether a replica has started and is connected to its local peers.
+
+        Once a quorum is up, a replica in a view change counts too: if no others join that view change, it never ends.
+        """
         links, own = answer.links, self._running_members()
         return (
             answer.pid == own[replica_id].pid
@@ -377,7 +380,7 @@ class Supervisor:
     # ------------------------------------------------------------------------------------------- watching
 
     async def _watch_source(self, client: AsyncClient, watcher: SourceWatcher) -> None:
-        """Upgrade to each edit of the classes, or say that the cluster runs older code."""
+        """On each edit of the replicated classes, upgrade the cluster (`--reload`) or warn that it is outdated."""
         service, directory = self._service, shlex.quote(str(self._cluster.path))
         remedy = f"run `{own_name()} upgrade {directory} {service}`, or start with --reload"
         async for version in watcher.saved_versions():

@@ -19,8 +19,10 @@ class UI:
         """Report a possible mistake."""
 
     def confirm(self, question: str) -> bool:
-        """Ask for confirmation, and raise to abort. Return True if the user was asked: the cluster is then
-        rechecked."""
+        """Ask for confirmation, and raise if the user declines.
+
+        Return whether a prompt was shown, in which case the caller polls the cluster's status again.
+        """
         return False
 
     def passphrase(self, path: Path) -> str:

@@ -102,8 +102,10 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
 
 
 async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float) -> None:
-    """Raise RequestFailed unless all replicas have a version. Newcomers cannot be asked, and check only the versions
-    that their checkpoint names."""
+    """Raise RequestFailed unless every replica has *version* of the replicated classes on disk.
+
+    It also raises while replicas are joining: they cannot be queried, and verify only the versions in their checkpoint.
+    """
     module, answers = client.configuration.service, await ask_all(client, timeout)
     change = ClusterStatus(client.configuration, answers).change
     if change is not None and not client.configuration.member_keys().issuperset(change.membership.public_keys()):
@@ -170,7 +172,7 @@ async def put_into_force(client: AsyncClient, version: str) -> None:
 async def pin_version(client: AsyncClient) -> None:
     """Record the active version in the replicated state, as the first ordered call does.
 
-    Until then each replica uses the file from its first start, and a newcomer's may be newer.
+    Until then each replica runs the classes that it first started with, so a joining replica might run newer ones.
     """
     if has_versions(client.configuration.service):
         operation, _ = written((call_of_service(client, VERSION, ()),))
