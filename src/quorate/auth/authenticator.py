@@ -1,9 +1,8 @@
-"""Authenticates (seals) and verifies (opens) frames. Settings decide which are signed and which have MACs
-(architecture).
+"""Authenticates (seals) and verifies (opens) frames, with signatures or MACs as the cluster's settings require.
 
 A MAC is keyed BLAKE2b over the message's bytes. Its key belongs to one cluster, incarnation, configuration, sender and
-receiver, and the bytes name the message's type. So nothing can be replayed in another place. A signature covers the
-same; that of a request leaves the configuration out.
+receiver, and the bytes name the message's type. So nothing can be replayed in another place. A signature is bound to
+the cluster, incarnation and configuration too, except that a request's signature stays valid across configurations.
 
 A request has one of these forms of authentication (REQ-6). The odd length and the last byte tell them apart:
 
@@ -60,9 +59,9 @@ if TYPE_CHECKING:
 MAC_BYTES: Final = 16
 _NO_MAC: Final = bytes(MAC_BYTES)
 _SIGNED: Final = b"\x01"
-"""Suffix of a request's signature where MACs are the default. It gives a length that no vector of MACs has."""
+"""Byte appended to a request's signature in a cluster that uses MACs, to tell it from a MAC vector by length."""
 SIGNED_BYTES: Final = SIGNATURE_BYTES + len(_SIGNED)
-"""Length of a signature with that suffix."""
+"""Length of a signature followed by `_SIGNED`."""
 KNOWN_CLIENTS_MAX: Final = 4096
 """Maximum number of clients whose derived keys are cached. The oldest are evicted."""
 SIGNED_DIGEST: Final = 2
@@ -70,7 +69,7 @@ MACS_OF_DIGEST: Final = 3
 DIGEST_PREFIX: Final = 0xC1
 """Prefix of an authenticated digest. msgpack never uses this byte, so a digest cannot be confused with a message."""
 DIRECT_BYTES_MAX: Final = 1024
-"""Largest request that is authenticated directly, because a digest would save nothing."""
+"""Size up to which a request's bytes are authenticated, rather than its digest, which would be no cheaper."""
 VERIFIED_MAX: Final = 4096
 """Maximum number of cached signature checks. A request arrives from its client, and again from each backup."""
 
@@ -92,14 +91,14 @@ class WrongSessionKey(AuthenticationFailed):
 
 
 class WrongRequestMac(AuthenticationFailed):
-    """The MAC of a request does not match. It may have matched at a replica that has passed the request on."""
+    """A request's MAC for this replica is invalid. The replica that forwarded the request may have had a valid one."""
 
 
 class Scheme(Enum):
     """How messages of a type are authenticated."""
 
     SIGNATURE = auto()
-    """A signature. Requests of replicas always have one, whatever clients' requests have."""
+    """A signature. Requests issued by replicas are always signed, even if clients use MACs."""
     VECTOR = auto()
     """A vector of MACs, one for each replica (OSDI'99 5.2)."""
     SINGLE = auto()
@@ -370,7 +369,7 @@ class ReplicaAuthenticator:
         return half.public
 
     def is_signed(self, message: Message) -> bool:
-        """Whether messages of this type are signed. A signature says the same to every receiver, and a MAC does not."""
+        """Whether messages of this type carry a signature, which every receiver verifies alike, rather than MACs."""
         return self._policy[type(message)] is Scheme.SIGNATURE
 
     def is_signed_request(self, frame: bytes) -> bool:
@@ -437,8 +436,10 @@ class ReplicaAuthenticator:
         return envelope.authentication[at : at + MAC_BYTES]
 
     def _key_from_replica(self, replica: int) -> bytes:
-        """The key for messages from a replica. It is empty for an unknown replica, and for messages in this
-        replica's own name, which nobody else may send here."""
+        """Return the MAC key for messages from *replica*.
+
+        The key is empty, so that verification fails, for an unknown id and for this replica's own.
+        """
         keys = self._keys.from_replicas
         return keys[replica] if replica < len(keys) else b""
 
@@ -457,10 +458,10 @@ class RequestForms:
         self.has_lasting_sessions = state_format >= features.LASTING_SESSIONS
         self.may_complain = state_format >= features.COMPLAINTS
         self.when_costly: Callable[[], None] | None = None
-        """Called when a request would be cheaper in a newer state format."""
+        """Callback for when a large request cannot be authenticated by digest, because the state format is too old."""
 
     def authenticate(self, payload: bytes, is_signed: bool = False) -> bytes:
-        """The authentication of a request's bytes. With *is_signed* it is a signature even if the policy is MACs."""
+        """Return the signature or MAC vector for an encoded request. *is_signed* forces a signature."""
         is_large = len(payload) > DIRECT_BYTES_MAX
         if is_large and self.uses_digests:
             covered = _in_place_of_request(request_digest(payload))
@@ -483,13 +484,14 @@ class ClientAuthenticator:
         self.follow(configuration)
 
     def follow(self, configuration: ClusterConfiguration) -> None:
-        """Switch to this configuration's keys. The caller must create a new mailbox."""
+        """Switch to the keys of *configuration*. The caller must then call `mailbox` again."""
         self._keys = _Keys(self._key_pair, configuration)
         self._policy = policy_of(configuration)
         state_format = max(configuration.state_format, features.RECONFIGURATION if configuration.chain else 0)
         self.forms = RequestForms(self._keys, self._policy[Request] is Scheme.VECTOR, state_format)
-        """Authenticates requests. It is apart from this object, so that the native mailbox can hold it without a cycle
-        of references, which the garbage collector would miss."""
+        """Authenticates requests. It is a separate object, so that the native mailbox can hold it without creating a
+        reference cycle that the garbage collector cannot see.
+        """
         self._mailbox: Mailbox | None = None
 
     def learn(self, replica: int, half: bytes | None) -> None:
@@ -499,7 +501,7 @@ class ClientAuthenticator:
         self._tell_mailbox(replica)
 
     def forget(self, replica: int, secret: bytes) -> None:
-        """Accept no MAC of this replica until the next `learn`. Its key becomes *secret*, 32 random bytes."""
+        """Reject all MACs from *replica* until the next `learn`, by replacing its key with the random *secret*."""
         self._keys.from_replicas[replica] = secret
         self._tell_mailbox(replica)
 

@@ -1,8 +1,8 @@
-"""Certificates for TLS, made by a cluster's own authority. Only making them needs the package `cryptography`.
+"""Issues TLS certificates from a cluster's own certificate authority. Only issuing needs the `cryptography` package.
 
-A certificate makes nobody a member. A member proves who it is with its Ed25519 key, over the very certificates of
-the connection (`net.handshake`). So a certificate may be replaced at any time, by one of any authority that the
-others have in their `authority.pem`. The names in it do not matter.
+A certificate does not grant membership: a member authenticates by signing the connection's certificates with its
+Ed25519 key (`net.handshake`). So the names in a certificate are ignored, and it can be replaced at any time by one from
+any authority in the peers' `authority.pem`.
 """
 
 from __future__ import annotations
@@ -39,9 +39,10 @@ def tls_password(key_pair: KeyPair) -> bytes:
 
 
 class Authority:
-    """Signs the certificates of one cluster's members. Its private key is a seed, as a member's is.
+    """A cluster's TLS certificate authority, whose Ed25519 key is derived from *seed*.
 
-    Raises ValueError if *certificate* is damaged, or not of that key."""
+    Raises ValueError if *certificate* is damaged or belongs to another key.
+    """
 
     def __init__(self, seed: bytes, certificate: bytes | None = None) -> None:
         self._key = _private_key(seed)
@@ -107,9 +108,11 @@ class Authority:
 
 
 def public_authority(cluster_id: str) -> Authority:
-    """The authority of a cluster without a dealer. Anybody can compute its key, so each member signs for itself.
+    """Return the certificate authority of a cluster founded without a trusted dealer.
 
-    That loses nothing, as a certificate makes nobody a member. Python's `ssl` just cannot do without an authority."""
+    Its key is derived from the public cluster id, so each member can issue its own certificate. This is safe because
+    certificates do not grant membership; the authority exists only because Python's `ssl` requires one.
+    """
     return Authority(sha256(b"quorate public authority" + cluster_id.encode()).digest())
 
 

@@ -19,10 +19,12 @@ from quorate.messages.protocol import FromReplica, NewConfiguration
 
 
 def follow(configuration: ClusterConfiguration, chain: Iterable[bytes]) -> ClusterConfiguration:
-    """MEMBER-7: verify untrusted transitions from a known configuration, and return the latest one that they prove.
+    """Verify the untrusted transitions in *chain* from *configuration* on, and return the last configuration proved.
 
-    Each has to name the one before, and a quorum of that one has to have signed it. Nothing else may count, such as
-    the recovery epochs that the reader knows: a replica that follows signs no more, so all have to judge alike."""
+    MEMBER-7: each transition must name the previous configuration and be signed by a quorum of its replicas. Local
+    knowledge, such as recovery epochs, must not affect the result: a replica that accepts a transition stops signing in
+    the old configuration, so all replicas must reach the same verdict.
+    """
     with suppress(MalformedMessage, ConfigurationError):
         for encoded in chain:
             transition = decode_members(encoded, Transition)
@@ -63,8 +65,10 @@ def is_signed_in(configuration: ClusterConfiguration, frame: bytes) -> bool:
 
 
 def must_leave(public_key: bytes, before: ClusterConfiguration, after: ClusterConfiguration) -> bool:
-    """Whether a replica was removed between configurations *before* and *after*. A newcomer may have missed its whole
-    membership."""
+    """Whether the replica with *public_key* was removed between configurations *before* and *after*.
+
+    This includes a replica that was both added and removed in between.
+    """
     was_member = public_key in before.member_keys() or after.has_admitted(public_key)
     return was_member and public_key not in after.member_keys()
 
@@ -77,20 +81,26 @@ class Departure:
         self._needs_proofs = state_format >= features.PROOFS_TO_FORMER_MEMBERS
         self._has_successor = False
         self.informed: set[int] = set()
-        """The ids of the members that have the transition."""
+        """Ids of the members known to have entered the new configuration."""
 
     def on_answer(self, replica_id: int, is_proved: bool) -> None:
-        """Record a member's claim to be in the new configuration. Version 0.3 does not prove its key to a former
-        member, so a proof is required only with a state format that 0.3 cannot run."""
+        """Record a member's claim to be in the new configuration. *is_proved* says whether it authenticated itself.
+
+        Version 0.3 does not authenticate to removed replicas, so that is required only in state formats that 0.3 cannot
+        run.
+        """
         if is_proved or not self._needs_proofs:
             self.informed.add(replica_id)
 
     def on_chain(self, chain: Iterable[bytes]) -> None:
-        """Check whether a received chain proves a still later configuration."""
+        """Record whether a received chain of signed transitions proves a configuration after the tracked one."""
         self._has_successor |= follow(self._configuration, chain).number > self._configuration.number
 
     @property
     def is_complete(self) -> bool:
-        """MEMBER-12: whether a quorum has the transition, because it says so or has signed the next one. Its correct
-        members hand the transition to all others."""
+        """Whether the removed replica may exit, because a quorum has entered the new configuration (MEMBER-12).
+
+        The evidence is their handshakes, or their signatures on a later transition. The correct replicas among them
+        pass the new configuration on to the others.
+        """
         return self._has_successor or len(self.informed) >= quorums_of(self._configuration.replica_count).quorum

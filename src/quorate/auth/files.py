@@ -18,7 +18,7 @@ from quorate.host import system
 from quorate.host.folder_sync import sync_folder
 
 LOST_AND_FOUND: Final = "lost+found"
-"""A new ext4 disk has this folder. A disk with nothing else on it counts as empty."""
+"""Name of the directory at the root of a new ext4 file system. It is ignored when checking that a folder is empty."""
 _UTF_16_MARKS: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 

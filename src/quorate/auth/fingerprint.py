@@ -1,4 +1,4 @@
-"""The fingerprint of a cluster, by which backups, founders and receipts name it. Pure."""
+"""Computes the fingerprint that identifies a cluster in backups, in receipts and during founding. Pure."""
 
 from __future__ import annotations
 

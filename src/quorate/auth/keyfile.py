@@ -52,8 +52,7 @@ class _EncryptedKey(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def new_salt() -> bytes:
-    """Generate a salt. A cluster's keys with the same passphrase may share it, so that one derivation opens them
-    all."""
+    """Generate an Argon2id salt. Key files with the same passphrase may share it, to save key derivations."""
     return os.urandom(nacl.pwhash.argon2id.SALTBYTES)
 
 
@@ -114,7 +113,7 @@ def refuse_open_file(path: Path) -> None:
 
 
 def given_passphrase() -> str | None:
-    """The passphrase that the environment gives, directly or as the name of a file; None: it gives none."""
+    """Return the passphrase from `QUORATE_PASSPHRASE_FILE` or `QUORATE_PASSPHRASE`, or None if neither is set."""
     file = os.environ.get(PASSPHRASE_FILE_VARIABLE)
     return read_passphrase(Path(file)) if file else os.environ.get(PASSPHRASE_VARIABLE) or None
 

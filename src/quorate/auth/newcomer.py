@@ -1,7 +1,7 @@
-"""The authenticator of a newcomer (MEMBER-2).
+"""The authenticator of a newcomer: a replica that is joining the cluster and is not yet a member (MEMBER-2).
 
-A newcomer fetches the state by the rules of any replica, but it has no id, and only a client's links. So its FETCH
-travels as FETCH-BACKUP, and the answer comes as BACKUP-PIECES.
+A newcomer runs the ordinary state transfer, but has no replica id and connects as a client. So its FETCH is sent as
+FETCH-BACKUP, and the response arrives as BACKUP-PIECES.
 """
 
 from __future__ import annotations
@@ -30,7 +30,10 @@ class NewcomerAuthenticator(ReplicaAuthenticator):
         self._as_client = ClientAuthenticator(key_pair, configuration)
 
     def seal(self, message: Message, attachments: tuple[bytes, ...] = (), receiver: int | None = None) -> bytes:
-        """Seal a message, sending FETCH as FETCH-BACKUP. Paths that do not fit are dropped, and requested later."""
+        """Encode and authenticate a message, converting FETCH to FETCH-BACKUP.
+
+        State tree paths beyond `BACKUP_PATHS_MAX` are dropped, and requested again later.
+        """
         if not isinstance(message, FetchState) or receiver is None:
             return super().seal(message, attachments, receiver)
         question = FetchBackup(self.public_key, 0, message.sequence_number, message.paths[:BACKUP_PATHS_MAX])
