@@ -46,8 +46,10 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
 
 
 def _settings_in_file(configuration: ClusterConfiguration) -> Mapping[str, object]:
-    """Return the settings to write. Defaults are omitted if a release that can open this cluster does not know the
-    setting."""
+    """Return the settings to write to `cluster.toml`.
+
+    While older releases can still open the cluster, settings unknown to them are omitted if at their default.
+    """
     if configuration.state_format >= features.EARLY_PROPOSALS:
         return msgspec.structs.asdict(configuration.settings)
     is_new = configuration.state_format >= features.ALL_SETTINGS_IN_FILE

@@ -69,7 +69,7 @@ class ReplicaSettings(Struct, frozen=True, forbid_unknown_fields=True):
     """Per-replica settings, from `replica.toml`."""
 
     replica_id: ReplicaId | None = None
-    """The replica's id until the first membership change. None if it has a `member.toml`."""
+    """The replica's id until the first membership change. None if a `member.toml` identifies the replica instead."""
     listen_host: str | None = None
     """The address to bind, if it differs from the advertised host."""
     format: int = FORMAT
@@ -90,7 +90,7 @@ class FolderIdentity(NamedTuple):
         return self.state == "present"
 
     def can_run(self, member: Member) -> bool:
-        """Whether this replica can be started from the folder."""
+        """Whether the replica *member* can be started from this folder."""
         return self.is_present and self.is_replica and self.has_private_key and self.public_key == member.public_key
 
 
@@ -394,7 +394,7 @@ def load_replica_settings(folder: Path) -> ReplicaSettings:
 
 
 def _with_its_key(replica: ReplicaFolder) -> ReplicaFolder:
-    """Check the key of a replica that has no fixed id: a member, a newcomer, or one that is leaving."""
+    """Return *replica* if its private key matches its entry in `cluster.toml`, `member.toml` or `left`; else raise."""
     has_own_file = any((replica.path / name).exists() for name in (MEMBER_FILE, LEFT_FILE))
     if not (replica.is_member or has_own_file) or replica.member.public_key != replica.key_pair.public_key.hex():
         raise ConfigurationError(
@@ -482,7 +482,7 @@ def _latest_copy(directory: Path, known: ClusterConfiguration) -> tuple[Path, Cl
 
 
 def _without_history(configuration: ClusterConfiguration) -> ClusterConfiguration:
-    """Strip the fields that may differ between members, such as the clients that a newcomer was prepared with."""
+    """Return *configuration* without the fields that may differ between members' copies, for comparing the copies."""
     clients = () if configuration.format >= NEWEST_FORMAT else configuration.clients
     return msgspec.structs.replace(configuration.anew("0" * 32, restored=False), clients=clients)
 

@@ -8,9 +8,9 @@ import socket
 
 
 def is_host(text: str) -> bool:
-    """Whether *text* is a valid IP address or host name. It is not resolved: only other machines may know it.
+    """Whether *text* is a valid IP address or host name. It is not resolved, as it may resolve only on other machines.
 
-    Hosts are printed for approval, and passed to commands such as `ssh`, where none may count as an option.
+    A host must be safe to print for approval, and must not look like an option to commands such as `ssh`.
     """
     try:
         if ":" in text:

@@ -148,16 +148,21 @@ def mark_left(folder: Path, member: Member) -> None:
 
 
 def forget_left(folder: ReplicaFolder) -> None:
-    """Remove a stale `left` from a member's folder: it tells operators that the folder can be deleted. The file is a
-    predecessor's, or is from an interrupted change. `enter` writes it again if that change is completed."""
+    """Remove a stale `left` marker from a current member's folder, so that operators do not delete the folder.
+
+    The marker comes from an earlier replica in that folder, or from an interrupted change. `enter` writes it again if
+    that change completes.
+    """
     if folder.is_member:
         with suppress(OSError):
             (folder.path / LEFT_FILE).unlink()
 
 
 def destroy_key(folder: Path, member: Member) -> None:
-    """Mark a former replica's folder as left, and overwrite and remove its private key. Raises ConfigurationError if
-    the key is another's. A disk may keep old copies of a block, and so may its backups."""
+    """Write a removed replica's `left` marker, then overwrite and delete its private key.
+
+    Raises ConfigurationError if the key is not that of *member*. Copies may survive in old disk blocks and in backups.
+    """
     path = folder / KEY_FILE
     if identify(folder, decrypt=True).public_key != member.public_key:
         raise ConfigurationError(f"this replica has left the cluster; {path} is another replica's key, and is kept")

@@ -1,4 +1,4 @@
-"""Leaves the files that root creates in a member's folder to the folder's owner, whose replica has to use them."""
+"""Changes the owner of files that root creates in a member's folder, so that an unprivileged replica can use them."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ from quorate.folders.folder import KEY_FILE, REPLICA_FILE
 
 @contextmanager
 def keeping_owner(folder: Path) -> Iterator[None]:
-    """Give what the block creates in a member's or cluster's *folder* to the owner of the directory that holds it.
+    """When running as root, chown each file that the block creates under *folder* to the owner of its directory.
 
-    A new replica's folder goes to the owner of its parent. Whatever belonged to root before stays root's."""
+    A newly created replica folder gets the owner of its parent. Files that root owned before are unchanged.
+    """
     if not hasattr(os, "geteuid") or os.geteuid() != 0:
         yield
         return
@@ -37,7 +38,7 @@ def keeping_owner(folder: Path) -> Iterator[None]:
 
 
 def _hand_over(name: str, status: os.stat_result, directory: int) -> None:
-    """Links are skipped, as the directory's owner could point them at any file."""
+    """Chown the entry *name* to the owner of *directory*. Links are skipped, as they could point at any file."""
     entry, parent = os.open(name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=directory), os.fstat(directory)
     try:
         if os.path.samestat(status, os.fstat(entry)) and (stat.S_ISDIR(status.st_mode) or status.st_nlink == 1):
@@ -47,7 +48,7 @@ def _hand_over(name: str, status: os.stat_result, directory: int) -> None:
 
 
 def _entries_of_root(folder: Path, linked: list[str]) -> Iterator[tuple[Path, os.stat_result, int]]:
-    """Yield the path and status of root's entries, each with a descriptor of its directory. Parents come first."""
+    """Yield (path, stat, parent descriptor) for each root-owned entry under *folder* and *linked*, parents first."""
     with suppress(OSError):  # the command itself reports a wrong folder
         for top in (str(folder), *linked):
             for place, folders, files, directory in os.fwalk(top):
