@@ -5,4 +5,4 @@ from typing import Final
 
 _INSTALLED: Final = Path(__file__).parents[1] / "docs"
 MANUAL: Final = str(_INSTALLED) if _INSTALLED.is_dir() else "docs"
-"""The copy in an installed package, or else the folder in the repository."""
+"""Path of the manual: the `docs` folder of the installed package, or else that of the repository."""

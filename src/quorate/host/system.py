@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 IS_UNIX: Final = hasattr(os, "uname")
-"""False on Windows, where only receipts can be verified. That imports this module, and calls none of it."""
+"""False on Windows, where only receipt verification is supported. It imports this module but calls nothing in it."""
 if IS_UNIX:
     import fcntl
     import resource
@@ -106,7 +106,7 @@ def keep_alive(connected: socket.socket, idle: int, interval: int, *, timeout: i
 
 
 def has_unacknowledged_data(connected: socket.socket) -> bool:
-    """Whether anything is left in the socket's send buffer."""
+    """Whether the socket's send buffer holds data that the peer has not acknowledged."""
     if IS_LINUX:
         return any(fcntl.ioctl(connected.fileno(), termios.TIOCOUTQ, bytes(4)))
     return connected.getsockopt(socket.SOL_SOCKET, _MACOS_SO_NWRITE) > 0
@@ -137,7 +137,7 @@ def terminate_with_parent(parent: int) -> None:
 
 
 def trim_heap(trim_threshold: int, mmap_threshold: int) -> None:
-    """Return freed memory to the system, and set these options of `mallopt`. Only glibc can."""
+    """Return freed heap memory to the system, and set two `mallopt` thresholds. Does nothing without glibc."""
     import ctypes
 
     with suppress(OSError, AttributeError):
@@ -194,7 +194,10 @@ class Mount(NamedTuple):
 
 
 def mount_at(path: Path) -> Mount | None:
-    """The topmost mount on a full path. Unlike `os.path.ismount`, this finds bind mounts, and does not touch them."""
+    """Return the topmost mount at the absolute *path*, or None.
+
+    Unlike `os.path.ismount`, this detects bind mounts and never accesses the mounted file system.
+    """
     with suppress(OSError):
         for line in reversed(os.fsdecode(Path("/proc/self/mounts").read_bytes()).split("\n")[:-1]):
             if "\\" not in line and str(path) not in line:  # every status report gets here, and unescaping is slow
@@ -207,7 +210,7 @@ def mount_at(path: Path) -> Mount | None:
 
 
 def may_have_open(pid: int, path: Path) -> bool:
-    """Whether a process has a file open. Other systems than Linux tell only whether the process exists."""
+    """Whether process *pid* has *path* open. Outside Linux, this checks only that the process exists."""
     with suppress(FileNotFoundError, ProcessLookupError):
         if IS_LINUX:
             return str(path.resolve()) in map(os.path.realpath, Path(f"/proc/{pid}/fd").iterdir())
