@@ -17,7 +17,7 @@ _TEXTS: Final = {errno.EADDRINUSE: "it is taken by another program", errno.EACCE
 _NOT_HERE: Final = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 _LOW: Final = 20_000
 _HIGH: Final = 32_000
-"""Ports are chosen below the ephemeral range, so that they are likely to be free on the next start too."""
+"""Upper bound for chosen ports. It is below the ephemeral range, so they are likely to be free at the next start."""
 _held: Final[set[int]] = set()
 
 
@@ -79,7 +79,7 @@ def why_not_free(host: str, port: int, probes: ExitStack | None = None) -> Unava
 
 
 def is_elsewhere(host: str) -> bool:
-    """Whether a host is another machine, or a name that this one does not know."""
+    """Whether *host* is not an address of this machine, or cannot be resolved."""
     try:
         with ExitStack() as probes:
             _listen(host, 0, probes)
