@@ -26,14 +26,14 @@ class Invoker(Protocol):
 
 @runtime_checkable
 class Notifier(Protocol):
-    """An Invoker that can tell when an answer has changed."""
+    """An `Invoker` that can wait for the result of a read-only operation to change."""
 
     async def until_changed(self, operation: bytes, answer: bytes) -> None:
         """Wait until the result of the read-only *operation* probably differs from *answer*."""
 
 
 def bulk_of(invoker: Invoker) -> Invoker:
-    """The client for heavy connections (`AsyncClient.bulk`), if *invoker* has one."""
+    """Return the separate client for high-volume traffic (`AsyncClient.bulk`), or *invoker* itself if it has none."""
     bulk = getattr(invoker, "bulk", None)
     return invoker if bulk is None else bulk()
 

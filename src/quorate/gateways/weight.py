@@ -1,6 +1,6 @@
 """Classifies a gateway's connections as heavy or light, by the size of their traffic. Pure.
 
-Replicas keep an account for each of their own connections, and cannot see the gateway's. So the gateway sends the
+Replicas measure the load per connection to them, and cannot tell the gateway's users apart. So the gateway sends the
 operations of heavy connections through a second client, which the replicas throttle if it really is heavy.
 """
 
@@ -10,7 +10,10 @@ from typing import Final
 
 HEAVY_BYTES: Final = 16 << 10
 LIGHT_BYTES: Final = 4 << 10
-"""Threshold for becoming light again. It is lower, so that the short tail of a pipeline does not cross it."""
+"""Average size below which a heavy connection counts as light again.
+
+It is lower than `HEAVY_BYTES`, so that the short tail of a pipeline does not reclassify the connection.
+"""
 THROTTLED_BYTES: Final = 32 << 10
 """Target size of an operation and its result when a throttled pipeline is split."""
 
