@@ -42,7 +42,7 @@ class Answering:
 
     @property
     def voting(self) -> set[int]:
-        """The answering replicas that can vote. One negative answer, as in a view change, is tolerated."""
+        """The responsive replicas that can vote. One report to the contrary, as in a view change, is ignored."""
         return {replica for replica in self.heard if self.hindered[replica] < _HINDERED_ANSWERS}
 
 
@@ -94,7 +94,7 @@ async def _ask(client: AsyncClient, replica_id: int, known: Answering) -> None:
 
 
 async def _answers(client: AsyncClient, replica_id: int, known: Answering) -> bool:
-    """Query a replica, and return whether it is responsive. A link that is moving large frames counts as such."""
+    """Query a replica's status. Return False only if the query times out and its link makes no progress meanwhile."""
     before = client.link_progress[replica_id]
     try:
         answer = await client.inspections.ask(replica_id, ASK_SECONDS)

@@ -23,7 +23,7 @@ _IN_STATUS: Final = (
 
 
 class Answer(Report, frozen=True, kw_only=True):
-    """A replica's report, with what the client has measured."""
+    """A replica's status report, plus the clock offset, certificate lifetime and lag that the client derives."""
 
     clock_ahead_us: int | None = None
     certificate_days: int | None = None
@@ -44,7 +44,7 @@ class NoAnswer(NamedTuple):
 
 
 class Replica(Answer, frozen=True, kw_only=True):
-    """A member of the cluster, with its answer. Without an answer those fields have their defaults."""
+    """A replica's id and name, with its status report. If it did not answer, the report's fields have defaults."""
 
     id: int
     name: str

@@ -1,4 +1,4 @@
-"""Logs for a bug report, without anything that clients have sent or stored."""
+"""Extracts log events for a bug report, leaving out all client data."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _KEPT: Final = {
 
 
 def events_in(path: Path) -> list[dict[str, str]]:
-    """The last events in a log of either format: time, level and name of each, and a few fields that hold no data."""
+    """Return the latest events of a text or JSON log: time, level, name, and the fields that hold no client data."""
     try:
         with path.open("rb") as file:
             file.seek(max(0, os.fstat(file.fileno()).st_size - _TAIL_BYTES))

@@ -11,7 +11,7 @@ SHARE_MIN: Final = 0.02
 
 
 def describe_busiest(reports: Iterable[Report], weak: int) -> Iterator[str]:
-    """A line for each busy client, the busiest first. It says only what *weak* replicas confirm, as some may lie."""
+    """Yield a line for each busy client, busiest first. Each claim needs *weak* (f + 1) reports, as f may lie."""
     by_name: dict[str, list[ClientWork]] = {}
     for report in reports:
         for name, row in {row.name: row for row in report.busiest_clients}.items():

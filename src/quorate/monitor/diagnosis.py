@@ -65,7 +65,7 @@ def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
 def stalled_seconds(replicas: Sequence[Replica], terms: Terms) -> int | None:
     """Return how long the cluster has been stalled with pending work, or None if that is within limits.
 
-    Enough replicas must report it to block a quorum. That is more than f, so one of them is correct.
+    A stall counts only if the replicas reporting it are enough to block a quorum, so at least one is correct.
     """
     told = sorted((replica.stalled_seconds or 0 for replica in replicas), reverse=True)
     seconds = told[terms.quorums.replica_count - terms.quorums.quorum]
@@ -104,8 +104,10 @@ def disagreeing(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
 
 
 def differing_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[tuple[list[int], str]]:
-    """The replicas that use another version of the replicated classes than most others do at the same sequence number,
-    and what to do. Their results may differ, and no checkpoint may have shown that yet."""
+    """Yield (replica ids, message) for each group that runs a minority version of the replicated classes.
+
+    Replicas are compared at equal sequence numbers. Their results may differ before any checkpoint shows it.
+    """
     versions: dict[int, dict[int, str]] = {}
     for replica in replicas:
         if replica.class_version is not None:
@@ -128,7 +130,7 @@ def differing_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator
 
 
 def differing_settings(replicas: Sequence[Replica]) -> Iterator[tuple[str, str]]:
-    """Report the settings that differ between replicas, with their values."""
+    """Yield (setting name, message) for each setting that differs between replicas."""
     told = {replica.id: replica.settings for replica in replicas}
     if all(each == replicas[0].settings for each in told.values()):
         return
@@ -153,7 +155,7 @@ def _show(value: object) -> str:
 
 
 def clocks(replicas: Sequence[Replica]) -> Iterator[tuple[int, str]]:
-    """Report the replicas whose clocks deviate from the median, and by how much."""
+    """Yield (offset in microseconds, message) for each replica whose clock is too far from the median."""
     told = {replica.id: replica.clock_ahead_us for replica in replicas if replica.clock_ahead_us is not None}
     if not told:
         return
@@ -182,7 +184,7 @@ def agreed_time(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[tuple
 
 
 def full_clients(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
-    """The clients whose next connection f + 1 replicas would refuse."""
+    """Yield a note for each client that has reached its connection limit at f + 1 or more replicas."""
     told = Counter(name for replica in replicas for name in set(replica.full_clients))
     for name in sorted(name for name, count in told.items() if count >= quorums.weak):
         yield (
@@ -192,7 +194,7 @@ def full_clients(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]
 
 
 def certificates(replicas: Sequence[Replica]) -> Iterator[str]:
-    """The certificates that should be renewed."""
+    """Yield a note for each replica whose certificate expires within `EXPIRY_DAYS`."""
     for replica in replicas:
         days = replica.certificate_days
         if days is not None and days < EXPIRY_DAYS:
@@ -219,8 +221,7 @@ def _newest_format(replica: Replica) -> int:
 
 
 def format_in_use(replicas: Sequence[Replica], quorums: Quorums) -> int | None:
-    """The newest format of the replicated state that f + 1 replicas use, one of which is correct. None: too few
-    answer."""
+    """Return the highest state format that f + 1 replicas have reached, or None if fewer than f + 1 answer."""
     formats = sorted((replica.state_format or 1 for replica in replicas if replica.reachable), reverse=True)
     return formats[quorums.weak - 1] if len(formats) >= quorums.weak else None
 

@@ -28,7 +28,7 @@ def hanging_disks(replicas: Sequence[Replica]) -> Iterator[str]:
 
 
 def damaged_files(replicas: Sequence[Replica]) -> Iterator[str]:
-    """A problem for each replica that has not written its deleted or damaged files again yet."""
+    """Report each replica with deleted or damaged storage files that it has not rewritten yet."""
     for replica in replicas:
         if names := ", ".join(replica.damaged_files):
             yield (
@@ -49,7 +49,7 @@ def is_full(replica: Replica) -> bool:
 
 
 def full_disks(replicas: Sequence[Replica]) -> Iterator[str]:
-    """Report each full disk that has not failed a write yet as a problem."""
+    """Report a problem for each full disk, unless its replica already reports failed writes."""
     for replica in filter(is_full, replicas):
         if not replica.storage_trouble:
             yield f"the disk of replica {replica.id} is full, so it will stop voting: make room"
@@ -68,7 +68,7 @@ def nearly_full_disks(replicas: Sequence[Replica]) -> Iterator[str]:
 
 
 def _usable_bytes(disk: Disk) -> int:
-    """Return the space beyond the reserve, or the free space for older releases, which do not report that."""
+    """Return the free bytes beyond the disk's reserve, or all free bytes if the replica reports no reserve."""
     return (disk.free_bytes or 0) if disk.room_bytes is None else disk.room_bytes
 
 
@@ -82,13 +82,13 @@ def disk_alarm(replicas: Sequence[Replica]) -> Iterator[str]:
 
 
 def would_raise_alarm(replicas: Sequence[Replica]) -> bool:
-    """Whether f + 1 replicas are below their disk reserve, which raises the alarm in formats that have it."""
+    """Whether f + 1 replicas have less free disk space than their reserve: the condition for the disk alarm."""
     rooms = (replica.disk.room_bytes or 0 for replica in replicas if replica.disk)
     return sum(room < 0 for room in rooms) >= quorums_of(len(replicas)).weak
 
 
 def oversized_volumes(replicas: Sequence[Replica]) -> Iterator[str]:
-    """Return a note if the volumes promise more free space than some disks have."""
+    """Yield a note if filling the file service's volumes would take more disk space than some replicas have."""
     disks = {replica.id: replica.disk for replica in replicas if replica.disk}
     excess = {
         at: disk.promised_bytes - max(0, disk.room_bytes or 0) for at, disk in disks.items() if disk.promised_bytes

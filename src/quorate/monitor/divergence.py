@@ -1,7 +1,7 @@
-"""Finds the calls in which replicas differ.
+"""Identifies the calls whose execution differed between replicas.
 
-Up to f replicas may lie. So a call or a field is named only if f + 1 name it, and the service is blamed only if more
-than f deviate from the largest group. Nothing but messages for people depends on the outcome.
+Up to f replicas may lie. So a call or field is reported only if f + 1 replicas name it, and the service is called
+non-deterministic only if more than f differ from the largest group. The results are used only in diagnostics.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ class Divergence(NamedTuple):
     groups: list[list[int]]
     """The replicas that agree with each other, the largest group first."""
     is_split: bool
-    """Whether correct replicas differ. Otherwise faulty ones could explain it."""
+    """Whether more than f replicas deviate, so that faulty replicas alone cannot explain the difference."""
     call: str = "a call"
     effect: str = "stored or returned different values"
     values: Mapping[int, list[str]] = {}
     """The stored and returned values that each replica reports."""
     is_follow_up: bool = False
-    """Whether an earlier call differs too. Deterministic code then differs if it uses that call's values."""
+    """Whether an earlier call diverged too, so that this one may only have read that call's diverged values."""
 
     @property
     def is_in_replay(self) -> bool:
@@ -80,8 +80,10 @@ def _deviating(groups: Sequence[list[int]]) -> int:
 
 
 def differing_batches(checksums: Mapping[int, Mapping[str, str]], faults: int, after: int = 0) -> list[Divergence]:
-    """Find the first batches above *after* whose checksums differ. Differences that faulty replicas could cause do not
-    crowd out the others."""
+    """Return the first batches after sequence number *after* whose checksums differ between replicas.
+
+    Batches in which more than *faults* replicas deviate take priority, so faulty replicas cannot crowd them out.
+    """
     pairs = set(chain.from_iterable(own.items() for own in checksums.values()))
     if len(pairs) == len(dict(pairs)):  # the usual case: one checksum for each batch
         return []
@@ -162,7 +164,7 @@ def _some(names: Iterable[str], separator: str) -> str:
 
 
 def distinct(found: Iterable[Divergence | None]) -> list[Divergence]:
-    """Keep the first divergence of each call. Those after a split are marked as follow-ups."""
+    """Keep the first divergence of each call. Once correct replicas differ, later ones count as follow-ups."""
     firsts: dict[str, Divergence] = {}
     for one in filter(None, found):
         firsts.setdefault(one.call, one._replace(is_follow_up=any(first.is_split for first in firsts.values())))

@@ -26,7 +26,7 @@ from quorate.runtime.health.readiness import hangs
 Urgency = Literal["now", "soon", "note"]
 _LETTERS_MAX: Final = 600
 _FINDINGS_MAX: Final = 40
-"""Limits on the length and number of findings per question, since replicas may lie."""
+"""Maximum number of findings per check. Like their length, it is bounded because replicas may lie."""
 
 
 class Finding(NamedTuple):
@@ -37,7 +37,7 @@ class Finding(NamedTuple):
 
 
 class HangingDisk(Finding):
-    """A finding from a replica's folder that its disk hangs. It also counts for the disk check."""
+    """A finding, made on a replica's own machine, that its process is blocked on disk I/O."""
 
     __slots__ = ()
 
@@ -88,10 +88,10 @@ class _Case:
         self.terms = Terms(self.quorums, settings.view_change_timeout_ms, settings.clock_skew_ms, service)
         self.is_comparable = len(self.answering) >= min(2, len(self.replicas))
         self.is_complete = len(self.answering) == len(self.replicas)
-        """Whether all replicas answered, which any "yes" about every replica requires."""
+        """Whether all replicas answered. If not, checks that cover every replica are inconclusive."""
         observers = sum((one.newest_state_format or 0) >= features.COMPLAINTS for one in self.answering)
         self.is_observed = observers >= self.quorums.weak
-        """Whether a correct replica reports evidence and complaints. Releases up to 0.3 keep neither."""
+        """Whether f + 1 answering replicas record evidence and client complaints. Releases up to 0.3 do not."""
 
 
 def examine(evidence: Evidence) -> list[Check]:

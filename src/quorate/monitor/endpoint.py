@@ -34,7 +34,7 @@ class Subject(Protocol):
 
     @property
     def pulse(self) -> Pulse[Any]:
-        """The liveness monitor of its event loop."""
+        """The heartbeat of the monitored process's event loop."""
 
     def collect(self) -> Iterable[Metric]:
         """Return the metrics."""
@@ -44,7 +44,7 @@ class Subject(Protocol):
 
 
 class Idle:
-    """The `Subject` of a replica that has left."""
+    """The monitoring stand-in for a replica that was removed from the cluster: no metrics, and always ready."""
 
     def __init__(self) -> None:
         self.pulse: Final[Pulse[None]] = Pulse()
@@ -54,7 +54,7 @@ class Idle:
         return ()
 
     def why_not_ready(self) -> None:
-        """Always report ready, or the pod would block rollouts and use up the members' disruption budget."""
+        """Always report ready. An unready Kubernetes pod would block rollouts and use up the disruption budget."""
 
 
 @contextmanager

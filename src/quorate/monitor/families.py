@@ -1,4 +1,4 @@
-"""Builds the metrics of one process. Counting costs nothing here: the numbers are kept anyway, and read at a scrape."""
+"""Builds a process's Prometheus metrics at scrape time, from counters that the process keeps anyway."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _CLUSTER_DIGITS: Final = 8
 
 
 class Families:
-    """Metrics that all begin with `quorate_` and have the labels of one member of a cluster."""
+    """A builder of Prometheus metric families, which adds the `quorate_` prefix and this process's labels."""
 
     def __init__(self, configuration: ClusterConfiguration, **labels: str) -> None:
         self._labels = {"cluster_id": configuration.cluster_id[:_CLUSTER_DIGITS], **labels}

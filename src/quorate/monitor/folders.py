@@ -72,7 +72,10 @@ def _describe_stuck(call: SlowCall, pids: dict[int, int], directory: Path, confi
 
 
 def _was_executed(number: int, stuck: Iterable[int], directory: Path, configuration: ClusterConfiguration) -> bool:
-    """Whether clients may know a batch's results: a *stuck* replica only replays it, or a quorum has finished it."""
+    """Whether batch *number* has been executed before, by a quorum or by all *stuck* replicas.
+
+    If so, clients may have seen its results, and it must not be skipped.
+    """
     folders = (directory / configuration.name_of(replica) for replica in range(configuration.replica_count))
     finished = [highest_noted(folder / STORAGE_FOLDER / configuration.incarnation) >= number for folder in folders]
     return all(finished[replica] for replica in stuck) or sum(finished) >= quorums_of(len(finished)).quorum
@@ -88,7 +91,7 @@ def _why_silent(path: Path, pid: int) -> Finding:
 
 
 def _holder(path: Path) -> int | None:
-    """The process that the lock file names, if it still has that file open."""
+    """Return the pid in the folder's lock file if that process still has the file open, or else None."""
     lock = path / LOCK_FILE
     try:
         pid = int(lock.read_text(encoding="ascii"))

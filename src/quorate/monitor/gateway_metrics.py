@@ -20,10 +20,10 @@ _DIGITS: Final = range(4, 26)
 
 
 class CertificateFacts(NamedTuple):
-    """The certificates that a gateway has for one purpose."""
+    """The status of the TLS certificates that a gateway uses towards the replicas, or towards its own clients."""
 
     purpose: str
-    """`cluster`: towards the replicas. `listener`: towards its own clients."""
+    """`cluster` for connections to the replicas, or `listener` for connections from the gateway's clients."""
     expires: int
     """The earliest expiry, in seconds since 1970."""
     is_refused: bool

@@ -42,7 +42,7 @@ _NOT_ADMITTED: Final = (
     Code.TOO_MANY_CONNECTIONS,
     Code.TOO_MANY_FILES,
 )
-"""Reason codes with which a healthy replica rejects a client. A rejected replica certificate is the replica's fault."""
+"""Connection failure codes which mean that this client was not admitted, rather than that the replica is faulty."""
 
 
 class Health(NamedTuple):
@@ -61,7 +61,7 @@ class Health(NamedTuple):
     dead_links: dict[Pair, Reason]
     stalled_seconds: int | None
     is_refused: bool
-    """Whether the replicas do not accept this client. That says nothing about the cluster."""
+    """Whether f + 1 replicas reject this client's connection, so that the cluster's health is unknown."""
     problems: list[str]
     notes: list[str]
     has_lost_its_votes: bool
@@ -70,7 +70,7 @@ class Health(NamedTuple):
     durability: str
     replicas: list[Replica]
     restart_blockers: Sequence[str] = ()
-    """The problems without the disk alarm, since enlarging the disks may take a restart."""
+    """The problems that make a restart unsafe: all but the disk alarm, as enlarging a disk may need a restart."""
 
     def as_json(self) -> dict[str, object]:
         """The document of `quorate status --json`."""
@@ -124,13 +124,13 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
 
 
 def _status_intervals(replicas: Sequence[Replica], usual: int) -> dict[int, int]:
-    """Return the status interval, a local setting, of each replica that is expected to send messages."""
+    """Return each voting replica's `status_interval_ms` by id, or *usual* where it reports none."""
     told = {each.id: each.settings.get("status_interval_ms") for each in filter(may_vote, replicas)}
     return {replica_id: interval if isinstance(interval, int) else usual for replica_id, interval in told.items()}
 
 
 def lags(replica: Replica) -> bool:
-    """Whether an active replica must catch up before it can replace another in a quorum."""
+    """Whether a voting replica is too far behind to stand in for a failed one without first catching up."""
     return may_vote(replica) and ((replica.lag or 0) > LAG_MAX or (replica.lag_seconds or 0) >= LAG_SECONDS)
 
 
@@ -162,13 +162,12 @@ def _replica(configuration: ClusterConfiguration, replica_id: int, answer: Answe
 
 
 def may_vote(replica: Replica) -> bool:
-    """Whether the replica takes part in its view, or in the change to the next one, with the same code as the rest."""
+    """Whether the replica is in normal operation or a view change, with the same class version as the majority."""
     return why_not_voting(replica, (NORMAL, CHANGING_VIEW)) is None and not replica.has_other_classes
 
 
 def voting_replicas(replicas: Sequence[Replica]) -> list[int]:
-    """The ids of the replicas that vote together: the largest group in one view. Votes of replicas in other views do
-    not help them."""
+    """Return the ids of the largest group of voting replicas that are in the same view."""
     views: dict[int, list[int]] = {}
     for replica in filter(may_vote, replicas):
         if replica.view is not None:
@@ -183,7 +182,7 @@ def _view_of_cluster(quorums: Quorums, replicas: Sequence[Replica]) -> int | Non
 
 
 def entered_view(report: Health) -> int | None:
-    """The view of the cluster, if its primary is elected. Replicas that only ask for a view do not count."""
+    """Return the highest view that f + 1 replicas have entered, or None. Replicas in a view change do not count."""
     settled = [replica for replica in report.replicas if replica.status == NORMAL]
     return _view_of_cluster(quorums_of(report.n), settled)
 

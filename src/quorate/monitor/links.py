@@ -47,7 +47,7 @@ def dead_links(replicas: Sequence[Replica], intervals: Mapping[int, int]) -> dic
 
 
 def culprits(dead: Collection[Pair]) -> Iterator[tuple[int, list[Pair]]]:
-    """Yield a greedy vertex cover of the dead links: replicas with the links that they explain, most first.
+    """Yield (replica id, its dead links) for a greedy vertex cover of *dead*, the replica with most links first.
 
     A smaller cover may exist, so the fault margin is never overestimated.
     """

@@ -13,7 +13,7 @@ from typing import Final, Generic, TypeVar
 BEAT_SECONDS: Final = 1.0
 LIVE_SECONDS: Final = 10.0
 ANSWER_SECONDS: Final = 2.0
-"""Timeout for the event loop's answer. Well below a scrape's default of ten seconds, so that scrapes succeed."""
+"""Timeout for a status query to the event loop. It is well below Prometheus's default scrape timeout of ten seconds."""
 FRESH_SECONDS: Final = 0.1
 """Minimum interval between queries to the event loop, for all callers together."""
 _Facts = TypeVar("_Facts")
@@ -47,7 +47,7 @@ class Pulse(Generic[_Facts]):
 
     @property
     def standstill(self) -> float:
-        """The event loop's delay, in seconds."""
+        """Seconds by which the event loop's heartbeat is overdue."""
         return 0.0 if self._beat_at is None else max(0.0, self._clock() - self._beat_at - BEAT_SECONDS)
 
     @property
@@ -56,7 +56,10 @@ class Pulse(Generic[_Facts]):
         return self.standstill < LIVE_SECONDS
 
     def ask(self, seconds: float = ANSWER_SECONDS) -> _Facts | None:
-        """Get a status snapshot from another thread. Returns None if the loop has not started, or after *seconds*."""
+        """Return a status snapshot taken on the event loop. Call this from another thread.
+
+        Returns None if the loop has not started, or does not answer within *seconds*.
+        """
         if self._source is None:
             return None
         loop, facts = self._source

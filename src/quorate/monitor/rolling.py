@@ -22,9 +22,10 @@ def doubt(report: Health) -> str | None:
 
 
 def doubt_after(report: Health, replica_id: int, seconds: float) -> str | None:
-    """Like `doubt`, but also require that the replica restarted within the last *seconds*.
+    """Return why a rolling restart cannot continue after restarting *replica_id* *seconds* ago, or None if it can.
 
-    The restart command may have returned early, or restarted nothing.
+    Besides the checks of `doubt`, this checks the replica's uptime: the restart command may have returned early, or
+    restarted nothing.
     """
     uptime = report.replicas[replica_id].uptime_seconds
     if uptime is not None and uptime >= seconds:

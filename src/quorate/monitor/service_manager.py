@@ -26,7 +26,7 @@ def notify(message: str) -> None:
 
 
 def notify_left() -> None:
-    """Report that a former replica only idles. Its heartbeat has ended, so turn the watchdog off."""
+    """Tell systemd that this replica has left the cluster, and disable the watchdog, as its heartbeat has stopped."""
     _has_left.set()
     notify("READY=1\nWATCHDOG_USEC=0\nSTATUS=has left the cluster")
 
@@ -34,7 +34,7 @@ def notify_left() -> None:
 def keep_informed(pulse: Pulse[Any], describe: Callable[[Any], str]) -> None:
     """Start a thread that sends systemd the status from *describe*, and feeds the watchdog while the process is live.
 
-    A thread is needed because a replica that re-executes itself is watched while it loads its state.
+    A thread is needed because the watchdog stays active while a replica reloads its state after `exec`.
     """
     if "NOTIFY_SOCKET" not in os.environ:
         return

@@ -25,7 +25,7 @@ from quorate.runtime.health.agreement import name_replicas
 
 _FILE_BYTES_MAX: Final = 4 * FRAME_BYTES_MAX
 _TIMEOUTS_TO_FETCH: Final = 10
-"""Deadline for all evidence of one replica, in timeouts, so that a liar cannot stall the command."""
+"""Time limit for fetching one replica's evidence, in multiples of the timeout. A faulty replica could stall."""
 _KEYS_NAMED: Final = 4
 
 
@@ -71,7 +71,7 @@ async def gather(
 async def _fetch_all(
     client: AsyncClient, replica_id: int, names: list[str], found: dict[str, Evidence], timeout: float
 ) -> None:
-    """Add one replica's evidence to *found*, except for what another delivers first."""
+    """Fetch and verify the evidence files *names* from one replica into *found*, skipping those it has."""
     with suppress(TimeoutError, RequestFailed, InvalidProof):
         async with asyncio.timeout(_TIMEOUTS_TO_FETCH * timeout):
             for name in names:
@@ -90,7 +90,10 @@ async def _fetch_all(
 
 
 def describe_accused(evidence: Evidence, present: ClusterConfiguration | None = None) -> str:
-    """Name the accused replica. Names in evidence files are unsigned, so only those in *present* are used."""
+    """Describe the replica that *evidence* accuses.
+
+    Its name is taken only from the current configuration *present*, as names in evidence files are not signed.
+    """
     if present is not None and is_member(evidence, present):
         return present.name_of(present.id_of(bytes.fromhex(evidence.key)))
     place = f"replica {evidence.charge.replica} of configuration {evidence.configuration.number}"
@@ -103,7 +106,7 @@ def is_member(evidence: Evidence, present: ClusterConfiguration) -> bool:
 
 
 def refused(replicas: Sequence[Replica]) -> Iterator[Observation]:
-    """The replicas whose messages others refuse."""
+    """Yield an observation for each replica of which other replicas have rejected many messages."""
     weak, keys_change = quorums_of(len(replicas)).weak, any(map(observations.changes_keys, replicas))
     for accused in range(len(replicas)):
         accusers = [one.id for one in replicas if observations.refuses(one, accused, keys_change)]
@@ -115,9 +118,10 @@ def refused(replicas: Sequence[Replica]) -> Iterator[Observation]:
 
 
 def outvoted(replicas: Sequence[Replica], own_key: str) -> Iterator[Observation]:
-    """Report the replicas whose replies clients have outvoted, if f + 1 replicas received such a complaint.
+    """Yield an observation for each replica whose replies differed from the quorum's, according to clients.
 
-    Other clients than this one may lie, and one liar may have several keys.
+    A complaint counts if f + 1 replicas received it. It is corroborated only if it came from *own_key*: other clients
+    may lie, and one liar may hold several keys.
     """
     weak = quorums_of(len(replicas)).weak
     for accused in range(len(replicas)):
