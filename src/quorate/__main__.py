@@ -1,4 +1,4 @@
-"""`python -m quorate` is `quorate`."""
+"""Runs the `quorate` command for `python -m quorate`."""
 
 from quorate.cli.main import main
 

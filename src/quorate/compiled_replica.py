@@ -109,7 +109,7 @@ class CompiledReplica(Replica):
         return super().last_executed if number is None else number
 
     def parked_requests(self) -> list[bytes]:
-        """Return the digests of the requests in parked proposals, leaving the state in the native core."""
+        """Return the request digests of PRE-PREPAREs waiting for their requests. The state stays in the native core."""
         digests = self.rules.parked_requests()
         return super().parked_requests() if digests is None else digests
 
@@ -124,7 +124,7 @@ class CompiledReplica(Replica):
             super().receive(opened, now, wall)
 
     def settle(self, now: int, wall: int) -> list[Effect]:
-        """Advance the protocol after a turn's input, and return the effects in order."""
+        """Advance the protocol after a round of received messages, and return the effects to perform, in order."""
         effects = self.rules.settle(now, wall)
         return super().settle(now, wall) if effects is None else effects
 
@@ -154,7 +154,7 @@ class CompiledReplica(Replica):
         return super().look_up(question)
 
     def worked(self, took: int) -> None:
-        """Record that the last turn took *took* microseconds, which `now` excludes."""
+        """Record that the last round of processing lasted *took* microseconds, which the clock `now` excludes."""
         self.rules.give_back()
         super().worked(took)
 

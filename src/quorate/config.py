@@ -86,7 +86,7 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def window(self) -> int:
-        """L, the number of sequence numbers between the watermarks: twice K (facts 1.5)."""
+        """L, the distance between the low and high watermarks: twice the checkpoint interval K (facts 1.5)."""
         return 2 * self.checkpoint_interval
 
 
@@ -165,9 +165,12 @@ SETTING_CLASSES: Final[dict[str, SettingClass]] = {
     "checkpoint_bytes": "local",
     "early_proposals": "fixed",
 }
-"""How each setting can be changed. `local`: at one replica after the other. `restart`: at all members, while they are
-stopped. `fixed`: stored votes or their execution depend on it, so a replica takes a change only if it holds none that
-do (`runtime.disk.changed_settings`)."""
+"""How each setting can be changed by editing `cluster.toml`.
+
+`local`: one replica at a time. `restart`: at all members while they are stopped. `fixed`: the setting affects stored
+votes or their execution, so a replica accepts a new value only if it has no affected votes on disk
+(`runtime.disk.changed_settings`).
+"""
 
 
 def stated_settings(settings: Settings) -> dict[str, object]:
@@ -184,7 +187,10 @@ def shared_settings(settings: Settings) -> dict[str, bool | int | str]:
 
 
 def new_settings(**changes: Any) -> Settings:
-    """Return the default settings of a new cluster, with *changes* applied. Early proposals help only with `sync`."""
+    """Return the default settings of a new cluster, with *changes* applied.
+
+    `early_proposals` is on by default only with `durability="sync"`, the one mode in which it helps.
+    """
     durability = changes.setdefault("durability", DEFAULT_DURABILITY)
     changes.setdefault("early_proposals", durability == "sync")
     return Settings(**changes)
@@ -206,10 +212,12 @@ def check_settings(settings: Settings) -> None:
 
 
 def recovery_interval_min_ms(settings: Settings, replica_count: int) -> int:
-    """The shortest safe `recovery_interval_ms`. If two of four replicas recover at once, the cluster stops for good.
+    """Return the shortest `recovery_interval_ms` at which proactive recoveries cannot overlap.
 
-    Half a slot lies between their starts. It has to cover the difference of their clocks, and two timeouts of at least
-    a second, in which the second replica notices that the first is gone."""
+    If two of four replicas recover at once, the cluster stops for good. The interval has one time slot per replica, and
+    recoveries start at least half a slot apart. That gap must cover the clock skew, plus two timeouts of at least a
+    second in which the next replica notices that the previous one is down.
+    """
     half_slot = settings.clock_skew_ms + 2 * max(settings.view_change_timeout_ms, 1000)
     return max(2 * half_slot * replica_count, settings.recovery_pause_ms)
 
@@ -249,7 +257,7 @@ class ClientEntry(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Beginning(Struct, frozen=True, forbid_unknown_fields=True):
-    """The first checkpoint of a cluster that was restored without a dealer, and how it follows from a backup."""
+    """The initial checkpoint of a cluster founded from a backup, with the restore options that reproduce it."""
 
     sequence_number: Annotated[int, Meta(ge=0, lt=2**62)]
     digest: HexKey
@@ -275,7 +283,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     clients: tuple[ClientEntry, ...]
     settings: Settings = Settings()
     restored: bool = False
-    """Whether the incarnation began with a backup. If so, even a new replica without storage has lost state."""
+    """Whether this incarnation was restored from a backup. If so, even a new replica without storage lacks state."""
     state_format: Annotated[int, Meta(ge=1)] = STATE_FORMAT
     """The format of the replicated state with which this incarnation begins. An administrator can raise it later."""
     format: int = FORMAT
@@ -290,8 +298,10 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     endorsements: dict[HexKey, Annotated[str, Meta(pattern=r"^[0-9a-f]{128}\Z")]] = {}
     """Signatures, by public key, with which replicas of the backup's cluster endorse this one as its successor."""
     founded_with: bytes = b""
-    """After a change: the first replicas and settings, as JSON. Endorsements and the fingerprint that the
-    founders compared cover these."""
+    """The founding replicas and settings as JSON; empty until the first reconfiguration.
+
+    They are kept for verifying the endorsements and the founding fingerprint.
+    """
 
     def __post_init__(self) -> None:
         if not 1 <= self.format <= NEWEST_FORMAT:
@@ -354,8 +364,10 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def first_checkpoint(self) -> tuple[int, bytes]:
-        """The initial checkpoint as (sequence number, digest), with 0 for none. It needs no certificate, because the
-        configuration names it."""
+        """The checkpoint from which this configuration starts, as (sequence number, digest), or `(0, b"")` if none.
+
+        It needs no certificate, because the configuration itself records it.
+        """
         if (transition := self.transition) is not None:
             return transition.border, transition.checkpoint
         beginning = self.beginning
@@ -383,7 +395,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         return [*self._keys(), public_key.hex()].index(public_key.hex())
 
     def has_admitted(self, public_key: bytes) -> bool:
-        """Whether the key belongs to a replica in any membership of the chain."""
+        """Whether *public_key* was a replica's after any of the reconfigurations in `chain`."""
         return any(public_key in membership.public_keys() for membership in self.memberships())
 
     def memberships(self) -> list[Membership]:
@@ -391,7 +403,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         return [decode_members(decode_members(one, Transition).membership, Membership) for one in self.chain]
 
     def former_replicas(self) -> list[Member]:
-        """The replicas that have left, as far as the file knows, the oldest first."""
+        """Return the removed replicas that this configuration still has a record of, oldest first."""
         groups, keys = [(self.first() or self).replicas, *(one.replicas for one in self.memberships())], self._keys()
         return list(dict.fromkeys(member for group in groups for member in group if member.public_key not in keys))
 
@@ -412,7 +424,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         return self.replicas[replica_id].name or f"replica-{replica_id}"
 
     def after(self, transition: Transition) -> ClusterConfiguration:
-        """The next configuration. The caller has checked the transition (`auth.chain`)."""
+        """Return the configuration that results from *transition*, which the caller has verified (`auth.chain`)."""
         membership = decode_members(transition.membership, Membership)
         kept = {name: getattr(self.settings, name) for name in NEVER_LIVE}
         chain = [*self.chain, encode_members(transition)]
@@ -463,7 +475,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         return self.domain() + (b"" if (transition := self.transition) is None else transition.digest())
 
     def identity(self) -> bytes:
-        """The digest by which the next configuration names this one."""
+        """Return the digest that identifies this configuration. The next one records it as its predecessor."""
         keys = bytes.fromhex("".join(self._keys()))
         return sha256(b"quorate members" + sha256(self.voting_domain()).digest() + keys).digest()
 

@@ -33,7 +33,7 @@ class ClusterUnreachable(QuorateError):
 
 
 class NotReady(QuorateError):
-    """This replica lacks something that it needs to execute an operation, although others may not. It retries later."""
+    """This replica cannot execute an operation yet, because something is missing locally. It retries later."""
 
 
 class StorageDamaged(QuorateError):
@@ -199,11 +199,12 @@ class NoReceipt(RequestFailed):
 
 
 class InvalidProof(QuorateError):
-    """A receipt or a file of evidence is damaged, was changed, or is not vouched for by the trusted keys.
+    """A receipt or an evidence file is damaged, was modified, or is not signed by the trusted keys.
 
     Executed: Unknown. The file proves nothing.
 
-    Safe to retry: Yes. A check changes nothing."""
+    Safe to retry: Yes. A check changes nothing.
+    """
 
 
 class LeaseLost(QuorateError):

@@ -177,6 +177,8 @@ class FormerPlaces(MetaPathFinder, Loader):
 
 
 def forward() -> None:
-    """Install the import hook. It goes first, or Python would find a submodule in its package's folder and load a
-    second copy."""
+    """Install the import hook that resolves old module names.
+
+    It must come first in `sys.meta_path`, or Python would load a second copy of a moved package's submodule.
+    """
     sys.meta_path.insert(0, FormerPlaces())

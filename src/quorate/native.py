@@ -45,4 +45,4 @@ is_used: Final = why_not is None
 is_missing: Final = (
     sys.platform == "linux" and not is_used and CRASH not in os.environ and os.environ.get("QUORATE_NATIVE") != "0"
 )
-"""Whether installing the extension would put it to use. It builds only on Linux."""
+"""Whether the extension is unused only because it needs to be installed or rebuilt. Always False outside Linux."""

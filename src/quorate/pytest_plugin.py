@@ -1,4 +1,4 @@
-"""The fixture `quorate_cluster`. pytest loads this module wherever Quorate is installed, so it imports nothing more."""
+"""The pytest plugin with the `quorate_cluster` fixture. Imports are lazy, as pytest loads it in every run."""
 
 from __future__ import annotations
 

@@ -59,7 +59,7 @@ _BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _START: Final = datetime(2030, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)
 _STOPS_MAX: Final = 1_000_000
-"""Maximum number of timer stops per clock advance, since timers that set timers could run for ever."""
+"""Maximum number of timer deadlines processed per clock advance, since timers that set timers could run for ever."""
 _REPLAYED_MAX: Final = 2000
 """Maximum number of operations and ticks that `find_nondeterminism` replays."""
 _SECOND: Final = 1_000_000
@@ -86,7 +86,7 @@ class _Service(ObjectsService):
         self.learn(batteries)
 
     def learn(self, source: type | ModuleType) -> None:
-        """Serve the replicated classes of a module, or a class and those of its module."""
+        """Register the replicated classes of a module, or one class together with the others in its module."""
         if source in self._classes:
             return
         module = source if isinstance(source, ModuleType) else sys.modules.get(source.__module__)
