@@ -195,7 +195,7 @@ def _destination(file: Path, directory: Path, keep: int | None) -> AbstractConte
 
 
 def _nothing(path: object, data: bytes) -> None:
-    """Ignore the leaves, since they are only verified."""
+    """Leaf callback for `verify` that discards the data."""
 
 
 async def _back_up(directory: Path, out: Any, tell: Tell, timeout: float, stable: bool) -> Result:

@@ -49,7 +49,7 @@ class Load:
         self._is_measuring = False
         self._is_over = False
         self.latencies: list[float] = []
-        """The times of the operations that ended during the measurement, in seconds."""
+        """Latencies, in seconds, of the operations that completed during the measurement."""
 
     async def await_first(self, say_waiting: Callable[[], None], patience: float = _PATIENCE_SECONDS) -> None:
         """Execute one operation, calling *say_waiting* if it takes over *patience* seconds."""
@@ -150,7 +150,7 @@ def _operations(service: str, operation: str | None, only_reads: bool) -> Iterat
 
 
 def _words(operation: str) -> list[str]:
-    """The words of --operation, which may be quoted as in a shell."""
+    """Split the value of --operation into words, with shell quoting."""
     try:
         words = shlex.split(operation)
     except ValueError as error:

@@ -101,7 +101,7 @@ def _examine(path: Path) -> tuple[dict[str, bytes], list[Finding]]:
 
 
 def _not_served(module: str, path: Path) -> list[Finding]:
-    """The replicated classes of a package that its `__init__.py` does not import."""
+    """Return a finding for each replicated class of a package that its `__init__.py` does not import."""
     if path.name != "__init__.py":
         return []
     modules = [file for file in sorted(path.parent.glob("*.py")) if file.is_file()]
@@ -121,7 +121,7 @@ def _not_served(module: str, path: Path) -> list[Finding]:
 
 
 def _run(module: str) -> tuple[list[str], list[str]]:
-    """Run generated calls. Return the problems found, and the methods for which no call returned."""
+    """Test a module with generated calls. Return the problems found, and the methods for which no call returned."""
     load_service(module)  # raises if the module is unusable
     kinds = kinds_in(vars(import_service(module)))
     random = Random(1)
@@ -144,5 +144,5 @@ def _describe_excess(operation: bytes, method: str, limit: str) -> str:
 
 
 def _describe(method: str, difference: Difference) -> str:
-    """Describe a difference, omitting the raw reply bytes."""
+    """Describe a non-deterministic result of *method*, omitting the raw reply bytes."""
     return f"{method} {difference.summary}" if difference.summary else f"{method}: {difference.problem}"

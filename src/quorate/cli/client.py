@@ -221,7 +221,7 @@ def prepare(folder: Path, name: str | None, encrypt_keys: bool, as_json: bool) -
 
 
 def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: float, *, is_new: bool) -> _ChangedClient:
-    """Put a client into the access table. If that is refused, a folder that was made for it is removed."""
+    """Add a client to the access table. If the cluster refuses, remove the client's folder *out* if *is_new*."""
     grant = entry.grant()
 
     async def submit(access: Administration) -> int:

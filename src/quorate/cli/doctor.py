@@ -49,7 +49,7 @@ _POLL_SECONDS: Final = 0.01
 _BACKUP_DAYS: Final = 2
 """Age at which a backup is reported as stale: a daily backup has then failed at least once."""
 _TIMEOUTS_TO_ORDER: Final = 4
-"""View-change timeouts allowed for the test operation, which may be the first to find the primary dead."""
+"""Time allowed for the test operation, in view-change timeouts. The operation may trigger a view change."""
 
 
 @click.command(cls=ClusterCommand)
@@ -193,7 +193,7 @@ def _document(checks: Sequence[Check], report: Health) -> dict[str, object]:
 
 
 def _links_of(replica: Replica, report: Health) -> list[dict[str, Any]]:
-    """The links of a replica, as it sees them. `up` is None if the replica does not answer."""
+    """Return the state of each peer link that *replica* reports. `up` is None if the replica did not answer."""
     own, links = replica.id, []
     dead = report.dead_links
     for peer in range(report.n):

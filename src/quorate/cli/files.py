@@ -1,4 +1,4 @@
-"""`quorate files`: the cluster's files without a mount."""
+"""`quorate files`: list, copy and remove the cluster's files without mounting a volume."""
 
 from __future__ import annotations
 
@@ -48,7 +48,10 @@ _DANGLING: Final = "This symbolic link leads nowhere; remove it, or name another
 
 
 class _Name(click.ParamType):  # type: ignore[type-arg]
-    """A path as bytes. An empty path, as from an unset variable, must not be taken for the root or for `.`."""
+    """Click type for a non-empty path, converted to bytes.
+
+    An empty path, as from an unset shell variable, must not be taken for the root or for `.`.
+    """
 
     name = "path"
 

@@ -313,8 +313,9 @@ def _join_client(
 
 
 async def _as_its_replicas_say(folder: Path, key_pair: KeyPair, old: ClusterConfiguration) -> ClusterConfiguration:
-    """Ask the old cluster's running replicas for the latest configuration that they can prove. The endorsers may have
-    left since this folder was used, and their keys may be stolen."""
+    """Ask the old cluster's running replicas for the latest configuration that they can prove. The replicas that
+    endorsed the new cluster may have left since this folder was used, and their keys may be stolen.
+    """
     known = [old]
     identity = Identity(key_pair, old, on_chain=lambda chain: known.append(follow(old, chain)))
     with suppress(ConfigurationError):  # `join` also mends a certificate that cannot be used

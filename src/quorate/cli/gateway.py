@@ -51,7 +51,7 @@ REDIS: Final = "redis"
 PASSWORD_FILE: Final = "redis.password"
 """The file in a client's folder with the password for Redis users."""
 _SETTING_SECONDS: Final = 5.0
-"""Maximum startup wait for the setting proto-max-bulk-len. Its default applies until then."""
+"""Maximum wait at startup to read the cluster's proto-max-bulk-len. The default applies until it is read."""
 PASSWORD_SECONDS: Final = 2.0
 """Polling interval for password and certificate files."""
 
@@ -180,7 +180,7 @@ class _Listener(NamedTuple):
 
 
 def other_users(clients: tuple[str, ...], configuration: ClusterConfiguration) -> dict[bytes, Path]:
-    """The folders of the clients that AUTH can choose, by their names."""
+    """Parse and check the --client NAME=FOLDER options. Return each client's folder by its Redis user name."""
     folders: dict[bytes, Path] = {}
     for client in clients:
         name, separator, folder = client.partition("=")
@@ -217,7 +217,7 @@ def warn_of_open_default(directory: Path, listen: str) -> None:
 
 
 def read_password(folder: Path) -> bytes | None:
-    """The password in a client's folder: the first line of the file. None: there is no such file."""
+    """Return the first line of the password file in a client's folder, or None if there is no such file."""
     path = password_path(folder)
     try:
         content = path.read_bytes()
@@ -243,7 +243,7 @@ def _limits(configuration: ClusterConfiguration, timeout: float) -> GatewayLimit
 
 
 def _user(name: bytes, folder: Path, invoker: AsyncClient) -> User:
-    """Build a Redis user from a client's folder, which has its permissions. They never change."""
+    """Build a Redis user with the password and permissions in a client's folder. Permissions never change."""
     key_pair, configuration = load_requester(folder, ask_passphrase)
     public_key = key_pair.public_key.hex()
     entries = [entry.grant() for entry in configuration.clients if entry.public_key == public_key]
@@ -330,8 +330,10 @@ async def follow_passwords(users: Users, folders: dict[bytes, Path], seconds: fl
 async def follow_longest_string(
     client: AsyncClient, limits: ScanLimits, is_known: asyncio.Event, was_set: asyncio.Event
 ) -> None:
-    """Keep the string size limit in step with the cluster's proto-max-bulk-len. It is queried after a change, and after
-    each CONFIG SET here. Polling would count as activity, and get heavy clients throttled."""
+    """Keep the string size limit in step with the cluster's proto-max-bulk-len. The setting is read again when the
+    cluster reports a change, and after each CONFIG SET through this gateway. Polling would count as activity, and get
+    heavy clients throttled.
+    """
     question = encode_operation(Pipeline(0, 2, encode_command([b"CONFIG", b"GET", LONGEST])))
     before_pieces = encode_command([LONGEST, b"%d" % limits.argument_bytes])
     while True:

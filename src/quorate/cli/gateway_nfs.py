@@ -172,7 +172,7 @@ def _check_cluster(directory: Path, configuration: ClusterConfiguration) -> None
 
 
 def _write_bytes_max(configuration: ClusterConfiguration) -> int:
-    """The largest power of two that fits into a request, with the rest of its call."""
+    """Return the maximum NFS write size: the largest power of two that fits in a request with the call's overhead."""
     room = largest_operation(configuration) - UNIT_BYTES
     return min(1 << room.bit_length() - 1, TRANSFER_BYTES_MAX)
 

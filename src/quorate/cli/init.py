@@ -160,7 +160,7 @@ def _refuse_options(context: click.Context, flag: str, renewed: str, *own: str) 
 
 
 def addresses_of(replicas: int, hosts: tuple[str, ...], port_base: int) -> list[tuple[str, int]]:
-    """The address of each replica."""
+    """Return each replica's (host, port), given the values of --host and --port-base."""
     if len(hosts) not in (1, replicas):
         raise ConfigurationError(
             f"--host was given {len(hosts)} times: give it once, or once for each of {replicas} replicas"

@@ -39,7 +39,7 @@ class BadInput(click.ClickException):
 
 
 AWAITS_APPROVAL: Final = 5
-"""The exit code of a command whose change is only proposed."""
+"""Exit code for a change that was proposed and still needs other administrators' approval."""
 
 
 class _Command(NamedTuple):
@@ -128,7 +128,7 @@ class LazyGroup(click.Group):
     """A group that imports a command only when it is called, so that no command waits for the imports of others."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """All commands, in the order of the table."""
+        """Return the names of all commands, in the order of `COMMANDS`."""
         return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
@@ -228,7 +228,7 @@ def _preload(command: str) -> None:
 
 
 def _give_up_output() -> None:
-    """Discard what is left for standard output, or Python would complain about it when it ends."""
+    """Flush standard output, or discard its buffer if that fails, so that Python reports no error at exit."""
     try:
         sys.stdout.flush()
     except OSError:

@@ -183,7 +183,7 @@ def approve(options: Options, as_json: bool, number: int) -> None:
 
 
 async def _check_change(options: Options, watcher: Watcher, standing: ClusterStatus, membership: Membership) -> None:
-    """Repeat the proposer's safety checks, which may be days old."""
+    """Check that a proposed membership change is still safe. The proposer's checks may be days old."""
     configuration = standing.configuration
     if membership.previous != configuration.identity():
         raise RequestFailed("nothing was changed: the proposal is overtaken; withdraw it, and propose it again")
@@ -339,7 +339,7 @@ def _memberships_of(configuration: ClusterConfiguration) -> dict[bytes, Membersh
 
 
 def _summaries_of(configuration: ClusterConfiguration) -> dict[str, str]:
-    """A summary of each configuration in the chain, by its subject in the audit log."""
+    """Map the audit log subject of each configuration in the chain to a one-line summary."""
     memberships = _memberships_of(configuration)
     return {
         subject_of_membership(encoded): _summary(configuration, membership, memberships.values())
@@ -348,8 +348,10 @@ def _summaries_of(configuration: ClusterConfiguration) -> dict[str, str]:
 
 
 def _summary(configuration: ClusterConfiguration, membership: Membership, chain: Iterable[Membership]) -> str:
-    """Names the replicas, and the settings that differ from the configuration before. If the file does not have that
-    one, they are compared with the defaults."""
+    """Summarize *membership* in one line: its replicas, and the settings changed since the previous configuration.
+
+    If the previous configuration is unknown, the settings are compared with the defaults.
+    """
     first = configuration.first() if membership.number == 1 else None
     earlier = (settings_in(one) for one in chain if one.number == membership.number - 1)
     before = next(earlier, Settings() if first is None else first.settings)

@@ -203,7 +203,7 @@ async def _refuse_data(place: Place, may_replace: bool) -> None:
 
 
 async def _refuse_unsupported(reading: Reading, tell: Tell) -> None:
-    """Raise MovingFailed if something cannot be read or kept, before anything is written."""
+    """Scan the source before copying, and raise MovingFailed if it has unreadable or unsupported data."""
     found = Omissions()
     try:
         await read_all(reading._replace(skip=found.add), tell.begin("checking"))

@@ -106,7 +106,7 @@ async def _idle(metrics: Address | None) -> None:
 
 
 async def _serve(folder: ReplicaFolder, metrics: Address | None, fittings: _Watched) -> bool:
-    """Run the replica and serve its metrics."""
+    """Run the replica and serve its metrics. Return whether the process should restart itself."""
     if not await Startup().wait_for_addresses(metrics):
         return False
     with replica_metrics(metrics, folder, fittings.pulse, fittings.disk):
@@ -149,7 +149,7 @@ def _run(folder: Path, metrics: Address | None, relay_output: bool) -> None:
 
 
 def _describe(report: Report) -> str:
-    """One line for `systemctl status`."""
+    """Return the replica's status line for `systemctl status`."""
     if report.not_ready is not None:
         return f"not ready: {report.not_ready}"
     role = "primary" if report.is_primary else "backup"
@@ -157,7 +157,7 @@ def _describe(report: Report) -> str:
 
 
 class _Watched(Fittings):
-    """Production fittings, with health reporting and a fallback to Python if the native extension fails."""
+    """Runtime hooks of a production replica: health reporting, and fallback to Python if the native extension fails."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -44,7 +44,7 @@ class _Doubt(Exception):
 
 
 class _MembersChanged(_Doubt):
-    """The ids of the remaining replicas are out of date."""
+    """Aborts a rolling restart because the membership changed, so the remaining replica ids may be stale."""
 
 
 @click.command(cls=ForwardingCommand)
@@ -107,7 +107,7 @@ def rolling(
 
 
 async def _present_configuration(directory: Path, timeout: float) -> ClusterConfiguration:
-    """The replicas' configuration. The folder may have missed a change."""
+    """Fetch the current configuration from the replicas, since the copy in *directory* may be stale."""
     async with connect(directory, wait_seconds=0) as client:
         await ask_all(client, timeout)
         return client.configuration
@@ -135,7 +135,7 @@ def _words(command: Sequence[str], configuration: ClusterConfiguration, replica_
 
 
 class _Restart:
-    """One rolling restart. It moves replicas from *left* to `done`."""
+    """One rolling restart. Each replica's id moves from *left* to `done` once it has restarted and caught up."""
 
     def __init__(
         self, command: Sequence[str], left: list[int], patience: float, timeout: float, tell: Callable[[str], None]

@@ -57,7 +57,7 @@ def settings(options: Options, as_json: bool, changes: tuple[str, ...]) -> None:
 
 
 def parse_setting(change: str) -> tuple[str, bool | int | str]:
-    """The name and the value in NAME=VALUE."""
+    """Parse and validate NAME=VALUE. Return the setting's name and typed value."""
     name, is_given, text = change.partition("=")
     if not is_given and name in Settings.__struct_fields__:
         raise ConfigurationError(f"{change}: write {name}=VALUE")

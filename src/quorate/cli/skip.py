@@ -101,7 +101,7 @@ def skip(directory: Path, number: int | None, as_json: bool) -> None:
 
 
 def find_places(directory: Path) -> list[Place]:
-    """The folders of the replicas in *directory* that have not left, or *directory* itself."""
+    """Load the current members' replica folders in *directory*, or *directory* itself if it is a replica's folder."""
     folders = [directory] if (directory / REPLICA_FILE).exists() else replica_folders(directory)
     folders = [folder for folder in folders if identify(folder).is_present and (folder / CLUSTER_FILE).exists()]
     if not folders:

@@ -60,7 +60,7 @@ REMARKS_MAX: Final = 30
 REMARK_LETTERS_MAX: Final = 1000
 """Maximum length of a remark. Remarks are limited in number and length because a replica may be Byzantine."""
 USUAL_MAX: Final = 100
-"""Maximum number of refusals that can be put down to messages in flight during a key change."""
+"""Maximum number of rejected messages that are attributed to a session key change and reported as harmless."""
 
 
 @click.command(cls=ClusterCommand)
@@ -117,7 +117,7 @@ def _stuck_calls(directory: Path, standing: ClusterStatus) -> list[str]:
 
 
 def _how_to_start(directory: Path, configuration: ClusterConfiguration, replicas: list[Replica]) -> Iterator[str]:
-    """A remedy for the replicas at whose ports nothing listens."""
+    """Yield advice on how to start each replica that refuses connections."""
     down = [replica for replica in replicas if replica.reason_code is Code.CONNECTION_REFUSED]
     if len(down) == len(replicas):
         yield f"no replica listens: start the cluster with `{own_name()} up`, or each with `{own_name()} replica`"
@@ -202,7 +202,7 @@ def _print(configuration: ClusterConfiguration, report: Health, laboratory: list
 
 
 def _clip(text: str) -> str:
-    """Leave out the middle of a long text: the remedy is at its end."""
+    """Shorten a long remark by cutting its middle, which keeps the remedy at its end."""
     half = REMARK_LETTERS_MAX // 2
     return text if len(text) <= REMARK_LETTERS_MAX else f"{text[:half]}…{text[-half:]}"
 
@@ -280,8 +280,10 @@ def _what_was_refused(refusal: Refused) -> str:
 
 
 def _why_usual(refusal: Refused, refuser: Replica, report: Health) -> str:
-    """Return a note if the refusals are harmless: a recovering replica has new keys, while messages in flight have the
-    old ones."""
+    """Return a note if the rejected messages are explained by a recovery, or else an empty string.
+
+    A recovering replica has new session keys, while messages in flight still use the old ones.
+    """
     recovered = [f"replica {replica.id}" for replica in report.replicas if replica.epoch]
     is_usual = refuser.code_of(refusal.reason) is Code.WRONG_SESSION_KEY and refusal.count <= USUAL_MAX
     return f" (usual while a replica recovers, as {' and '.join(recovered)} did)" if recovered and is_usual else ""

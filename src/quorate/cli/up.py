@@ -199,7 +199,7 @@ def _check_classes(service: str, reload: bool) -> None:
 def _metrics_addresses(
     first: Address | None, configuration: ClusterConfiguration, gateway: Listener | None
 ) -> list[str]:
-    """Where the replicas, and then the gateway, serve their metrics."""
+    """Return the metrics address of each replica, followed by the gateway's."""
     count = configuration.replica_count + (gateway is not None)
     used = {member.port for member in configuration.replicas} | ({gateway.port} if gateway else set())
     if first is None:
@@ -303,7 +303,7 @@ def _need_stopped(cluster: ClusterFolder, here: dict[int, Path]) -> None:
 
 
 def _prepare(cluster: ClusterFolder, here: dict[int, Path], fresh: bool, emit: Emit) -> ClusterFolder:
-    """If the cluster's state was only in memory and is gone, start a new history."""
+    """Return the cluster ready to start, reset to empty if *fresh* is set or its state cannot be resumed."""
     why = "--fresh asks for it" if fresh else _why_empty(cluster, here)
     if why is None:
         write_down(cluster.client(), cluster.configuration)
@@ -361,7 +361,7 @@ def _was_in_memory(cluster: ClusterFolder) -> bool:
 
 
 async def _run(make_supervisor: Callable[[], Supervisor]) -> int:
-    """Start everything, wait for the end, and stop everything. Returns the exit code."""
+    """Run the supervisor until it ends or a signal stops it. Return the exit code."""
     supervisor, loop = make_supervisor(), asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         loop.add_signal_handler(number, supervisor.ask_to_stop)

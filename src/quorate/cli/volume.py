@@ -278,7 +278,7 @@ def holders(directory: Path, timeout: float, as_json: bool) -> None:
 
 
 def _run_in(cluster: Connection, name: str, operation: op.Operation[R]) -> R:
-    """Run an operation if the volume exists. `FOUND` stands for its root."""
+    """Run an operation on the volume *name*, which must exist. In the operation, `FOUND` is the volume's root."""
     return cluster.run(operation, after=[op.GetRoot(os.fsencode(name))])
 
 

@@ -43,12 +43,12 @@ def default_directory() -> str:
 
 
 def holds_cluster(word: str) -> bool:
-    """Whether this is the folder of a cluster, or of one of its members."""
+    """Whether *word* names the folder of a cluster or of one of its members."""
     return bool(word) and any(glob(pattern, root_dir=word) for pattern in (CLUSTER_FILE, f"*/{CLUSTER_FILE}"))
 
 
 class FolderCommand(click.Command):
-    """A command that may write to a member's folder. If root runs it, its files go to that folder's owner."""
+    """A command that may write to a member's folder. When run as root, it gives new files to the folder's owner."""
 
     folder_parameters = ("folder", "replica")
 
@@ -65,7 +65,9 @@ class ClusterCommand(FolderCommand):
     """A command with a `directory_argument`, which may be left out even if other arguments follow it.
 
     DIRECTORY counts as given if there are more words than the other arguments require, so a mistyped folder is an
-    error. It also does if the first word is a cluster's folder, so a forgotten argument never shifts the others."""
+    error. It also counts as given if the first word is a cluster's folder, so a forgotten argument never shifts the
+    others.
+    """
 
     folder_parameters = ("directory", "directories")
 
@@ -114,7 +116,7 @@ class ForwardingCommand(ClusterCommand):
     """A command that passes on the words after `--`."""
 
     def names_directory(self, words: Sequence[str], args: Sequence[str]) -> bool:
-        """Whether a positional word comes before `--`, if that is given."""
+        """Whether DIRECTORY was given. With `--`, that means that a positional argument precedes the `--`."""
         if "--" in args:
             return len(words) > len(args[args.index("--") + 1 :])
         return super().names_directory(words, args)

@@ -1,4 +1,4 @@
-"""The certificates of a gateway, for its metrics."""
+"""Certificate expiry and reload status for a gateway's metrics."""
 
 from __future__ import annotations
 

@@ -12,10 +12,11 @@ from quorate.errors import ConfigurationError
 
 
 class GatewayCertificate:
-    """The files behind --tls-cert, --tls-key and --tls-ca.
+    """The gateway's TLS certificate, key and client CAs, loaded from --tls-cert, --tls-key and --tls-ca.
 
-    If the certificate and its key are replaced while the gateway runs, new connections use the new ones. New
-    authorities count from the next start on."""
+    If the certificate and key are replaced while the gateway runs, new connections use them. A change to the CA file
+    needs a restart.
+    """
 
     def __init__(self, certificate: Path, key: Path, authority: Path | None) -> None:
         self._certificate: Final = certificate

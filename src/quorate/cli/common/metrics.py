@@ -44,7 +44,7 @@ def replica_metrics(
 
 @contextmanager
 def idle_metrics(address: Address | None) -> Iterator[None]:
-    """Answer the probes of a replica that has left, if there is an address."""
+    """Serve the health probes of a replica that has left the cluster, unless *address* is None."""
     from quorate.monitor.endpoint import Idle, serving
 
     with nullcontext() if address is None else serving(Idle(), *address):

@@ -38,9 +38,11 @@ def log_if_native_is_missing() -> None:
 
 
 def install_command(origin: str | None) -> str:
-    """The command that installs the extension from where Quorate came. *origin* is its `direct_url.json` (PEP 610).
+    """Return the pip command that installs the extension from the same source as Quorate.
 
-    It never asks a package index for the extension: anybody could publish a package of that name there."""
+    *origin* is the content of Quorate's `direct_url.json` (PEP 610). The command never uses a package index, where
+    anybody could publish a package with the extension's name.
+    """
     match json.loads(origin or "null"):
         case {"url": url, "vcs_info": {"vcs": vcs, "commit_id": commit}}:
             wanted = [f"quorate-native @ {vcs}+{url}@{commit}#subdirectory=native"]

@@ -13,7 +13,7 @@ OTHER_RESULTS: Final = 7
 
 
 def differences_as_json(differences: Sequence[Difference]) -> dict[str, object]:
-    """The fields for `--json`."""
+    """Return the `--json` fields that list the batches and calls whose replayed results differ."""
     return {
         "other_results": [one.sequence_number for one in differences],
         "other_results_calls": {str(one.sequence_number): one.calls for one in differences},

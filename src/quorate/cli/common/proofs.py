@@ -17,7 +17,7 @@ from quorate.proofs.trust import Anchor, anchor_of
 from quorate.wording import printable
 
 NO_RECEIPT: Final = 6
-"""The exit code of an operation that was executed, and has no receipt."""
+"""Exit code for an operation that was executed, but whose receipt could not be obtained or saved."""
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 
 
@@ -66,7 +66,7 @@ class Answered(NamedTuple):
     is_receipt_missing: bool = False
 
     def exit_if_receipt_is_missing(self) -> None:
-        """Exit with `NO_RECEIPT` if the receipt is missing. Print the result first."""
+        """Exit with `NO_RECEIPT` if the receipt is missing. Call this after printing the result."""
         if self.is_receipt_missing:
             sys.exit(NO_RECEIPT)
 

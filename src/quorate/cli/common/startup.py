@@ -41,7 +41,10 @@ wait_option: Final = click.option(
 
 @contextmanager
 def transient_errors_as_failures() -> Iterator[None]:
-    """Exit with code 1 after a transient error. Service managers do not restart after code 2."""
+    """Re-raise a ConfigurationError caused by a transient OS or DNS error as a QuorateError.
+
+    The command then exits with code 1. Service managers do not restart it after code 2.
+    """
     try:
         yield
     except ConfigurationError as error:
@@ -72,8 +75,10 @@ async def wait_for_cluster(client: AsyncClient, seconds: float) -> None:
 
 
 class Startup:
-    """Interruptible startup waits that share a timeout of *seconds*. Each returns False on SIGINT or SIGTERM. Create it
-    on the event loop."""
+    """Waits for the steps of startup, with a total timeout of *seconds*.
+
+    Each method returns False if SIGINT or SIGTERM interrupts it. Create the instance on the running event loop.
+    """
 
     def __init__(self, seconds: float = math.inf) -> None:
         self._seconds_left = seconds

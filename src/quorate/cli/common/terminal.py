@@ -46,7 +46,7 @@ class Terminal(UI):
         return ask_passphrase(path)
 
     def progress(self, what: str, total: int) -> AbstractContextManager[Callable[..., None]]:
-        """A progress bar."""
+        """Return a context manager that shows a progress bar and yields its update callback."""
         from quorate.cli.common.reading_bar import reading_bar  # `rich` is slow to import
 
         return reading_bar(what, total, not self._as_json)

@@ -194,8 +194,10 @@ async def _run_on_own_cluster(attack: Attack, terms: Terms) -> Verdict:
 
 
 async def _run_in_namespaces(attack: Attack, terms: Terms) -> Verdict:
-    """Run the same command in a namespace in which it may change the network. It has a session of its own, so that
-    Ctrl-C reaches only this process."""
+    """Run one attack in a subprocess, inside a namespace where it may configure the network.
+
+    The subprocess has its own session, so that Ctrl-C reaches only this process.
+    """
     reason = namespaces.why_not()
     if reason is not None:
         return Verdict(attack=attack.name, kind=attack.kind.value, row=attack.row, skipped=reason)

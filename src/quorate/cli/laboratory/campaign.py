@@ -166,7 +166,7 @@ class _Session:
         return self._record.tally(lambda summary: summary.sources == sources_digest())
 
     def run(self, scheduler: str | None, jobs: int, seconds: float | None) -> None:
-        """Run the missing seeds, write the report, and print how it ended."""
+        """Run the seeds that have no result yet, write the report, and print a summary."""
         pending = list(missing(self._wanted, self._record.done(self._selection, sources_digest())))
         left = sum(map(len, pending))
         done = len(self._wanted) - left

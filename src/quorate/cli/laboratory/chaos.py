@@ -84,14 +84,21 @@ class Terms(NamedTuple):
         return quorums_of(self.replicas)
 
     def plan(self) -> list[Step | Change]:
-        """Generate the schedule of faults and reconfigurations. A relay has links only for the initial members."""
+        """Generate the schedule of faults and reconfigurations.
+
+        With --links the members never change, because the relay has links only for the initial members.
+        """
         kinds = [] if self.links else [ChangeKind.REPLACE, ChangeKind.RESIZE]
         kinds += [] if self.has_default_settings else [ChangeKind.SETTINGS]
         kinds += [ChangeKind.UPGRADE] if upgradable_module(self.service) else []
         return draw_plan(self.seed, self.quorums, self.seconds, kinds if self.has_changes else ())
 
     def restores(self) -> list[Restore]:
-        """With a relay there are none: each member has its own addresses, and a restore needs equal files."""
+        """Generate the schedule of restores from a backup.
+
+        It is empty with --no-changes, and with --links: behind the relay each member's cluster.toml has different
+        addresses, and a restore needs identical files.
+        """
         return draw_restores(self.seed, self.seconds) if self.has_changes and not self.links else []
 
 
@@ -264,7 +271,11 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
 
 
 def _callers(terms: Terms, clients: Sequence[AsyncClient], gateways: Sequence[tuple[str, int]]) -> Work:
-    """Create the workload: the service's own if it has one, else registers in its dialect, else replicated classes."""
+    """Create the workload for the service.
+
+    Use the service's own workload if it has one. Otherwise use register reads and writes if the service can encode them
+    (it has a `dialect`), or else calls of its replicated classes.
+    """
     description = describe(terms.service)
     if description.callers:
         return cast(Work, description.callers(clients, gateways, terms.seed))
@@ -313,7 +324,7 @@ async def _cluster(folder: Path, terms: Terms, gateways: Sequence[tuple[str, int
 
 
 class _Progress:
-    """Prints what happens to standard error, and writes it to the folder."""
+    """Logs the events of a chaos run to standard error and to `events.jsonl` in *folder*."""
 
     def __init__(self, folder: Path) -> None:
         self._path = folder / "events.jsonl"

@@ -106,7 +106,7 @@ class _Finding(NamedTuple):
 
 
 def _types(text: str | None) -> frozenset[str] | None:
-    """The types of messages that the traitors may send. None: all."""
+    """Parse --powers into the message types that Byzantine replicas may send. None means all types."""
     if text is None:
         return None
     names = [name.strip().upper() for name in text.split(",")]

@@ -64,7 +64,7 @@ from quorate.generals.words import (
 from quorate.wording import counted
 
 DEFECT: Final = 1
-"""Exit code: IC1 or IC2 is broken where a theorem promises them."""
+"""Exit code for a run that violates interactive consistency (IC1 or IC2) although a theorem guarantees it."""
 
 Decorator = Callable[[Any], Any]
 

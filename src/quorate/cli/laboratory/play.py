@@ -74,7 +74,7 @@ def _list(as_json: bool) -> None:
 
 
 def _read(name: str) -> str:
-    """The script of a play that comes with Quorate, or of a file."""
+    """Return the script of the built-in lesson *name*, or else the content of the file *name*."""
     if name in plays.ORDER:
         return plays.script_of(name)
     try:

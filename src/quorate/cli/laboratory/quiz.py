@@ -1,4 +1,4 @@
-"""`quorate generals quiz`: the student is a lieutenant."""
+"""`quorate generals quiz`: a Byzantine Generals exercise in which the user decides as a lieutenant."""
 
 from __future__ import annotations
 

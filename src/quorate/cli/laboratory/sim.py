@@ -150,7 +150,7 @@ def _parse_seeds(text: str) -> range:
 
 
 def _replay(file: str, rules: RulesName, view: _View) -> NoReturn:
-    """Run the plan in a file, with the rules that it names unless --rules is given."""
+    """Run the simulation plan in *file*. --rules, if given, overrides the plan's choice of core implementation."""
     plan, command = _read_plan(file), f"quorate sim --replay {file} --trace"
     if click.get_current_context().get_parameter_source("rules") is ParameterSource.COMMANDLINE:
         plan, command = msgspec.structs.replace(plan, rules=rules), f"{command} --rules {rules}"
