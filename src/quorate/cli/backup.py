@@ -322,15 +322,15 @@ def restore(
     Exit codes: 0 done; 1 the backup is damaged or not vouched for; 2 a file, a folder or an option is wrong, or the
     cluster runs; 7 made with --adopt, but some results differ from the acknowledged ones.
     """
-    wishes = _Wishes(**new)
+    options = _NewFolderOptions(**new)
     if cluster is not None:
-        _restore_own(file, directory, cluster, wanted, as_json, others=(*wishes, keys, certified, skip, adopt))
+        _restore_own(file, directory, cluster, wanted, as_json, others=(*options, keys, certified, skip, adopt))
     elif is_replicas_folder(directory):
         raise ConfigurationError(
             f"{directory} is a replica's folder: name the folder of a whole cluster, or give --cluster"
         )
     else:
-        _restore_all(file, directory, keys, wanted, may_replace, Choices(certified, skip, adopt), wishes, as_json)
+        _restore_all(file, directory, keys, wanted, may_replace, Choices(certified, skip, adopt), options, as_json)
 
 
 def _restore_all(
@@ -340,11 +340,11 @@ def _restore_all(
     wanted: str | None,
     may_replace: bool,
     choices: Choices,
-    wishes: _Wishes,
+    options: _NewFolderOptions,
     as_json: bool,
 ) -> None:
     exists = directory.is_dir() and not is_empty(directory)
-    if exists and any(wishes):
+    if exists and any(options):
         raise ConfigurationError(f"{directory} has its keys, addresses and settings: omit the options for a new folder")
     if exists and keys is None and wanted is None:
         keys = directory
@@ -356,7 +356,7 @@ def _restore_all(
             with retiring_former(directory):
                 restored = restorer.into_cluster(directory, may_replace)
         else:
-            restored = restorer.into_new_folder(directory, _wanted(reader, anchor, wishes))
+            restored = restorer.into_new_folder(directory, _wanted(reader, anchor, options))
     if as_json:
         print_json(_restored_as_object(file, restored))
     else:
@@ -383,7 +383,7 @@ def _restore_own(
     exit_if_different(first.different, as_json)
 
 
-class _Wishes(NamedTuple):
+class _NewFolderOptions(NamedTuple):
     """Command-line options for restoring into a new folder."""
 
     replicas: int | None
@@ -394,21 +394,21 @@ class _Wishes(NamedTuple):
     authority: Path | None
 
 
-def _wanted(reader: BackupReader, anchor: Anchor, wishes: _Wishes) -> Wanted:
+def _wanted(reader: BackupReader, anchor: Anchor, options: _NewFolderOptions) -> Wanted:
     configuration = anchor.configuration
     addresses = [(member.host, member.port) for member in configuration.replicas]
-    if wishes.replicas or wishes.hosts or wishes.port_base:
-        count = wishes.replicas or configuration.replica_count
-        addresses = addresses_of(count, wishes.hosts or ("127.0.0.1",), wishes.port_base or 7100)
+    if options.replicas or options.hosts or options.port_base:
+        count = options.replicas or configuration.replica_count
+        addresses = addresses_of(count, options.hosts or ("127.0.0.1",), options.port_base or 7100)
     settings = configuration.settings
-    if wishes.durability is not None:
-        settings = replace(settings, durability=wishes.durability)
+    if options.durability is not None:
+        settings = replace(settings, durability=options.durability)
     if settings.durability == "memory":
         raise ConfigurationError(
             "the cluster kept its state in memory; the restored one needs --durability sync or async"
         )
-    authority = _old_authority(anchor, wishes.authority)
-    return Wanted(addresses, settings, choose_passphrase() if wishes.encrypt_keys else None, authority)
+    authority = _old_authority(anchor, options.authority)
+    return Wanted(addresses, settings, choose_passphrase() if options.encrypt_keys else None, authority)
 
 
 def _old_authority(anchor: Anchor, named: Path | None) -> Path | None:

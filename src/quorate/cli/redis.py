@@ -97,7 +97,7 @@ def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_
     """
     _check(directory)
 
-    async def copy(stack: AsyncExitStack, cluster: Place, tell: Tell) -> Comparison:
+    async def copy(stack: AsyncExitStack, cluster: Place, tracker: CopyProgress) -> Comparison:
         origin = await _server(stack, source, tls)
         path = Path(source)
         if origin is None and not path.is_file():
@@ -105,8 +105,8 @@ def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_
         reading = Reading(source if origin is None else origin.name, origin or path)
         await _refuse_data(cluster, may_replace)
         if not may_skip:
-            await _refuse_unsupported(reading, tell)
-        return await _write_and_compare(reading, cluster, tell, may_skip)
+            await _refuse_unsupported(reading, tracker)
+        return await _write_and_compare(reading, cluster, tracker, may_skip)
 
     _run(directory, copy, as_json)
 
@@ -134,20 +134,20 @@ def export(target: str, directory: Path, may_replace: bool, may_skip: bool, as_j
     if not target.startswith(SCHEMES):
         refuse_existing(Path(target), may_replace)
 
-    async def copy(stack: AsyncExitStack, cluster: Place, tell: Tell) -> Comparison:
+    async def copy(stack: AsyncExitStack, cluster: Place, tracker: CopyProgress) -> Comparison:
         server = await _server(stack, target, tls)
         reading = Reading(cluster.name, cluster)
         if server is None:
             with put_in_place(Path(target), may_replace) as file:
-                await write_file(reading, file, tell.begin("copying"))
-            return await compare_all(Reading(target, Path(target)), cluster, tell.begin("comparing"))
+                await write_file(reading, file, tracker.begin("copying"))
+            return await compare_all(Reading(target, Path(target)), cluster, tracker.begin("comparing"))
         await _refuse_data(server, may_replace)
-        return await _write_and_compare(reading, server, tell, may_skip)
+        return await _write_and_compare(reading, server, tracker, may_skip)
 
     _run(directory, copy, as_json)
 
 
-class Tell:
+class CopyProgress:
     """Tracks the progress of a copy, for the progress bar and the final report."""
 
     def __init__(self, progress: Progress) -> None:
@@ -173,7 +173,7 @@ class Tell:
         self._progress.update(self._bar, completed=done, description=f"{self.step}: {counted(self.keys, 'key')}")
 
 
-Copy = Callable[[AsyncExitStack, Place, Tell], Awaitable[Comparison]]
+Copy = Callable[[AsyncExitStack, Place, CopyProgress], Awaitable[Comparison]]
 
 
 def _check(directory: Path) -> None:
@@ -202,11 +202,11 @@ async def _refuse_data(place: Place, may_replace: bool) -> None:
         )
 
 
-async def _refuse_unsupported(reading: Reading, tell: Tell) -> None:
+async def _refuse_unsupported(reading: Reading, tracker: CopyProgress) -> None:
     """Scan the source before copying, and raise MovingFailed if it has unreadable or unsupported data."""
     found = Omissions()
     try:
-        await read_all(reading._replace(skip=found.add), tell.begin("checking"))
+        await read_all(reading._replace(skip=found.add), tracker.begin("checking"))
     except MovingFailed as error:
         raise MovingFailed(f"{error}. Nothing was copied; --skip-unsupported copies what can be read") from None
     if found.count:
@@ -215,15 +215,17 @@ async def _refuse_unsupported(reading: Reading, tell: Tell) -> None:
         raise MovingFailed(f"nothing was copied, since {items} of {reading.name} cannot be kept. {_HOW_TO_SKIP}")
 
 
-async def _write_and_compare(reading: Reading, target: Place, tell: Tell, may_skip: bool) -> Comparison:
+async def _write_and_compare(reading: Reading, target: Place, tracker: CopyProgress, may_skip: bool) -> Comparison:
     try:
-        await write_all(reading._replace(skip=tell.skipped.add) if may_skip else reading, target, tell.begin("copying"))
+        await write_all(
+            reading._replace(skip=tracker.skipped.add) if may_skip else reading, target, tracker.begin("copying")
+        )
     except CannotKeep as error:
         raise MovingFailed(f"{error}. {_HOW_TO_SKIP}") from None
     again = reading._replace(skip=ignore) if may_skip else reading
-    comparison = await compare_all(again, target, tell.begin("comparing"))
-    comparison.libraries -= tell.skipped.libraries
-    comparison.missing_libraries = max(comparison.missing_libraries - tell.skipped.libraries, 0)
+    comparison = await compare_all(again, target, tracker.begin("comparing"))
+    comparison.libraries -= tracker.skipped.libraries
+    comparison.missing_libraries = max(comparison.missing_libraries - tracker.skipped.libraries, 0)
     return comparison
 
 
@@ -233,48 +235,50 @@ def _run(directory: Path, copy: Copy, as_json: bool) -> None:
     console = Console(stderr=True)
     columns = (TextColumn("{task.description}"), BarColumn(), TimeRemainingColumn())
     with Progress(*columns, console=console, disable=as_json or not console.is_terminal, transient=True) as progress:
-        tell = Tell(progress)
+        tracker = CopyProgress(progress)
         try:
-            comparison = uvloop.run(_copy(directory, copy, tell))
+            comparison = uvloop.run(_copy(directory, copy, tracker))
         except KeyboardInterrupt:
-            raise QuorateError(f"interrupted; {_how_to_go_on(tell)}") from None
+            raise QuorateError(f"interrupted; {_how_to_go_on(tracker)}") from None
         except ConfigurationError:
             raise
         except QuorateError as error:
-            raise QuorateError(f"{error}; {_how_to_go_on(tell)}" if tell.copied else str(error)) from error
+            raise QuorateError(f"{error}; {_how_to_go_on(tracker)}" if tracker.copied else str(error)) from error
     if as_json:
-        print_json(_as_object(comparison, tell, time.monotonic() - began))
+        print_json(_as_object(comparison, tracker, time.monotonic() - began))
     else:
-        _print(comparison, tell, time.monotonic() - began)
+        _print(comparison, tracker, time.monotonic() - began)
     if not comparison.is_equal:
         sys.exit(1)
 
 
-async def _copy(directory: Path, copy: Copy, tell: Tell) -> Comparison:
+async def _copy(directory: Path, copy: Copy, tracker: CopyProgress) -> Comparison:
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(connect(directory))
         cluster = ClusterPlace(client, largest_operation(client.configuration))
         await refuse_old_format(cluster)
-        return await copy(stack, cluster, tell)
+        return await copy(stack, cluster, tracker)
 
 
-def _how_to_go_on(tell: Tell) -> str:
-    if tell.step == "comparing":
-        return f"{counted(tell.copied, 'key')} copied, and {tell.keys:,} compared until then"
-    if tell.step != "copying":
+def _how_to_go_on(tracker: CopyProgress) -> str:
+    if tracker.step == "comparing":
+        return f"{counted(tracker.copied, 'key')} copied, and {tracker.keys:,} compared until then"
+    if tracker.step != "copying":
         return "nothing was copied"
-    return f"at least {counted(tell.copied, 'key')} copied until then. To copy everything, begin again with --replace"
+    return (
+        f"at least {counted(tracker.copied, 'key')} copied until then. To copy everything, begin again with --replace"
+    )
 
 
 def _libraries(count: int) -> str:
     return f"{count} function {'library' if count == 1 else 'libraries'}"
 
 
-def _print(comparison: Comparison, tell: Tell, seconds: float) -> None:
+def _print(comparison: Comparison, tracker: CopyProgress, seconds: float) -> None:
     libraries = f" and {_libraries(comparison.libraries)}" if comparison.libraries else ""
-    say(f"{counted(tell.copied, 'key')}{libraries} copied and compared in {seconds:.1f} seconds")
-    if tell.skipped.count:
-        say("\n".join([f"{counted(tell.skipped.count, 'item')} skipped:", *tell.skipped.lines()]))
+    say(f"{counted(tracker.copied, 'key')}{libraries} copied and compared in {seconds:.1f} seconds")
+    if tracker.skipped.count:
+        say("\n".join([f"{counted(tracker.skipped.count, 'item')} skipped:", *tracker.skipped.lines()]))
     if comparison.expired:
         say(f"{counted(comparison.expired, 'key')} had expired by then")
     if comparison.missing_libraries:
@@ -285,9 +289,9 @@ def _print(comparison: Comparison, tell: Tell, seconds: float) -> None:
             say(f"  database {database}: {key.decode(errors='backslashreplace')}")
 
 
-def _as_object(comparison: Comparison, tell: Tell, seconds: float) -> dict[str, object]:
+def _as_object(comparison: Comparison, tracker: CopyProgress, seconds: float) -> dict[str, object]:
     return {
-        "keys": tell.copied,
+        "keys": tracker.copied,
         "libraries": comparison.libraries,
         "expired": comparison.expired,
         "different": comparison.different,
@@ -296,10 +300,10 @@ def _as_object(comparison: Comparison, tell: Tell, seconds: float) -> dict[str, 
             {"database": database, "key": key.decode(errors="backslashreplace")}
             for database, key in comparison.examples
         ],
-        "skipped": tell.skipped.count,
+        "skipped": tracker.skipped.count,
         "skipped_items": [
             {"database": database, "key": None if key is None else key.decode(errors="backslashreplace"), "reason": why}
-            for database, key, why, _ in tell.skipped.named
+            for database, key, why, _ in tracker.skipped.named
         ],
         "is_equal": comparison.is_equal,
         "seconds": seconds,

@@ -39,11 +39,11 @@ _STEADY_SECONDS: Final = 1.5
 _POLL_SECONDS: Final = 0.25
 
 
-class _Doubt(Exception):
+class _RestartAborted(Exception):
     """Aborts a rolling restart. The message gives the reason."""
 
 
-class _MembersChanged(_Doubt):
+class _MembersChanged(_RestartAborted):
     """Aborts a rolling restart because the membership changed, so the remaining replica ids may be stale."""
 
 
@@ -91,7 +91,7 @@ def rolling(
     reason, can_resume = None, True
     try:
         asyncio.run(restart.run(directory, configuration))
-    except _Doubt as error:
+    except _RestartAborted as error:
         reason, can_resume = str(error), not isinstance(error, _MembersChanged)
     except KeyboardInterrupt:
         reason = "it was interrupted"
@@ -149,7 +149,7 @@ class _Restart:
         self._configuration = 0
 
     async def run(self, directory: Path, configuration: ClusterConfiguration) -> None:
-        """Restart the remaining replicas one at a time. Raises _Doubt at the first problem."""
+        """Restart the remaining replicas one at a time. Raises _RestartAborted at the first problem."""
         async with connect(directory, wait_seconds=0) as client:
             self._configuration = configuration.number
             report = await self._until_calm(client, lambda now, _: doubt(now), min(self._patience, _FIRST_SECONDS))
@@ -184,7 +184,7 @@ class _Restart:
             if (reason := judge(report, asked)) is not None:
                 calm_since = None
                 if time.monotonic() >= end:
-                    raise _Doubt(reason)
+                    raise _RestartAborted(reason)
             elif calm_since is None:
                 calm_since = time.monotonic()
             elif asked - calm_since >= _STEADY_SECONDS:
@@ -197,13 +197,13 @@ async def _execute(words: Sequence[str], seconds: float) -> None:
     try:
         process = await asyncio.create_subprocess_exec(*words, stdout=2)
     except OSError as error:
-        raise _Doubt(f"{words[0]} cannot be run: {error.strerror}") from error
+        raise _RestartAborted(f"{words[0]} cannot be run: {error.strerror}") from error
     try:
         code = await asyncio.wait_for(process.wait(), seconds)
     except TimeoutError:
         with suppress(ProcessLookupError):
             process.kill()
         await process.wait()
-        raise _Doubt(f"the command has not returned within {seconds:g} seconds, and was killed") from None
+        raise _RestartAborted(f"the command has not returned within {seconds:g} seconds, and was killed") from None
     if code != 0:
-        raise _Doubt(f"the command has failed with exit code {code}")
+        raise _RestartAborted(f"the command has failed with exit code {code}")
