@@ -1,8 +1,9 @@
 """The replicated access table: clients and their permissions (ACCESS-1 to ACCESS-5).
 
 It begins with the clients of the configuration. Only ordered operations change it, so it changes at every correct
-replica at the same sequence number. Permissions never change. A revoked key keeps its row, so it never comes back,
-and nothing that it ever signed can be replayed. The exception is ACCESS-8.
+replica at the same sequence number. Permissions never change. A revoked key keeps its row, so it never comes back, and
+nothing that it ever signed can be replayed. The exception is a key that several administrators assign to a new replica
+or administrator (ACCESS-8).
 """
 
 from __future__ import annotations
@@ -65,7 +66,7 @@ class AccessTable:
         return {client for client, row in self._rows.items() if row.revoked_at}
 
     def revoked_at(self, client: bytes) -> int:
-        """The sequence number at which a client was revoked; 0: it was not."""
+        """Return the sequence number at which a client was revoked, or 0 if it is active."""
         return self._rows[client].revoked_at
 
     def is_half_full(self) -> bool:
@@ -98,7 +99,7 @@ class AccessTable:
             self._revoke(row.grant.public_key, sequence_number)
 
     def add_despite_conflicts(self, grant: Grant, sequence_number: int) -> AccessResult:
-        """ACCESS-8: add a client in place of the ordinary ones that have its key or its name."""
+        """ACCESS-8: add a client, revoking any non-administrator that has the same key or name."""
         before, key = self._encoded, grant.public_key
         self.revoke_conflicts({key}, grant.name, sequence_number)
         if not self.knows_administrator(key):

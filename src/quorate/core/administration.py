@@ -167,8 +167,11 @@ def _apply(tables: Tables, operation: AccessOperation, sequence_number: int) -> 
 
 
 def overrides_clients(tables: Tables) -> bool:
-    """ACCESS-8: whether a new replica or administrator takes its key and name from ordinary clients. A single
-    administrator can add those, and would otherwise have a veto. If one approval is enough, conflicts are refused."""
+    """ACCESS-8: whether a new replica or administrator displaces ordinary clients with the same key or name.
+
+    A single administrator can add such a client, and could otherwise block an approved change. If one approval is
+    enough, the conflicting change is refused instead.
+    """
     return tables.state_format >= features.APPROVED_CHANGES_WIN and tables.approvals.policy.needed > 1
 
 
@@ -182,8 +185,8 @@ def _change_members(tables: Tables, membership: bytes, sequence_number: int) -> 
 
 
 def raise_state_format(tables: Tables, state_format: int, sequence_number: int) -> AccessResult:
-    """FORMAT-1: all replicas switch to a newer format at the same request. The format never goes back, as the older one
-    may have no place for what the newer one holds."""
+    """FORMAT-1: switch to a newer state format. All replicas do so at the same request. A downgrade is refused, as the
+    older format may be unable to represent the state."""
     if state_format > STATE_FORMAT:
         return Refused("the replicas do not know this format: install a newer version of Quorate at all of them")
     if state_format < tables.state_format:

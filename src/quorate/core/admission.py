@@ -60,7 +60,8 @@ FAR_AHEAD: Final = "too large to be held so far ahead"
 BATCHES_AHEAD: Final = 16
 """Limit on batches held ahead of execution, in multiples of `batch_bytes_max`."""
 SMALL_PART: Final = 16
-"""Batches of up to `batch_bytes_max / SMALL_PART` bytes are exempt from that limit: the window bounds their total."""
+"""Batches of up to `batch_bytes_max / SMALL_PART` bytes are exempt from `BATCHES_AHEAD`: the window bounds their
+total."""
 _PAST: Final = {LEFT, DONE, KNOWN, OLDER, OUTDATED, RECOVERED, SAID_BEFORE, OUT_OF_TURN}
 ORDINARY: Final = LAGS | _PAST | {FAR_AHEAD, UNWANTED, NOT_HELD, OWN, TOO_MUCH, UNSIGNED, NEW_FORM}
 """Refusals that can occur without a faulty sender. All others count as incidents."""
@@ -123,8 +124,8 @@ def accept_request(core: Core, message: Request, frame: bytes) -> Reason:
     """REQ-1: a request is queued if
 
     - it is not larger than the cluster's limit;
-    - it has operations, or opens a session, or may have been cut to nothing (EXEC-3);
-    - it may wait (`may_wait`).
+    - it has operations, or opens a session, or the configuration allows empty requests (EXEC-3);
+    - its sender is entitled to submit it (`may_wait`).
     """
     if len(frame) > core.settings.request_bytes_max:
         return "larger than request_bytes_max"
@@ -168,7 +169,7 @@ def accept_pre_prepare(core: Core, message: PrePrepare) -> Reason:
     - it is in view v and v's primary sent it;
     - h < n <= H, so that a faulty primary cannot exhaust the sequence numbers (P5);
     - it accepted no PRE-PREPARE for (v, n) with another digest (P2);
-    - n is above all that the NEW-VIEW of v speaks of.
+    - n is above the sequence numbers that the NEW-VIEW of v covers.
     """
     if message.replica != primary_of(message.view, core.replica_count):
         return "not from the primary of its view"
@@ -240,7 +241,7 @@ def accept_vote(core: Core, message: Prepare | Commit) -> Reason:
 
     - h < n <= H;
     - it is for the view that this replica is in (one for a higher view is kept as EARLY);
-    - a PREPARE is not from the primary of its view, which sends none (B4), unless its proposals are no votes (EARLY-1).
+    - a PREPARE is not from the primary of its view, which sends none (B4), unless early proposals are on (EARLY-1).
     """
     if not core.log.in_window(message.sequence_number):
         return _outside_window(core, message.sequence_number)
@@ -291,11 +292,11 @@ def accept_view_change(core: Core, message: ViewChange) -> Reason:
 
 
 def possible_view_change(core: Core, message: ViewChange) -> Reason:
-    """VC-3: the contents of a VIEW-CHANGE for view v are possible if (facts 2.3)
+    """VC-3: a correct replica could have sent this VIEW-CHANGE for view v if (facts 2.3)
 
     - C has its sender's low watermark h, lies in [h, h + L] at multiples of K, each once;
     - P and Q lie in (h, h + L] and in views below v; P has each number once, Q each (number, digest) once, and no more
-      digests a number than a correct replica keeps;
+      digests per number than a correct replica keeps;
     - with everything signed, each element of P carries its prepared certificate (B7), with MACs none does;
     - its recovery epoch is its sender's, whose low watermark has passed the recovery point of that epoch.
     """
@@ -347,10 +348,10 @@ def accept_new_view(core: Core, message: NewView) -> Reason:
     """NV-2: a NEW-VIEW is examined if
 
     - its view's primary sent it;
-    - this replica can enter by it: it is of another replica, in that one's recovery epoch, for the view that this
-      replica moves to or a later one;
+    - this replica can enter its view: it is from another replica, in the sender's recovery epoch, for the view that
+      this replica moves to or a later one;
     - or this replica changes view, and it is of a past view and would refute a claim of P (NV-8);
-    - it carries as many VIEW-CHANGEs as replicas at most. What they say is checked by `view_change.examine`.
+    - it carries between a quorum and n VIEW-CHANGEs. Their contents are checked by `view_change.examine`.
     """
     if message.replica != primary_of(message.view, core.replica_count):
         return "not from the primary of its view"

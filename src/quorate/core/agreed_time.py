@@ -3,8 +3,9 @@
 TIME-1  It is the time that the primary proposes with a batch, or a microsecond more than the last one. So it never goes
         back by itself.
 TIME-3  If the clocks were ahead for a while, the agreed time is ahead of them afterwards. It then goes on with the
-        clocks, at seven eighths of their pace, until they have caught up. If they jump again meanwhile, that is no time
-        that has passed (from state format 3 on). To tell a jump from a pause, the primary orders a tick twice a minute.
+        clocks, at seven eighths of their pace, until they have caught up. If they jump again meanwhile, the jump does
+        not count as elapsed time (from state format 3 on). To tell a jump from a pause, the primary orders a tick twice
+        a minute.
 TIME-4  Administrators can end TIME-3 early: the agreed time becomes the latest proposed time. Pending deadlines move
         back by the same amount, so they keep their remaining time.
 
@@ -26,10 +27,12 @@ from quorate import features
 
 SECOND: Final = 1_000_000
 AHEAD_MAX: Final = 60 * SECOND
-"""Lead of the agreed time over a proposal above which the clocks count as set back. A smaller lead soon disappears."""
+"""If a proposed time is more than this far behind the agreed time, the clocks are assumed to have been set back. A
+smaller difference soon disappears by itself."""
 STEP_MAX: Final = 60 * SECOND
 STEP_BACK_MAX: Final = 600 * SECOND
-"""Largest clock step between batches that is not a jump, while the agreed time is ahead."""
+"""While the agreed time is ahead of the clocks, a larger step between two batches (forward, backward) counts as a clock
+jump."""
 
 
 class AgreedTime(NamedTuple):
@@ -48,7 +51,8 @@ class AgreedTime(NamedTuple):
         return not -STEP_BACK_MAX <= wall - self.proposed <= STEP_MAX
 
     def until_tick(self, wall: int) -> int:
-        """Return the microseconds until a tick is needed, so that TIME-3 does not mistake an idle period for a jump."""
+        """Return the microseconds until an empty batch is needed, so that idle time is not mistaken for a clock jump
+        (TIME-3)."""
         return 0 if self.has_jumped(wall) else max(0, self.proposed + STEP_MAX // 2 - wall)
 
     def reset(self) -> AgreedTime:

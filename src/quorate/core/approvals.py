@@ -67,16 +67,21 @@ class Approvals:
         self._put(replace(self._rows, policy=policy))
 
     def prune(self, time: int, stands: Callable[[bytes], bool]) -> None:
-        """Drop the proposals that have expired, and the approvals of those who are no administrators any more."""
+        """Drop expired proposals, and the approvals of keys for which *stands* is false (former administrators)."""
         live = (one for one in self._rows.proposals if one.expires > time)
         self._keep([replace(one, approvers=tuple(filter(stands, one.approvers))) for one in live])
 
     def time_set_back(self, microseconds: int) -> None:
-        """TIME-4: open proposals keep their remaining time."""
+        """TIME-4: move the proposals' expiry times back along with the agreed time, so that they keep their remaining
+        lifetime."""
         self._keep([replace(one, expires=one.expires - microseconds) for one in self._rows.proposals])
 
     def approve(self, client: bytes, operation: bytes, time: int) -> tuple[bytes, ...] | Proposed | Refused:
-        """ACCESS-6: count an approval. If there are enough, the proposal is closed, and the approvals are returned."""
+        """ACCESS-6: record a client's approval of an operation.
+
+        With enough approvals, close the proposal and return the approvers' keys. Otherwise return `Proposed`, or
+        `Refused` if the client has approved too many open proposals.
+        """
         rows = self._rows
         others = [one for one in rows.proposals if one.operation != operation]
         fresh = Proposal(rows.proposed + 1, operation, time + rows.policy.lifetime * SECOND, ())
@@ -153,7 +158,7 @@ def for_new_incarnation(encoded: bytes, needed: int) -> bytes:
 
 
 def with_restore(encoded: bytes, sequence_number: int, time: int, authors: tuple[bytes, ...], subject: str) -> bytes:
-    """The table with an entry for a restore in its audit log."""
+    """Return the encoded approvals table with a "restore" entry added to its audit log."""
     table = Approvals()
     table.restore(encoded)
     table.record(sequence_number, time, authors, "restore", subject)

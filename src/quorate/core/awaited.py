@@ -14,7 +14,8 @@ AWAITS_MAX: Final = 32_768
 client with the most loses its oldest and is notified."""
 DEPENDENCIES_MAX: Final = 131_072
 DEPENDENCIES_GUARANTEED: Final = 8
-"""Per-AWAIT dependency limit once the total is `DEPENDENCIES_MAX`. An AWAIT above it is rerun after every batch."""
+"""Maximum dependencies per AWAIT once the total has reached `DEPENDENCIES_MAX`. An AWAIT with more is re-evaluated
+after every batch."""
 _SWEEP_MICROSECONDS: Final = 1_000_000
 
 
@@ -34,7 +35,7 @@ class Awaits:
     """The AWAITs of all clients. An AWAIT is stale, and must be re-evaluated, when it is new or a dependency has
     changed. Clients take turns, so that one with many does not delay the others.
 
-    *tracker* is the service's; None: it has none."""
+    *tracker* is the service's read tracker, if it has one."""
 
     def __init__(self, tracker: Tracker | None = None, meter: Meter | None = None) -> None:
         self.meter: Final = meter or Meter()
@@ -53,7 +54,7 @@ class Awaits:
         """The sequence number of the last change that `take` has seen."""
         self._sweep_at = 0
         self.due = 0
-        """Earliest time for the next round of comparisons."""
+        """Earliest time at which stale AWAITs are re-evaluated next."""
 
     def __len__(self) -> int:
         return self._count
@@ -82,7 +83,8 @@ class Awaits:
                     del table[client]
 
     def are_behind(self, changed_at: int, now: int) -> bool:
-        """Whether `take` has work, given that the state last changed at *changed_at*."""
+        """Whether any AWAIT may need re-evaluation or expiry. *changed_at* is the sequence number of the last state
+        change."""
         if not self._count:
             return False
         has_untracked_change = changed_at != self._compared_at and UNTRACKED in self._dependents

@@ -1,7 +1,8 @@
 """Watches: notify a client when the result of a read changes, so that it need not poll.
 
-RO-9  A client that knows the answer to an operation sends AWAIT. A replica keeps it for 20 seconds, and says once that
-      its own answer is another one. The client asks again when f + 1 replicas have said so: one of them is correct.
+RO-9  A client that knows the answer to an operation sends AWAIT. A replica keeps it for 20 seconds, and notifies the
+      client once when its own answer differs. The client asks again when f + 1 replicas have said so: one of them is
+      correct.
 
       Example: a client watches the length of a queue, which is 0. Nothing travels until somebody puts an item into the
       queue. Then each replica says "ask again", and the client gets 1 by a READ.
@@ -32,7 +33,7 @@ KEPT: Final = 20_000 * MILLISECOND
 COMPARED_MAX: Final = 64
 PAUSE: Final = 10 * MILLISECOND
 SAVED_MAX: Final = 1000 * MILLISECOND
-"""Maximum idle time that is credited towards a burst of comparisons."""
+"""Maximum idle time that can be saved up to re-evaluate watches in a burst, without `PAUSE` in between."""
 
 
 def on_await(core: Core, opened: Opened) -> None:

@@ -18,14 +18,14 @@ ENTRY_BYTES: Final = 400
 
 
 class Lease(NamedTuple):
-    """A peer's claim on the batches above sequence number *after*. It expires at time *until*."""
+    """A peer's reservation of the batches above sequence number *after*, which are kept for it until time *until*."""
 
     after: int
     until: int
 
 
 class Backlog:
-    """Encoded batches at and below the low watermark. It is empty while no peer has a lease."""
+    """Batches at or below the low watermark, kept for peers in state transfer. Empty while no peer holds a `Lease`."""
 
     def __init__(self) -> None:
         self.leases: dict[int, Lease] = {}

@@ -17,12 +17,13 @@ from quorate.messages.records import CheckpointRecord, Forget, StableRecord
 STUCK_ROUNDS_MAX: Final = 5
 """Maximum number of STATUS rounds without progress before a replica starts a state transfer."""
 CATCH_UP_ROUNDS_MAX: Final = 30
-"""`STUCK_ROUNDS_MAX` while catching up from the log (ST-9), when STATUS may wait for the fetched state's write."""
+"""Replaces `STUCK_ROUNDS_MAX` while replaying the batches after a state transfer (ST-9). It is higher because STATUS
+may be delayed while the fetched state is written."""
 DIVERGED: Final = "others vouch for another state than the own; what differs is fetched"
 PACE_MAX: Final = 8
 """Maximum number of one-millisecond hashing steps per turn. Used while hashing a checkpoint blocks execution."""
 LINGER_TIME: Final = 1_000_000
-"""Extra time for which old checkpoints are kept for newcomers, in microseconds: their longest round trip."""
+"""Extra microseconds for which old checkpoints are kept for joining replicas, to cover their longest round trip."""
 LINGERING_MAX: Final = 32
 
 
@@ -36,7 +37,7 @@ def hold(core: Core, sequence_number: int, tables: TablesSnapshot) -> HeldCheckp
 
 
 def keep(core: Core, sequence_number: int, frozen: Frozen, service_digest: bytes) -> HeldCheckpoint:
-    """Keep a checkpoint whose digest is known."""
+    """Store and return a checkpoint whose service state has been hashed."""
     digest = checkpoint_digest(service_digest, frozen.digest)
     checkpoint = HeldCheckpoint(digest, service_digest, frozen.tables)
     core.checkpoints.held[sequence_number] = checkpoint
@@ -152,7 +153,8 @@ def vouch(core: Core, service_digest: bytes) -> None:
 
 
 def say(core: Core, sequence_number: int, digest: bytes) -> tuple[Checkpoint, bytes] | None:
-    """Send CHECKPOINT. A replica that does not vote sends none, and only counts those of the others (REC-2)."""
+    """Broadcast CHECKPOINT, and return the message and its frame. A non-voting replica sends none and returns None
+    (REC-2)."""
     if core.mode not in (Mode.NORMAL, Mode.VIEW_CHANGE):
         return None
     message = Checkpoint(sequence_number, digest, core.replica_id, core.epoch)
@@ -167,7 +169,8 @@ def take_back(core: Core) -> None:
 
 
 def on_checkpoint(core: Core, opened: Opened) -> None:
-    """Record a CHECKPOINT: as a vote, if its number is inside the window, and among the newest of its sender."""
+    """Handle CHECKPOINT: remember it as one of its sender's latest, and count it as a vote if it is inside the
+    window."""
     message = opened.message
     assert isinstance(message, Checkpoint)
     reason = admission.accept_checkpoint(core, message)
@@ -198,9 +201,8 @@ def record(core: Core, message: Checkpoint, frame: bytes) -> None:
 
 
 def stabilise_if_vouched(core: Core, sequence_number: int) -> None:
-    """CP-3: a checkpoint that is held here is stable with a quorum of equal CHECKPOINTs. If a quorum agrees on another
-    digest than this replica's, its own state is damaged.
-    """
+    """CP-3: make a local checkpoint stable if a quorum of CHECKPOINTs matches it. If f + 1 agree on another digest,
+    mark the local state as diverged."""
     held = core.checkpoints.held.get(sequence_number)
     votes = core.checkpoints.votes.get(sequence_number, {})
     if held is None:
@@ -219,8 +221,8 @@ def stabilise_if_vouched(core: Core, sequence_number: int) -> None:
 
 def stabilise_passed(core: Core) -> None:
     """CP-5: stabilise a lagging replica's newest checkpoint once a quorum, itself included, has sent CHECKPOINTs at or
-    above it. Then f + 1 correct replicas have passed that state, although their votes for it are forgotten. This does
-    not hold for a state that others vouch against.
+    above it. Then f + 1 correct replicas have passed that state, although their votes for it are forgotten. Does
+    nothing if the local state has diverged.
     """
     newest = max(core.checkpoints.held)
     if newest <= core.log.low_watermark or core.diverged_at is not None:
@@ -284,7 +286,7 @@ def release_old(core: Core) -> None:
 
 
 def is_catching_up(core: Core) -> bool:
-    """ST-9: whether this replica has fetched a state, and now gets the batches since then from f + 1 peers."""
+    """ST-9: whether this replica has finished a state transfer, and is fetching the later batches from f + 1 peers."""
     has_sources = core.transfer is None and len(core.log_sources) >= core.quorums.weak
     return has_sources and core.timers.stuck_rounds < CATCH_UP_ROUNDS_MAX
 
@@ -292,9 +294,9 @@ def is_catching_up(core: Core) -> bool:
 def state_is_needed(core: Core) -> bool:
     """ST-0: whether this replica needs a state transfer. It does in three cases:
 
-    - f + 1 others vouch for another state than this replica's.
+    - f + 1 others agree on a checkpoint digest that differs from this replica's.
     - f + 1 others have forgotten the next batch, as it lies below their history.
-    - f + 1 others are past the next batch, and nothing has come for some rounds of asking. A restart forgets the
+    - f + 1 others are past the next batch, and several STATUS rounds have brought no progress. A restart forgets the
       history.
 
     Only the first applies while peers keep the batches for this replica (ST-9).

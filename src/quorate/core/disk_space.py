@@ -22,13 +22,14 @@ _TOLERANCE_MIN: Final = 1 << 20
 
 
 def grown_on_disk(core: Core) -> int:
-    """`DiskTable.grown` at the newest checkpoint that is written."""
+    """Return the state's growth in bytes (`DiskTable.grown`) as of the newest checkpoint on disk."""
     held = core.checkpoints.held
     return decode_table(held[max(held)].tables.disks)[1] if held else 0
 
 
 def usable_room(core: Core, space: Space) -> int:
-    """Return the usable bytes; negative means a vote for the alarm. A low disk needs a margin, to prevent flapping."""
+    """Return the disk bytes left for the state. If negative, this replica reports its disk as low. A disk already
+    reported low must regain an extra margin, to prevent flapping."""
     is_low = core.tables.disks.row(core.auth.public_key).report.is_low
     return space.room - (space.reserve // RESERVED_INTERVALS if is_low else 0)
 
@@ -41,7 +42,8 @@ def needs_action(core: Core, space: Space, last_executed: int) -> bool:
 
 
 def on_space(core: Core, space: Space) -> None:
-    """SPACE-1: send a report if the table does not match the measurement. The next measurement retries it."""
+    """SPACE-1: handle a disk measurement. Submit a report if the replicated disk table is out of date, and force a
+    checkpoint if needed. The next measurement retries a lost report."""
     core.checkpoint_bytes = _checkpoint_bytes(core, space)
     if space.room < 0:
         staging.make_room(core)
@@ -73,12 +75,14 @@ def force_checkpoint(core: Core, space: Space) -> None:
 
 
 def _forces_checkpoints(core: Core, space: Space) -> bool:
-    """Whether to force checkpoints. That includes being near the alarm, which may clear in the middle of a cleanup."""
+    """Whether this replica is the primary and should force checkpoints: after much growth, during the disk alarm, or
+    close to it, as the alarm may clear in the middle of a cleanup."""
     return core.is_primary and (core.tables.disks.alarm or space.room < space.reserve or _has_grown_much(core, space))
 
 
 def _has_grown_much(core: Core, space: Space) -> bool:
-    """Whether growth calls for a checkpoint. Only that reveals the real disk usage, and so renews the headroom."""
+    """Whether the state has grown enough to force a checkpoint. Only a checkpoint reveals the real disk usage, and so
+    renews the growth allowance."""
     table = core.tables.disks
     return space.grown is not None and table.grown - space.grown > table.headroom[0] // 3
 

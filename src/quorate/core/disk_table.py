@@ -70,7 +70,7 @@ class DiskTable:
         self._is_low = False
         self._limit = NO_LIMIT
         self.capacity: int | None = None
-        """The (f + 1)-th smallest capacity: some correct member has no more."""
+        """The (f + 1)-th smallest reported disk capacity, so at least one correct member has this much or less."""
 
     @property
     def alarm(self) -> bool:
@@ -84,7 +84,8 @@ class DiskTable:
 
     @property
     def grown(self) -> int:
-        """The service's growth since the first report, which may be negative. Before that it is not replicated."""
+        """Bytes by which the service's state has grown since the first disk report; may be negative. Until that report,
+        the value is local to this replica."""
         return self._limit - self.headroom[0]
 
     def row(self, key: bytes) -> DiskRow:
@@ -122,7 +123,8 @@ class DiskTable:
         self._set(*decode_table(encoded))
 
     def detach(self) -> None:
-        """Freeze the growth count, and release the service's headroom to another table."""
+        """Stop sharing the service's headroom counter and keep a copy, so that another table can take the counter
+        over."""
         self.headroom = self.headroom[:]
 
     def _set(self, rows: dict[bytes, DiskRow], grown: int) -> None:

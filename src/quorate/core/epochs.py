@@ -32,7 +32,7 @@ def rise(core: Core, row: Recovery) -> None:
 
 
 def rise_to_fetched(core: Core, before: dict[int, Recovery]) -> None:
-    """Apply EPOCH-2 to every recovery that a state transfer has skipped over."""
+    """After a state transfer, advance the epoch of each replica whose recovery row differs from *before* (EPOCH-2)."""
     for replica, row in sorted(core.tables.recoveries.rows.items()):
         if before.get(replica) != row:
             rise(core, row)
@@ -51,7 +51,7 @@ def are_present(core: Core, message: NewView) -> bool:
 
 
 def highest_proved(core: Core, message: NewView) -> int:
-    """EPOCH-6: the highest sequence number about which a valid NEW-VIEW of a past view proves something (NV-8).
+    """EPOCH-6: return the highest sequence number for which a past view's NEW-VIEW may refute claims in P (NV-8).
 
     A VIEW-CHANGE in it may be from before its sender's recovery. That sender is one of the f until its recovery point
     is executed, so up to that point the NEW-VIEW proves as much as any other. Above it the sender may vote again in

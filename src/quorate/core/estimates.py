@@ -26,7 +26,8 @@ BANDWIDTH_LASTS: Final = 60_000_000
 """Lifetime of a bandwidth estimate, as large answers are too rare to correct it."""
 CARRYING_TIMEOUTS: Final = 4
 UNEVEN: Final = 16
-"""Maximum ratio of one link's estimate to the usual one. It allows round trips of 20 ms and 300 ms in one cluster."""
+"""Maximum ratio of one link's estimate to that of the (f + 1)-th slowest link. It allows round trips of 20 ms and 300
+ms in one cluster."""
 
 
 class Estimate(NamedTuple):
@@ -90,7 +91,11 @@ class Estimator:
 
 
 def believed(measured: Mapping[int, Estimate], faults: int) -> tuple[Estimate, dict[int, Estimate]]:
-    """LINK-3: return the (f + 1)-th slowest estimate, and each peer's own, clamped to 1 to `UNEVEN` times that."""
+    """LINK-3: bound the link estimates, so that faulty peers cannot inflate them.
+
+    Return the (f + 1)-th slowest estimate as a baseline, and each peer's estimate clamped between the baseline and
+    `UNEVEN` times the baseline.
+    """
     if len(measured) <= faults:
         return NEARBY, {}
     columns = [sorted(column, reverse=True) for column in zip(*measured.values(), strict=True)]

@@ -6,7 +6,7 @@ TENT-2  One batch at a time is executed tentatively. It has no request of sessio
 TENT-3  A tentative execution stands if its digest is decided for its number, in this view or a later one. It is undone
         if another digest is decided, or if a state is fetched.
 
-The functions from `execute_request` on judge and run one request. They change the replicated state and nothing else, as
+The functions from `execute_request` on check and run one request. They change the replicated state and nothing else, as
 a request that was executed tentatively may have to be executed again.
 """
 
@@ -137,9 +137,11 @@ def repeat_since(core: Core, first: int) -> None:
 
 
 def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execution] | None:
-    """Run a batch, unless the service may not execute it now (GUARD-4). Returns None if it was not executed. Then the
-    state is as before, even if the service failed half way for a reason that only this replica may have (GUARD-2), or
-    the results are not those of an earlier execution (DISK-7)."""
+    """Execute a batch and return its executions, or return None and leave the state unchanged.
+
+    None means that the batch is blocked (GUARD-4), that the service failed for a reason local to this replica
+    (GUARD-2), or that the results differ from those before a restart (DISK-7).
+    """
     if core.diverged_at is not None or not guard.may_execute(core, sequence_number, batch.digest):
         return None
     core.guard.attempts.begin(sequence_number, batch.digest)
@@ -213,8 +215,8 @@ def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[Exe
 
 
 def answer(core: Core, executions: list[Execution]) -> None:
-    """Reply to the clients of a batch. Clients that may not use the cluster, and requests that a session has passed
-    long ago, get no reply."""
+    """Send the replies for an executed batch. Denied requests, recovery requests and a session's stale requests get
+    none."""
     for request, verdict, _, recovery in executions:
         is_stale_in_session = verdict.outcome == Outcome.STALE and request.session != 0
         if verdict.outcome != Outcome.DENIED and not is_stale_in_session and recovery is None:

@@ -1,13 +1,13 @@
-"""What happens when a service fails. A user's service may raise anywhere. The group goes on, or it waits and says
-why.
+"""Handles service failures. A user's service may raise anywhere; the cluster then either continues, or halts and
+reports why.
 
 GUARD-1  If `execute`, `tick`, `next_deadline` or `only_reads` raises, it does so at all replicas alike. So that is
          part of the execution: the operation has no result, the tick is over, there is no deadline. Example: `tick`
          raises at its third key. What it did to the first two stays, everywhere.
-GUARD-2  Too little memory, a full disk and a missing file of the service are the trouble of one replica, whatever
-         the operation. They must not
-         change any result. The replica goes back to the state before the batch and tries again, after 1 s, 2 s, 4 s
-         ... 60 s. An OSError that the service makes up itself, as for a quota, comes under GUARD-1.
+GUARD-2  Too little memory, a full disk and a missing file of the service are local to one replica, whatever the
+         operation. They must not change any result. The replica goes back to the state before the batch and tries
+         again, after 1 s, 2 s, 4 s ... 60 s. An OSError that the service makes up itself, as for a quota, comes under
+         GUARD-1.
 GUARD-3  If the service cannot give the digest of a checkpoint, the checkpoint is not taken, and nothing is executed
          beyond the next one. All replicas with this service stop at the same number. Nothing is lost, and a mended
          service goes on from there.
@@ -46,8 +46,8 @@ DEADLINE_MAX: Final = 1 << 62
 FULL: Final = frozenset(
     {errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.EAGAIN}
 )
-"""The errors of a full or broken disk, and of a system without memory or files. Other errors, such as a missing
-file, are expected to be the same at all replicas."""
+"""Error numbers that indicate a local problem: a full or broken disk, or a lack of memory or file descriptors. Other
+errors, such as a missing file, are expected to be the same at all replicas."""
 
 
 class OwnTrouble(Exception):
@@ -213,7 +213,8 @@ def next_deadline(core: Core) -> int | None:
 
 
 def call_hook(core: Core, name: str, hook: Callable[[_Argument], object] | None, argument: _Argument) -> object:
-    """GUARD-1: call an optional method of the service. None: it is missing or has raised, or the batch is skipped."""
+    """GUARD-1: call an optional service method and return its result. Return None if the method is missing or raises,
+    or if the batch is being skipped."""
     try:
         return None if hook is None or core.guard.is_skipping else hook(argument)
     except Exception as error:  # noqa: BLE001 - GUARD-1
@@ -253,9 +254,8 @@ def postpone_batch(core: Core, sequence_number: int, digest: bytes, error: Excep
 
 
 def postpone_checkpoint(core: Core, sequence_number: int, error: Exception) -> None:
-    """GUARD-3: ask for the checkpoint or its digest again later. A broken invariant of Quorate itself is no trouble
-    of the service, and is raised.
-    """
+    """GUARD-3: schedule a retry of a checkpoint that the service failed to take or hash. An InvariantViolation is a
+    defect in Quorate rather than in the service, and is re-raised."""
     if isinstance(error, InvariantViolation):
         raise error
     present = core.guard.checkpoint

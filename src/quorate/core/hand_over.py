@@ -17,7 +17,8 @@ from quorate.messages.protocol import Status
 from quorate.messages.records import ProposingRecord
 
 TIMEOUTS: Final = 4
-"""Base timeouts to wait before handing over to join a lone replica. If it was right, the others time out meanwhile."""
+"""Number of base timeouts that the primary waits before it steps down to rejoin a replica that left the view alone. If
+that replica had reason to leave, the others time out meanwhile."""
 
 
 def heard_status(core: Core, message: Status) -> None:
@@ -43,10 +44,12 @@ def step_down(core: Core) -> None:
 
 
 def after_crash(core: Core) -> bool:
-    """EARLY-3: hand over if a crash may have lost a proposal, as the next free sequence number is then unknown. Return
-    whether a view change was started.
+    """EARLY-3: step down as primary if a crash may have lost a proposal, as the next free sequence number is then
+    unknown. Return whether a view change was started.
 
-    It first replays its log. Else its VIEW-CHANGE would lack checkpoints that only it and one other replica have."""
+    The replica replays its log first. Otherwise its VIEW-CHANGE would lack checkpoints that only it and one other
+    replica have.
+    """
     if not core.may_have_lost_proposals or core.checkpoints.hashing is not None:
         return False
     hand_over(core, "the primary did not stop cleanly")

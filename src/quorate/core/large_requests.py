@@ -4,10 +4,10 @@ The agreement does not change: a batch's digest covers the digests of its reques
 requests themselves. So for whatever is prepared f + 1 correct replicas have them (A2, A3), and a view change never
 lacks them.
 
-SEP-1  A client sends a large request to all replicas. Beside the PRE-PREPARE only its digest travels. Exception: a
-       backup had to fetch a request of this client lately.
-SEP-2  A backup fills in the requests that it has from their clients. If one is missing, the proposal is parked until it
-       comes. A parked proposal is no vote.
+SEP-1  A client sends a large request to all replicas. The PRE-PREPARE carries only its digest. Exception: a backup had
+       to fetch a request of this client lately.
+SEP-2  A backup fills in the requests that it has from their clients. If one is missing, the proposal is deferred
+       ("parked") until it arrives. A deferred proposal is not a vote.
 SEP-3  If a request does not come soon, the backup fetches the batch. It uses the batch if its requests are authentic
        here, or if f matching PREPAREs vouch for the digest. The digest does not say how large the request is, so the
        wait allows for transmitting the largest: a late client costs no more than one that sends much.
@@ -78,8 +78,8 @@ def complete(core: Core, slot: Slot) -> OpenBatch | None:
 
 
 def may_hold(core: Core, slot: Slot, batch: OpenBatch) -> bool:
-    """Whether the batch of a parked proposal may be held, now that its size is known (PP-6). If it is too large for a
-    number so far ahead, the proposal is forgotten. It comes again when STATUS says that it is missing."""
+    """PP-6: whether a deferred PRE-PREPARE's batch fits the limit on batches held ahead of execution. If not, drop the
+    PRE-PREPARE; it is retransmitted when STATUS reports it missing."""
     reason = admission.accept_ahead(core, slot.sequence_number, batch.size)
     if reason is None:
         return True
@@ -123,8 +123,8 @@ def await_body(core: Core, slot: Slot, parked: Parked) -> None:
 
 
 def is_coming(core: Core, digest: bytes) -> bool:
-    """Whether the requests of this batch are probably on their way from their clients. Others that are nearer to the
-    clients may have decided it already."""
+    """Whether the requests of this batch are probably on their way from their clients. Replicas closer to the clients
+    may already have committed the batch."""
     for number in core.parked if core.network.block_time else ():
         parked = core.log.slots[number].parked
         if parked is not None and parked.digest == digest and isinstance(parked.batch, Slim):
@@ -139,11 +139,11 @@ def time_for_requests(core: Core, slot: Slot) -> int:
 
 
 def take_body(core: Core, batch: OpenBatch) -> bool:
-    """Give a fetched batch to the parked proposals that need it. Return False if the caller must handle it instead,
-    because there are none or it is also needed elsewhere.
+    """Give a fetched batch to the deferred PRE-PREPAREs that need it. Return False if the caller must handle it
+    instead, because there are none or it is also needed elsewhere.
 
-    Fetching continues until its requests are authenticated or vouched for, as the sender may have corrupted their
-    authenticators.
+    Fetching continues until its requests are authenticated or f other backups have sent PREPAREs, as the sender may
+    have corrupted their authenticators.
     """
     slots = [slot for slot in core.log.slots.values() if slot.parked is not None and slot.parked.digest == batch.digest]
     if not slots or is_needed_anyway(core, batch.digest):
@@ -162,8 +162,9 @@ def take_body(core: Core, batch: OpenBatch) -> bool:
 
 
 def is_needed_anyway(core: Core, digest: bytes) -> bool:
-    """Whether correct replicas vouch for this digest, so that its batch is needed. While the view changes, that may be
-    true of any. A claim in one VIEW-CHANGE proves nothing, as its sender may lie."""
+    """Whether a batch is needed apart from deferred PRE-PREPAREs, because its digest is accepted or decided in some
+    slot. During a view change any batch may be needed; a claim in one VIEW-CHANGE proves nothing, as its sender may
+    lie."""
     if any(digest in (slot.digest, slot.decided) for slot in core.log.slots.values()):
         return True
     return core.mode is not Mode.NORMAL
@@ -199,7 +200,7 @@ def receive(core: Core, waiting: Waiting, is_new: bool) -> None:
 
 def keeps_back_for(core: Core) -> int:
     """Return the current delay before forwarding a request (SEP-4): half the view-change timeout, and while the primary
-    is idle at most half the gap that TIMER-5 allows."""
+    is idle at most half the allowed proposal delay (TIMER-5)."""
     half = core.timers.timeout // 2
     allowed = None if slow_primary.is_busy(core) else slow_primary.allowed(core)
     return half if allowed is None else min(half, allowed // 2)

@@ -18,7 +18,7 @@ class Sent(NamedTuple):
     """A message that may still be in flight."""
 
     stamp: int
-    """The stamp of a PING sent after it."""
+    """Timestamp of a PING sent after the message. Its PONG shows that the message is no longer in flight."""
     size: int
     """Size of the message, or of its largest answer."""
     received: int = 0
@@ -62,12 +62,13 @@ class Links:
         self._believed: dict[int, Estimate] = {}
 
     def measured(self, peer: int) -> Link | None:
-        """Return the peer's link if the peer answers PINGs."""
+        """Return the link to a peer, or None if the peer has not answered a PING on it."""
         link = self.opened.get(peer)
         return link if link is not None and link.ponged else None
 
     def to(self, peer: int) -> Estimate:
-        """Return the delay to allow for a peer, and for the others whose votes are also needed (LINK-3)."""
+        """Return the network delay to allow for a peer. It is at least that of the (f + 1)-th slowest link, as other
+        replicas' votes are needed too (LINK-3)."""
         return self._believed.get(peer, self._usual)
 
     def reconsider(self, faults: int) -> None:

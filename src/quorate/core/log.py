@@ -24,7 +24,8 @@ NO_VIEW: Final = -1
 class OpenBatch:
     """A batch whose digest was computed from its contents. Whether its requests are authentic is not known yet.
 
-    The log holds batches long after their execution, so a body is kept once, in its frame. All else is made from it."""
+    The log holds batches long after their execution, so each request is stored only as its frame, and decoded on
+    demand."""
 
     digest: bytes
     time: int
@@ -146,7 +147,7 @@ class Slot:
         self.frame = b""
         """The PRE-PREPARE as it came, with its batch; empty if a NEW-VIEW chose the digest."""
         self.proposal = b""
-        """The primary's signed PRE-PREPARE without its batch, where everything is signed."""
+        """The primary's signed PRE-PREPARE without its batch. Empty if replicas use MACs."""
         self.prepares: dict[int, Vote] = {}
         self.commits: dict[int, Vote] = {}
         self.early_prepares: dict[int, Vote] = {}
@@ -236,12 +237,12 @@ class MessageLog:
 
     @property
     def high_watermark(self) -> int:
-        """H = h + L, or the border if that is lower."""
+        """The high watermark H = h + L, capped at the configuration's final sequence number."""
         highest = self.low_watermark + self.window
         return highest if self.border is None else min(highest, self.border)
 
     def in_window(self, sequence_number: int) -> bool:
-        """h < n <= H."""
+        """Whether the sequence number is between the watermarks: h < n <= H."""
         return self.low_watermark < sequence_number <= self.high_watermark
 
     def slot(self, sequence_number: int) -> Slot:
@@ -281,7 +282,7 @@ class MessageLog:
         return admitted
 
     def batch(self, digest: bytes) -> OpenBatch | None:
-        """The batch with this digest, if it is here. The null request always is."""
+        """Return the batch with this digest, or None if it is not held. The null batch is always available."""
         if digest == NULL_DIGEST:
             return self._null_batch.batch
         held = self.batches.get(digest)
@@ -327,7 +328,8 @@ class MessageLog:
     def is_prepared(self, slot: Slot) -> bool:
         """prepared(m, v, n, i): the PRE-PREPARE and quorum - 1 matching PREPAREs of distinct backups (PREP-1).
 
-        EARLY-2: an early proposal is no vote, so it takes a quorum of PREPAREs. The primary's may be one of them."""
+        EARLY-2: with early proposals the PRE-PREPARE does not count as a vote, so a full quorum of PREPAREs is
+        required. The primary's may be one of them."""
         digest = slot.digest
         matching = sum(1 for vote in slot.prepares.values() if vote.digest == digest)
         if self.early_proposals:

@@ -22,12 +22,12 @@ from quorate.messages.members import Membership, decode_members, encode_members,
 from quorate.messages.protocol import Request
 
 READY_LASTS: Final = 30_000_000
-"""How long a newcomer counts as ready, in microseconds of agreed time."""
+"""How long a joining replica's readiness report stays valid, in microseconds of agreed time."""
 FORMER_MAX: Final = 1024
 """Maximum number of former replicas' keys to remember."""
 INTERVALS_MAX: Final = 16
-"""Limit on the least common multiple of the old and new checkpoint intervals, relative to the larger one. The border
-must be a multiple of both."""
+"""Limit on the least common multiple of the old and new checkpoint intervals, relative to the larger one. The old
+configuration's final sequence number must be a multiple of both."""
 SAID_BEFORE: Final = "of a newcomer, and not newer than what was executed"
 
 
@@ -48,7 +48,7 @@ class Change(Struct, frozen=True, array_like=True):
     """The sequence number at which the change was accepted."""
     newcomers: tuple[Readiness, ...]
     border: int = 0
-    """The last sequence number of this configuration; 0: a newcomer is not ready yet."""
+    """The last sequence number of this configuration, or 0 until all joining replicas are ready."""
 
 
 class _Rows(Struct, frozen=True, array_like=True):
@@ -60,10 +60,11 @@ class _Rows(Struct, frozen=True, array_like=True):
 
 
 def border_after(sequence_number: int, interval: int, next_interval: int) -> int:
-    """MEMBER-4: return a configuration's final sequence number, if its end is executed at *sequence_number*.
+    """MEMBER-4: return a configuration's final sequence number, if the request that ends it is executed at
+    *sequence_number*.
 
-    A replica that has not executed that number has no checkpoint at or above it. So its window ends at the border, or
-    below. Example: with K = 128, a change at 300 has the border 256 + 256."""
+    A replica that has not executed that number has no checkpoint at or above it. So its window ends at or below the
+    result. Example: with K = 128, a change at 300 ends the configuration at 256 + 256."""
     window_end = (sequence_number - 1) // interval * interval + 2 * interval
     return window_end + -window_end % lcm(interval, next_interval)
 
@@ -90,7 +91,7 @@ class Members:
         return self._rows.change
 
     def readiness(self, key: bytes) -> Readiness | None:
-        """Return a newcomer's row, or None if the key is not a newcomer's."""
+        """Return the readiness of the joining replica with this key, or None if there is none."""
         change = self._rows.change
         return None if change is None else next((row for row in change.newcomers if row.key == key), None)
 
@@ -101,7 +102,8 @@ class Members:
     def begin(
         self, encoded: bytes, sequence_number: int, is_client: Callable[[bytes], bool], state_format: int
     ) -> AccessResult:
-        """MEMBER-3: accept a reconfiguration. Its border is fixed once all joining replicas are ready."""
+        """MEMBER-3: validate and start a reconfiguration. The current configuration's final sequence number is fixed
+        once all joining replicas are ready."""
         present = self._rows.change
         if present is not None:
             under_way = Refused("another change is under way: wait for it, or cancel it")
@@ -139,7 +141,8 @@ class Members:
         return None
 
     def cancel(self, since: int, sequence_number: int) -> AccessResult:
-        """Cancel the change accepted at *since*, unless its border is fixed: replicas rely on that."""
+        """Cancel the change accepted at sequence number *since*. This is refused once the configuration's final
+        sequence number is fixed, as replicas rely on it."""
         change = self._rows.change
         if change is None or change.since != since:
             return Refused("this change is not under way")
@@ -149,7 +152,7 @@ class Members:
         return Accepted(sequence_number)
 
     def doubt_request(self, request: Request) -> str | None:
-        """Return the reason to refuse a newcomer's request, or None if it may be executed."""
+        """Return the reason to refuse a joining replica's readiness report, or None if it may be executed."""
         row = self.readiness(request.client)
         if row is None or ready_in(request) is None:
             return "of a newcomer, and does not say that it is ready"
@@ -197,7 +200,8 @@ def _decode(encoded: bytes) -> _Rows:
 
 
 def for_new_incarnation(encoded: bytes) -> bytes:
-    """The table of a restored cluster. It begins with configuration 0, and still refuses the keys that left."""
+    """Return the encoded membership table for a restored cluster. It restarts at configuration 0, and keeps only the
+    keys of former replicas, which stay banned."""
     rows = _decode(encoded)
     has_not_left = rows.change is not None and rows.change.border
     former = () if has_not_left else rows.former

@@ -12,7 +12,7 @@ WATCH_SLOWDOWN: Final = 6
 """The watches of throttled clients get 1 / WATCH_SLOWDOWN of the time. That is half of their share, so their
 messages still get through."""
 WATCH_CREDIT: Final = 10_000
-"""Maximum idle time, in microseconds, that throttled watches may catch up on."""
+"""Maximum unused time, in microseconds, that the watches of throttled clients can save up for a burst."""
 
 
 class Meter:
@@ -22,9 +22,9 @@ class Meter:
         self.clock: Callable[[], int] | None = None
         self.charges: list[Charge] = []
         self.throttled: Container[bytes] = ()
-        """The clients that are heavy, or have a heavy connection."""
+        """The clients that use more than their share of service time, in total or on one connection."""
         self.is_contended = True
-        """Whether a light client is active. Otherwise no watch waits."""
+        """Whether an unthrottled client is active. If none is, watches are not slowed down."""
         self._watches_resume_at = 0
 
     def now(self) -> int:
@@ -41,5 +41,6 @@ class Meter:
             self._watches_resume_at = max(self._watches_resume_at, began - WATCH_CREDIT) + WATCH_SLOWDOWN * work
 
     def may_watch(self, client: bytes) -> bool:
-        """Whether a watch of this client may run now. No message starts it, so the runtime cannot hold it back."""
+        """Whether a watch of this client may be re-evaluated now. Watches are throttled here because no message
+        triggers them, so the runtime cannot delay them."""
         return not self.is_contended or client not in self.throttled or self.now() >= self._watches_resume_at

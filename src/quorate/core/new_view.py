@@ -57,10 +57,12 @@ def impossibility(message: ViewChange, window: int, checkpoint_interval: int) ->
 def compute_new_view(
     view_changes: Sequence[ViewChange], quorums: Quorums, window: int, keeps_claimed_nulls: bool = False
 ) -> Choice | Undecided:
-    """The choice that S = *view_changes* determines. The senders must be distinct, and the contents possible (VC-3).
+    """Compute the new view's checkpoint and digests from S = *view_changes*, or return `Undecided` if more VIEW-CHANGEs
+    are needed. The messages must be valid (VC-3) and from distinct senders.
 
-    *keeps_claimed_nulls*: choose as version 0.1 does. Its replicas may be members of a cluster that it made, and all
-    have to choose alike."""
+    *keeps_claimed_nulls* keeps trailing null requests as release 0.1 does. A cluster created by that release may still
+    contain its replicas, and all replicas must compute the same result.
+    """
     if len({message.replica for message in view_changes}) != len(view_changes):
         return Undecided("a sender is counted once")
     checkpoint = choose_checkpoint(view_changes, quorums)
@@ -82,7 +84,8 @@ def compute_new_view(
 
 
 def choose_checkpoint(view_changes: Sequence[ViewChange], quorums: Quorums) -> CheckpointClaim | None:
-    """NV-1: the largest (n, d) such that a quorum of S has h <= n, over the whole of S, and f + 1 have (n, d) in C."""
+    """NV-1: return the new view's starting checkpoint, or None: the highest (n, d) such that a quorum of the
+    VIEW-CHANGEs have h <= n, and f + 1 of them have (n, d) in C."""
     vouchers: dict[tuple[int, bytes], set[int]] = {}
     for message in view_changes:
         for claim in message.checkpoints:
@@ -111,8 +114,8 @@ class _Known:
 
 
 def choose_digest(sequence_number: int, known: _Known, quorums: Quorums) -> bytes | None:
-    """NV-A, NV-B: the digest for n; the null request's if nothing can have committed there; None if S does not
-    determine it."""
+    """NV-A, NV-B: return the digest that the new view assigns to a sequence number. That is the null digest if nothing
+    can have committed there, and None if more VIEW-CHANGEs are needed."""
     claims = known.prepared.get(sequence_number, {})
     remembering = _remembering(sequence_number, known)
     for view, digest in sorted({(claim.view, claim.digest) for claim in claims.values()}, reverse=True):

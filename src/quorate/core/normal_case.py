@@ -93,8 +93,9 @@ def fill_interval(core: Core) -> None:
 
 
 def has_room(core: Core) -> bool:
-    """Whether the primary may propose another batch: its number is in the window, and few batches are in progress.
-    Batches from `fill_interval` are not counted, or the primary would seem slow to backups (TIMER-5)."""
+    """Whether the primary may propose another batch: its number is in the window, and fewer than `batches_in_flight`
+    batches are in progress. Batches from `fill_interval` are not counted, or the primary would seem slow to backups
+    (TIMER-5)."""
     if core.may_have_lost_proposals:
         return False
     filling = max(0, core.interval.filled_until - max(core.interval.filled_after, core.last_executed))
@@ -132,7 +133,8 @@ def propose_batch(core: Core, requests: list[Waiting]) -> None:
 
 
 def note_proposing(core: Core) -> None:
-    """EARLY-3: before the first early proposal, persist the fact that a crash may lose one."""
+    """EARLY-3: persist a `ProposingRecord`, once per view, before a PRE-PREPARE is sent ahead of its disk write. After
+    a crash, the record shows that a sent proposal may be missing from the log."""
     if core.hand_overs.proposing != core.view:
         core.hand_overs.proposing = core.view
         core.persist(ProposingRecord(core.view, False))
@@ -196,9 +198,10 @@ def on_pre_prepare(core: Core, opened: Opened) -> None:
 
 
 def reconsider(core: Core, slot: Slot) -> None:
-    """PP-4: accept a parked PRE-PREPARE if its requests are authentic here and its time is not too far ahead. Also
-    accept it if f matching PREPAREs of backups vouch for it: with the primary that is f + 1 replicas, so a correct one
-    accepted it. The same holds if its digest is decided.
+    """PP-4: accept a deferred PRE-PREPARE if its requests authenticate and its timestamp is plausible.
+
+    Those checks are skipped if its digest is decided, or if f backups have sent matching PREPAREs: with the primary
+    that makes f + 1 replicas, so a correct one accepted it.
     """
     batch = large_requests.complete(core, slot)
     parked = slot.parked
@@ -334,7 +337,7 @@ def accept_chosen(core: Core, slot: Slot) -> None:
 
 
 def become_prepared(core: Core, slot: Slot) -> None:
-    """PREP-1: prepared(m, v, n, i) holds. Enter it into P, on disk, and send COMMIT at the end of the turn."""
+    """PREP-1: mark the slot as prepared, add it to P, persist that, and queue a COMMIT for `release_commits`."""
     assert slot.digest is not None
     claim = PreparedClaim(slot.sequence_number, slot.digest, core.view, prepared_certificate(core, slot))
     slot.phase = Phase.PREPARED
@@ -346,15 +349,15 @@ def become_prepared(core: Core, slot: Slot) -> None:
 
 
 def may_be_undone(core: Core, sequence_number: int, batch: OpenBatch) -> bool:
-    """TENT-2: whether a batch may be executed tentatively. One without requests need not be."""
+    """TENT-2: whether a batch may be executed tentatively: it is not empty, has no request of session 0, and does not
+    end a checkpoint interval."""
     is_before_checkpoint = sequence_number % core.settings.checkpoint_interval == 0
     return not is_before_checkpoint and bool(batch.requests) and all(request.session for request in batch.requests)
 
 
 def release_commits(core: Core) -> None:
-    """COM-3: send the COMMITs of this turn. Exception: if a batch is answered already and nothing else is in progress,
-    its COMMIT waits for the next PRE-PREPARE or PREPARE, though not for long (facts 3.6).
-    """
+    """COM-3: send the queued COMMITs. If the batch was answered tentatively and nothing else is in progress, wait up to
+    `commit_delay_ms` to piggyback them on the next PRE-PREPARE or PREPARE (facts 3.6)."""
     if not core.held_commits:
         return
     if not can_wait(core, core.held_commits[-1]):
@@ -367,8 +370,8 @@ def release_commits(core: Core) -> None:
 
 
 def can_wait(core: Core, commit: Commit) -> bool:
-    """Whether a COMMIT may wait. Its batch was answered tentatively, or will be as soon as the one before it commits;
-    nothing is in progress behind it; and no read waits for it (RO-6)."""
+    """Whether a COMMIT may be delayed. It may if its batch was answered tentatively (or will be once its predecessor
+    commits), no later batch is proposed, and no read is waiting (RO-6)."""
     if core.tentative is None or len(core.reads) or commit.sequence_number != core.log.highest_proposed:
         return False
     if core.tentative.sequence_number == commit.sequence_number:

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from quorate.messages.tree import DIGEST_SIZE, EMPTY, PARTS, PARTS_A_QUESTION, Path, child_digests, leaf_digest
 
 ALONE_MAX: Final = 1024
-"""Maximum number of parts (256 MiB) in a list that fewer than f + 1 sources have sent."""
+"""Maximum length of a part list (256 MiB of data) that is tried before f + 1 sources agree on it."""
 
 
 class SplitNode(NamedTuple):
@@ -34,7 +34,7 @@ class PartedNode:
     def __init__(self, path: Path, weak: int) -> None:
         self.path: Final = path
         self.weak: Final = weak
-        """f + 1."""
+        """Size of a weak certificate, f + 1."""
         self._lists: dict[int, bytes] = {}
         """The part digests that each source claims."""
         self.liars: set[int] = set()
@@ -99,8 +99,8 @@ class PartedNode:
         return liars
 
     def turn_over(self) -> None:
-        """After a stall, try another list unless f + 1 sources agree on this one. If none is left, retry all
-        sources."""
+        """After a stall, switch to another list of part digests, unless f + 1 sources agree on the current one. If no
+        list is left, readmit the excluded sources."""
         self._turn += 1
         if not self._lists:
             self.liars.clear()

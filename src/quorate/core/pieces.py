@@ -44,14 +44,15 @@ class Piece(NamedTuple):
 
 
 def root_entry_of(held: HeldCheckpoint) -> tuple[bytes, ...]:
-    """The core's tables and the digest of the service's tree. They are equal for equal checkpoints."""
+    """Return a checkpoint's root entry: the encoded core tables and the digest of the service's tree. Equal checkpoints
+    give identical bytes."""
     rows = dict(sorted(held.tables.rows.items()))
     return encode_snapshot(msgspec.structs.replace(held.tables, rows=rows)), held.service_digest
 
 
 def largest_piece(core: Core) -> int:
-    """The largest piece that is sent whole. A frame has room for the largest reply or batch, and for a mebibyte of
-    nodes."""
+    """Return the size above which a tree node is sent in parts. A frame has room for the largest reply or batch, and
+    for 1 MiB of nodes."""
     return max(PIECES_BYTES_MAX, core.settings.reply_bytes_max, core.settings.batch_bytes_max)
 
 
@@ -103,7 +104,7 @@ def find(core: Core, asker: int, sequence_number: int, path: Path, root_entry: R
 def known_parts(core: Core, asker: int, sequence_number: int, node: Path) -> SplitNode | None:
     """Return a large node's cached parts, if an earlier request has split it.
 
-    Root entries are not shared between requesters, because that of a backup contains more.
+    Root entries are not shared between requesters, because a backup's also contains the certificate.
     """
     for other, parted in core.parted.items():
         is_shared = other == asker or node != ROOT_ENTRY

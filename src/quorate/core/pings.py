@@ -1,12 +1,12 @@
 """Measures the links between replicas, and suppresses retransmission of data that is still in flight.
 
-LINK-1  A replica sends a PING to a peer about once a second, and behind each question and each repetition. The PONG
+LINK-1  A replica sends a PING to a peer about once a second, and after each fetch and each retransmission. The PONG
         says how long the link takes (`estimates`), and that everything before the PING has arrived and was answered.
-LINK-4  A peer is not asked for the same again before that PONG. Others are asked when the answer is overdue.
+LINK-4  A peer is not asked for the same item again before that PONG. Others are asked when the answer is overdue.
 LINK-5  What a STATUS lacks may be on its way. Over a long link, or if it is large, it is sent only if a STATUS still
         lacks it after a PONG, and after the time for its bytes.
-LINK-7  Every peer could pass on what is signed. In a group with f > 1 that waits for a PONG on any link, and for a
-        pause that grows with f. During a view change such a group also says STATUS less often.
+LINK-7  Any peer can relay a signed message. With f > 1, relaying waits for a PONG on any link, and for a pause that
+        grows with f. During a view change such a group also sends STATUS less often.
 LINK-9  An answer may be larger than expected, wait behind others, or share the replica's line with them. So the bytes
         that come from its sender meanwhile earn it more time, up to a bound. Silence earns nothing.
 LINK-10 A replica that returns lacks the most just when its links are not measured. So batches wait for the first PONGs,
@@ -32,16 +32,17 @@ from quorate.messages.protocol import FetchBatches
 _STAMP_BYTES: Final = 8
 PING: Final = b"PING".ljust(24, b"\0")
 PONG: Final = b"PONG".ljust(24, b"\0")
-"""Prefixes that have the length of a digest once a stamp is appended."""
+"""Prefixes that disguise a PING or PONG as a batch digest. A timestamp fills the remaining bytes."""
 PING_INTERVALS: Final = 9
 """Status intervals between periodic PINGs. An idle peer sends a STATUS every ten."""
 EARNED_TIMEOUTS: Final = 20
 """Maximum extra wait for an answer while its sender's bytes keep arriving, in timeouts (LINK-9).
 By default that covers three frames of maximum size at 20 Mbit/s."""
 STATE: Final[Subject] = ()
-"""The subject of every state fetch. At most one is outstanding per peer."""
+"""The key of a state fetch in `Link.asked`. One key is enough, as at most one fetch is outstanding per peer."""
 CERTIFICATE: Final[Subject] = b"certificate"
-"""One retransmission key for all checkpoint certificates: a busy group makes a new one within each pause."""
+"""The key of all checkpoint certificates in `Link.lacked`. They share it because a busy cluster makes a new certificate
+before the relay delay ends."""
 
 
 def opened(core: Core, peer: int) -> None:
@@ -95,7 +96,8 @@ def is_ping_or_pong(message: FetchBatches) -> bool:
 
 
 def on_ping_or_pong(core: Core, opened: Opened) -> None:
-    """LINK-1: answer a PING, or update the estimate from a PONG. A false stamp gains no more than a delay would."""
+    """LINK-1: answer a PING, or update the estimate from a PONG. A peer gains no more by echoing a false timestamp than
+    by delaying its PONG."""
     message = opened.message
     assert isinstance(message, FetchBatches)
     if not is_ping_or_pong(message) or message.replica == core.replica_id:
@@ -157,7 +159,7 @@ def time_earned(core: Core, peer: int, subject: Subject) -> int:
 
 
 def may_still_answer(core: Core, peer: int, subject: Subject) -> bool:
-    """Whether this peer's answer may be on its way, however late it is."""
+    """Whether a peer's response to the fetch of *subject* may still be in flight, even if it is overdue."""
     link = core.links.measured(peer)
     return link is not None and subject in link.asked
 
@@ -214,7 +216,8 @@ def passing_pause(core: Core) -> int:
 
 
 def follow_repetitions(core: Core, peer: int) -> None:
-    """Send the PING for which `may_repeat` waits."""
+    """Send a PING if `may_repeat` has recorded items since the last one. Its PONG shows that those items are no longer
+    in flight."""
     link = core.links.measured(peer)
     if link is not None and link.lacked and next(reversed(link.lacked.values())).stamp > link.pinged:
         _ping(core, peer, link)

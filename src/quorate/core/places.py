@@ -30,7 +30,7 @@ class Places:
         self._most = 0
         """Upper bound on any client's pending requests."""
         self._turns: dict[bytes, Turn] = {}
-        """Each client's turn, longest-waiting client first."""
+        """The session to time for each client, longest-waiting client first."""
 
     def count(self, client: bytes) -> int:
         """How many requests of a client wait."""
@@ -51,7 +51,7 @@ class Places:
         return next(iter(self._crowds[self._most]))
 
     def turn(self) -> Turn | None:
-        """The first client's turn in the queue, or None if it is empty."""
+        """Return the session that the view-change timer should run for, or None if no request is pending."""
         return next(iter(self._turns.values()), None)
 
     def take(self, client: bytes, session: int, timestamp: int) -> None:
@@ -74,9 +74,10 @@ class Places:
             self._pass_turn(client)
 
     def got_on(self, client: bytes, session: int, timestamp: int) -> None:
-        """End a session's turn after it executed *timestamp* while a newer request is pending.
+        """Record that a session executed *timestamp* while a newer request of it is pending. If it is the client's
+        timed session, move the client to the back of the queue.
 
-        Timestamps from before the turn began do not count, or a primary could starve a client with replays.
+        Timestamps older than the timed request do not count, or a primary could starve a client with replays.
         """
         turn = self._turns.get(client)
         if turn is not None and turn.session == session and turn.timestamp <= timestamp:

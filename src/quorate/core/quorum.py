@@ -14,9 +14,9 @@ class Quorums(NamedTuple):
     faults: int
     """f, the replicas that may lie: (n - 1) // 3."""
     weak: int
-    """f + 1: at least one of them is correct."""
+    """Size of a weak certificate, f + 1, which includes at least one correct replica."""
     quorum: int
-    """ceil((n + f + 1) / 2), which is 2f + 1 when n = 3f + 1: any two share a correct replica."""
+    """Quorum size: ceil((n + f + 1) / 2), or 2f + 1 when n = 3f + 1. Any two quorums share a correct replica."""
 
 
 def quorums_of(replica_count: int) -> Quorums:

@@ -5,8 +5,8 @@ RO-1  A READ is answered if its operations only read (C6), its client may use th
 RO-2  It is answered from a committed state that contains everything that was ever executed here, tentatively too.
       Until there is one the READ waits, in a bounded queue. If that would take long, it is declined at once, and the
       client has it ordered.
-RO-3  An answer names two sequence numbers: from which one on it has been the same here, and after which one it was
-      given. Results of several replicas are one answer if they are equal, and were so at one common number.
+RO-3  An answer names two sequence numbers: the one since which the result has been unchanged here, and the one at which
+      it was read. Results of several replicas are one answer if they are equal, and were so at one common number.
 RO-6  A COMMIT does not wait for another message to travel with (COM-3) while a READ waits for it.
 RO-8  In one turn a replica spends a bounded time on READs, of each client in turn, so that ordered requests do not
       wait for long. The operations of a READ and the bytes of its results are bounded too.
@@ -29,11 +29,11 @@ from quorate.messages.reads import READ_BYTES_MAX, READ_OPERATIONS_MAX, Answer, 
 OFF: Final = "the read-only path is off"
 WRITES: Final = "an operation in it may change something"
 WORK_MAX: Final = 250 * MILLISECOND
-"""Maximum work for one READ, and for the READs of one turn."""
+"""Maximum execution time, in microseconds, for one READ and for all READs of one event loop turn."""
 
 
 def on_read(core: Core, opened: Opened) -> None:
-    """Handle READ: queue it until at least the end of the turn, or decline it."""
+    """Handle READ: queue it for `settle` to answer, or decline it."""
     message = opened.message
     assert isinstance(message, Read)
     reason = accept_read(core, message, opened.frame)
@@ -48,7 +48,7 @@ def on_read(core: Core, opened: Opened) -> None:
 
 
 def accept_read(core: Core, message: Read, frame: bytes) -> admission.Reason:
-    """RO-1: a READ is looked at if
+    """RO-1: a READ is accepted if
 
     - it is not larger than the cluster's limit;
     - its client may use the cluster, by the access table as it is executed here; replicas are no clients;
@@ -65,8 +65,9 @@ def accept_read(core: Core, message: Read, frame: bytes) -> admission.Reason:
 def settle(core: Core) -> None:
     """RO-2: answer queued READs if the state is committed, and decline those that would wait too long.
 
-    MEMBER-10: from the border on all are declined, as the next configuration may have changed the state. A quorum
-    executes the border before that configuration begins, so the rest are too few to convince a client.
+    MEMBER-10: once the configuration's final sequence number is executed, all are declined, as the next configuration
+    may have changed the state. A quorum executes that number before that configuration begins, so the rest are too few
+    to convince a client.
     """
     if not len(core.reads):
         return

@@ -40,7 +40,7 @@ class Recoveries:
         self.rows: dict[int, Recovery] = {}
 
     def replica_of(self, client: bytes) -> int | None:
-        """The replica that has this key; None: it is a client's."""
+        """Return the id of the replica with this public key, or None if it is not a replica's."""
         return self._replicas.get(client)
 
     def key_of(self, replica: int) -> bytes:
@@ -48,12 +48,13 @@ class Recoveries:
         return self._keys[replica]
 
     def awaited(self, settings: Settings) -> int:
-        """The highest recovery point. The group goes on at least that far, with null requests if there is nothing
-        else (REC-4)."""
+        """Return the sequence number at which all recoveries are complete. The cluster must reach it, with null
+        requests if necessary (REC-4)."""
         return max((recovery_point(row.epoch, settings) for row in self.rows.values()), default=0)
 
     def under_way(self, low_watermark: int, settings: Settings) -> set[int]:
-        """The replicas whose recovery points lie above this low watermark. They may still be silent."""
+        """Return the replicas that may still be recovering, and so not voting: their recovery points are above
+        *low_watermark*."""
         return {row.replica for row in self.rows.values() if recovery_point(row.epoch, settings) > low_watermark}
 
     def epoch_of(self, replica: int) -> int:
@@ -84,9 +85,9 @@ class Recoveries:
         return is_one and (row is None or request.timestamp > row.counter)
 
     def execute(self, request: Request, sequence_number: int, time: int) -> Recovery | None:
-        """REC-1: raise the epoch of the replica that asks. Returns None if the request is old, or comes too soon
-        after the last recovery. So neither replays nor a liar can keep the group busy.
-        """
+        """REC-1: execute a recovery request: raise its sender's epoch, and return the new row. Return None if the
+        request is stale or too soon after the last recovery, so that neither replays nor a faulty replica can keep the
+        cluster busy."""
         replica, half = self.replica_of(request.client), half_of(request, self._configuration)
         if replica is None or half is None or not self.is_new(request):
             return None

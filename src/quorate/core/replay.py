@@ -1,9 +1,9 @@
-"""DISK-7: a replay gives the results that clients were told, or the replica stops.
+"""DISK-7: checks that batches replayed after a restart give their original results, and stops the replica otherwise.
 
-What Quorate knows a replay to depend on is recorded and checked before it begins (DISK-6). This rule is for the rest.
-A replica that starts again executes the batches above its stable checkpoint once more. If the service's code has
-changed meanwhile, all replicas may come to the same new results, and no comparison between them would show it. So each
-replica notes a checksum of every batch's results before it answers, and compares its replay with these notes.
+A replay's known dependencies are recorded, and checked before it begins (DISK-6). This rule catches unknown ones. A
+replica that starts again executes the batches above its stable checkpoint once more. If the service's code has changed
+meanwhile, all replicas may come to the same new results, and no comparison between them would show it. So each replica
+records a checksum (a *note*) of every batch's results before it answers, and compares its replay with these notes.
 
 A method may return the same and store something else. So a service can have `stored_checksums`, an array of one
 32-bit number to which it adds a checksum of each of its writes. The batch's checksum then covers these too.
@@ -44,19 +44,21 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 def ring_bytes(window: int) -> int:
-    """The size of the ring. It has room for two windows, as the stable checkpoint on disk may be an older one."""
+    """Return the size of the ring buffer of result checksums. It holds two windows, as the stable checkpoint on disk
+    may be an older one."""
     return 2 * window * _SEALED.size
 
 
 def decode_ring(ring: bytes | memoryview) -> dict[int, tuple[bytes, int]]:
-    """The intact notes in a ring of any size: by sequence number the start of the seed, and the checksum."""
+    """Decode the intact entries of a checksum ring buffer of any size, as {sequence number: (seed prefix,
+    checksum)}."""
     sealed = _SEALED.iter_unpack(ring[: len(ring) - len(ring) % _SEALED.size])
     notes = (_NOTE.unpack(note) for note, seal in sealed if crc32(note) == seal)
     return {number: (seed, checksum) for number, seed, checksum in notes}
 
 
 def repair_ring(ring: memoryview, earlier: bytes) -> None:
-    """Replace the damaged notes in a ring by those of an *earlier* copy."""
+    """Replace the damaged entries of a checksum ring buffer with those of an *earlier* copy."""
     for start in range(0, len(earlier), _SEALED.size):
         place = slice(start, start + _SEALED.size)
         if ring[place] != earlier[place] and not decode_ring(ring[place]):
@@ -90,8 +92,8 @@ class Replay:
         self.ring: Final = ring
         self._explain: Final = explain
         self._earlier = decode_ring(ring or b"")
-        """Result checksums from earlier processes that no replay has confirmed yet. This process's are not compared: it
-        executes a batch twice only with the same code, or after replacing a damaged state."""
+        """Result checksums from earlier processes that no replay has confirmed yet. Checksums from this process are not
+        compared, as it executes a batch twice only with the same code, or after replacing a damaged state."""
         self.until: Final = max(self._earlier, default=0)
         """The highest sequence number with a checksum from an earlier process."""
         self.differs_at = 0

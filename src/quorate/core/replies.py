@@ -4,8 +4,8 @@ DIG-1  One replica sends large results whole. Which one follows from the client,
        others send the digest of the results.
 DIG-2  If a client asks again, every replica sends the results whole: the replica that was to send them may have sent
        wrong ones, or none.
-DIG-5  Copies of very large results would fill a narrow link. So the replicas behind that one take turns, f for each
-       repetition, and the others send the digest. Once every replica has had its turn, DIG-2 holds.
+DIG-5  Copies of very large results would fill a narrow link. So the replicas after the designated one take turns, f per
+       retransmission, and the others send the digest. Once every replica has had its turn, DIG-2 holds.
 
 What a client makes of the replies (DIG-3, DIG-4, DIG-6) is in `client.votes` and `client.session`.
 """

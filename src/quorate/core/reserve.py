@@ -9,15 +9,20 @@ from quorate.contract.hooks import Hooks
 from quorate.errors import NotReady
 
 RESERVED_INTERVALS: Final = 16
-"""The reserve, in checkpoint intervals. The window has two. Their requests are in the log, and once more while a
-restart rewrites it; as state they take up to twice their size. That makes eight. The rest is for what is written until
-the reports are ordered, and for the checkpoints of deletions."""
+"""Size of the disk reserve, in checkpoint intervals of requests.
+
+The window spans two intervals. Their requests are stored in the log, again while a restart rewrites it, and at up to
+twice their size in the state: eight in total. The other eight cover writes until the disk reports are ordered, and the
+checkpoints of deletions.
+"""
 RESERVED_PERCENT_MAX: Final = 40
 RESERVE_MAX: Final = 2 << 30
 GROWTH_FACTOR: Final = 4
-"""Free bytes required per byte of headroom: up to three for the state, and one for the log and late reports."""
+"""Free bytes required per byte that the state may grow: up to three for the state, and one for the log and late
+reports."""
 _KEPT_PERCENT: Final = 25
-"""Percentage of the reserve excluded from the headroom. Growth during the alarm ends there, so deletions still fit."""
+"""Percentage of the reserve that state growth may never use, even during the disk alarm, so that deletions still
+fit."""
 
 
 class Space(NamedTuple):

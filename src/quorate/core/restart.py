@@ -157,8 +157,7 @@ def distrust_state(core: Core, record: CheckpointRecord, tables: TablesSnapshot)
 
 
 def restore_view(core: Core, kept: dict[type, list[Record]]) -> None:
-    """Restore the view. A replica that was changing its view goes on with the VIEW-CHANGE that it sent. One that had
-    entered a view knows what its NEW-VIEW chose."""
+    """Restore the view, and resume an interrupted view change or reinstall the digests of the view's NEW-VIEW."""
     views = (one for one in kept.get(ViewRecord, ()) if isinstance(one, ViewRecord))
     records = {one.is_changing_view: one for one in views}
     entered, left = records.get(False), records.get(True)

@@ -23,8 +23,8 @@ SECRET_BYTES: Final = 32
 
 
 def settle(core: Core) -> None:
-    """Refresh the session keys on schedule, and once at the start: the peers answer with their present keys. They
-    may also hold keys of this replica whose record was lost with its votes."""
+    """Refresh the session keys when due. They are also refreshed at startup, which makes the peers send their current
+    keys, and replaces any keys of this replica whose record was lost with its votes."""
     keys = core.keys
     may_be_lost = core.succession.has_lost_votes and keys.said is None
     is_first = keys.due is None and (core.settings.key_refresh_ms > 0 or may_be_lost)
@@ -78,7 +78,7 @@ def forget_votes(slot: Slot, sender: int) -> None:
 def accept(core: Core, message: NewKey) -> str | None:
     """KEY-1: return the reason to refuse a NEW-KEY, or None if its counter exceeds its sender's last one.
 
-    This replica's own is refused. It only reveals the counter that was reached before a restart.
+    A NEW-KEY from this replica itself is refused. It only reveals the counter that was reached before a restart.
     """
     if message.replica == core.replica_id:
         return admission.OWN

@@ -24,8 +24,8 @@ FIRST_OPENING: Final = 1 << 63
 
 
 def place_of(session: int, timestamp: int) -> int:
-    """Return the key that tells a client's concurrent requests apart: the session, or its opening's timestamp
-    (SESS-5)."""
+    """Return the key that distinguishes a client's concurrent requests: the session id, or `FIRST_OPENING + timestamp`
+    for a request that opens a session (SESS-5)."""
     return session or FIRST_OPENING + timestamp
 
 
@@ -40,14 +40,15 @@ def sessions_max(sessions_per_client: int) -> int:
 
 
 def waiting_max(settings: Settings) -> int:
-    """Limit on a key's pending requests, and on its reads: one per session, if that leaves room for others."""
+    """Return the maximum number of pending requests, and of pending reads, per client key: one per session, if that
+    leaves room for other clients."""
     share = min(sessions_max(settings.sessions_per_client), settings.waiting_requests_max // 4)
     return max(share, 2 * settings.sessions_per_client)
 
 
 class Timestamps(Struct, array_like=True):
-    """A bounded set of timestamps, each with a session. It forgets the lowest first, so that a few from a clock that
-    is far ahead do not raise the floor."""
+    """A bounded set of (timestamp, session) pairs. The lowest are evicted first, so that a few timestamps from a fast
+    clock do not raise `floor`."""
 
     floor: int
     """Upper bound on evicted timestamps."""

@@ -44,8 +44,8 @@ def check_whole(core: Core) -> None:
 def want_state(core: Core) -> None:
     """Request a transfer of the stable checkpoint or a later one.
 
-    `diverged_at` is set below it, so that it is still served: each node is verified before it is sent, and replicas
-    with different damage must be able to repair one another.
+    `diverged_at` is set below it, so that the stable checkpoint is still served to peers: each node is verified before
+    it is sent, and replicas with different damage must be able to repair one another.
     """
     core.diverged_at = max(core.log.low_watermark - 1, 0)
 

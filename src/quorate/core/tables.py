@@ -189,7 +189,7 @@ class ReplicatedTables:
         return report_in(request) if is_member and self.state_format >= features.DISK_ALARM else None
 
     def may_use(self, client: bytes) -> bool:
-        """Whether this client may use the cluster."""
+        """Whether this client is in the access table and not revoked."""
         return self.access.grant(client) is not None
 
     def may_administer(self, client: bytes) -> bool:
@@ -295,8 +295,8 @@ class ReplicatedTables:
         return idle
 
     def change_access(self, request: Request, sequence_number: int, room: int) -> tuple[Verdict, list[bytes]]:
-        """ACCESS-1: execute an administrator's operations on the access table, once. Returns the clients that were
-        revoked.
+        """ACCESS-1: execute an administrator's operations on the access table, once. Return the verdict, and the
+        clients that were revoked.
 
         *room* is how many bytes the results may have. Results beyond it are left out. A revoked client's sessions
         are closed and its row is dropped. Its key never comes back (ACCESS-2)."""
@@ -353,7 +353,8 @@ class ReplicatedTables:
         self._changed.add(request.client)
 
     def trim_results(self) -> list[tuple[Request, bytes, Results]]:
-        """SESS-4: replace the results beyond `CLIENT_BYTES_MAX` by their digests. Returns them, for `LargeResults`."""
+        """SESS-4: replace each client's cached results beyond `CLIENT_BYTES_MAX` by their digests. Return (request,
+        digest, results) for each, to be stored in `LargeResults`."""
         trimmed = []
         size_of = encoded_bytes if self.state_format >= features.IDLE_SESSIONS_CLOSE else results_bytes
         for client in sorted(self._changed):

@@ -34,8 +34,8 @@ class Transfer:
         self.base: Final = base
         """This replica's own checkpoint, with which nodes are compared."""
         self.certificate: tuple[bytes, ...] = ()
-        """The CHECKPOINTs that vouched for the checkpoint when the fetch began. They are no quorum if only a
-        NEW-VIEW names it."""
+        """The CHECKPOINT frames known for the target when the transfer began. They may be fewer than a quorum if the
+        target comes from a NEW-VIEW."""
         self.tables: TablesSnapshot | None = None
         self.service_digest = b""
         self.wanted: dict[Path, bytes] = {}

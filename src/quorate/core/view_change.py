@@ -160,7 +160,8 @@ def lead_new_view(core: Core) -> None:
 
 
 def own_proposals(core: Core, choice: Choice) -> tuple[bytes, ...]:
-    """Sign a PRE-PREPARE for each chosen number. Where everything is signed, later certificates need them."""
+    """Sign a PRE-PREPARE for each sequence number of a NEW-VIEW. With signatures instead of MACs, later prepared
+    certificates need them."""
     return tuple(
         core.auth.seal(PrePrepare(core.view, entry.sequence_number, entry.digest, core.replica_id))
         for entry in choice.chosen
@@ -213,8 +214,8 @@ def examine(core: Core, message: NewView) -> Choice | str:
 
 
 def open_view_changes(core: Core, message: NewView) -> list[ViewChange] | str:
-    """The VIEW-CHANGEs inside a NEW-VIEW. They have to be authentic, for its view, of distinct senders, and
-    possible. Those of a past view may be of other recovery epochs (EPOCH-6)."""
+    """Return the VIEW-CHANGEs inside a NEW-VIEW, or the reason for refusal. They must be authentic, valid, for its
+    view, and from distinct senders. For a past view, other recovery epochs are accepted (EPOCH-6)."""
     view_changes: dict[int, ViewChange] = {}
     for frame in message.view_changes:
         try:
@@ -271,8 +272,7 @@ def enter_if_possible(core: Core, message: NewView, choice: Choice, frame: bytes
 
 
 def enter(core: Core, message: NewView, choice: Choice, frame: bytes, proposals: tuple[bytes, ...]) -> None:
-    """NV-5: enter the new view. Its choice is pre-prepared, early votes count, and the new primary orders what
-    waits.
+    """NV-5: enter the new view: install its chosen digests, count buffered votes, and requeue the pending requests.
 
     f + 1 replicas vouch for the checkpoint from which the view starts. The low watermark does not move to it: that
     needs a quorum of CHECKPOINTs as always (CP-3). So whatever a correct replica starts from, f + 1 correct replicas

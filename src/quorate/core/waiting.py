@@ -28,8 +28,8 @@ requests in one burst."""
 
 
 def key_of(request: Request) -> SessionKey:
-    """Return a request's queue key. Each session opening has its own (SESS-2); other requests of session 0 share
-    one."""
+    """Return a request's queue key. Requests of one session share a key, except that each request to open a session has
+    its own (SESS-2)."""
     return request.client, request.session if request.operations else place_of(request.session, request.timestamp)
 
 
@@ -54,7 +54,7 @@ class LargeRequests:
         self._earlier: dict[SessionKey, list[Waiting]] = {}
         """Each session's superseded requests, in arrival order."""
         self._bytes: dict[bytes, int] = {}
-        """Their total size per client."""
+        """Total size of each client's superseded requests."""
 
     def __len__(self) -> int:
         return len(self._by_digest)

@@ -1,4 +1,5 @@
-"""A slow primary (TIMER-5; P8): it proposes in time for the view-change timer, but much later than it could.
+"""Detects a slow primary (TIMER-5; P8): one that proposes in time for the view-change timer, but much later than it
+could.
 
 Rule: leave a primary that proposes late although it has nothing else to do.
 
@@ -48,7 +49,7 @@ from quorate.core.state import CLIENTS_MAX, GAPS, Mode, Ordered, Sample
 from quorate.messages.protocol import Request
 
 LEAST: Final = 10 * MILLISECOND
-"""Constant slack added to the allowed gap."""
+"""Constant slack added to the allowed delay between a request and its proposal."""
 TIME_FOR_A_BLOCK: Final = 5 * MILLISECOND
 """Time allowed for the primary to receive, hash and write `BLOCK_BYTES`, even on a busy machine."""
 SLOWER: Final = 2
@@ -61,21 +62,23 @@ def watches(core: Core) -> bool:
 
 
 def arrived(core: Core, request: Request) -> None:
-    """Start timing an unproposed request that reached this backup, unless its client already has a sample."""
+    """Start timing an unproposed request that reached this backup, unless one from its client is being timed
+    already."""
     pace = core.pace
     if watches(core) and not core.is_primary and request.session and not has_sample(core, request.client):
         pace.samples[request.client] = Sample(request.session, request.timestamp, core.now)
 
 
 def passed_on(core: Core, request: Request) -> None:
-    """Restart a large request's sample when it is forwarded, as the primary may not have had it before (SEP-4)."""
+    """Restart the timing of a large request when it is forwarded, as the primary may not have had it before (SEP-4)."""
     sample = core.pace.samples.get(request.client)
     if sample is not None and (sample.session, sample.timestamp) == (request.session, request.timestamp):
         core.pace.samples[request.client] = sample._replace(since=core.now)
 
 
 def has_sample(core: Core, client: bytes) -> bool:
-    """Whether the client has a pending sample. An executed request is not pending, even if its proposal was missed."""
+    """Whether a pending request of this client is being timed. An executed request does not count, even if its proposal
+    was missed."""
     sample = core.pace.samples.get(client)
     waiting = None if sample is None else core.waiting.get(client, sample.session)
     return sample is not None and waiting is not None and waiting.request.timestamp == sample.timestamp
@@ -84,9 +87,9 @@ def has_sample(core: Core, client: bytes) -> bool:
 def proposed(core: Core, sequence_number: int, batch: OpenBatch, excused: int, heard: int) -> None:
     """Stop timing the sampled requests in an accepted proposal.
 
-    *excused* is how long the proposal waited here for requests, or for others to vouch for them: the clients may have
-    caused that, and the primary cannot know. *heard* is when f + 1 others had the proposal (TIMER-7): the gaps ended
-    then at the latest."""
+    *excused* is how long the proposal waited here for requests, or for other backups' PREPAREs: the clients may have
+    caused that, and the primary cannot know. *heard* is when f + 1 others had the proposal (TIMER-7): the measured
+    delays end then at the latest."""
     pace = core.pace
     for request in batch.requests if pace.samples else ():
         sample = pace.samples.get(request.client)
@@ -100,9 +103,12 @@ def proposed(core: Core, sequence_number: int, batch: OpenBatch, excused: int, h
 
 
 def end_gaps(core: Core, accepted: int, heard: int, travel: int) -> None:
-    """Record the request-to-proposal gap of each sample whose proposal and all earlier ones have arrived: a primary
-    that holds back an earlier one is late with both. There is no gap if other requests were in progress before it.
-    *travel* is the network's time for the batch that has just come."""
+    """Record the request-to-proposal delay of each timed request whose proposal and all earlier ones have arrived.
+
+    A primary that withholds an earlier proposal is thus late with both. Nothing is recorded if other requests were in
+    progress ahead of the timed one. The delay ends at the earlier of *accepted* (here) and *heard* (by f + 1 others),
+    and excludes *travel*, the transmission time of the batch just received.
+    """
     pace, open_gaps = core.pace, []
     done = core.last_executed + (core.tentative is not None)
     for ordered in pace.ordered:
@@ -121,7 +127,8 @@ def end_gaps(core: Core, accepted: int, heard: int, travel: int) -> None:
 
 
 def executed(core: Core, sequence_number: int) -> None:
-    """Record the agreement time of a non-empty batch just executed (perhaps tentatively), and judge the primary."""
+    """Record the agreement time of a non-empty batch just executed (perhaps tentatively), and re-evaluate whether the
+    primary is slow."""
     pace = core.pace
     pace.busy_until = core.now
     if pace.proposed is not None and pace.proposed[0] == sequence_number:
@@ -157,7 +164,8 @@ def allowed(core: Core) -> int | None:
 
 
 def judge(core: Core) -> bool:
-    """Whether this view's primary is slow (rules 3 and 4 above)."""
+    """Whether the primary is slow: its mean proposal delay exceeds the limit for most clients, and earlier primaries
+    were not similarly slow (rules 3 and 4 above)."""
     pace, gaps, longest = core.pace, core.pace.means(), allowed(core)
     if not gaps or longest is None:
         return False

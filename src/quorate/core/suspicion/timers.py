@@ -63,7 +63,8 @@ def on_view_left(core: Core) -> None:
 
 
 def is_handed_over_idle(core: Core) -> bool:
-    """Whether the primary steps down with no work pending here, so nothing was late (TIMER-3)."""
+    """Whether the view ends because its primary stepped down while no work was pending. That does not double the
+    timeout (TIMER-3)."""
     is_handed_over = core.hand_overs.view == core.view or core.primary in leavers(core)
     return is_handed_over and core.mode is Mode.NORMAL and not has_work(core)
 
@@ -74,7 +75,8 @@ def has_work(core: Core) -> bool:
 
 
 def excuses_silence(core: Core) -> bool:
-    """TIMER-13: whether the view failed because its primary was silent. More time would not have helped it.
+    """TIMER-13: whether to skip doubling the timeout because the primary was silent, so that more time would not have
+    helped.
 
     Example: of 31 replicas the next 10 primaries are dead. They cost 10 timeouts. With doubling they would cost 244.
 
@@ -156,12 +158,12 @@ def watch_clock(core: Core, sequence_number: int, batch: OpenBatch, since: int, 
     chose do not get here: their times are an earlier primary's.
 
     The proposal came at *since*. If its time was ahead by more than the skew, it had to wait for this replica's clock.
-    That says nothing if others vouched for it meanwhile: then this replica's own clock is behind.
+    That says nothing if other backups sent PREPAREs for it meanwhile: then this replica's own clock is behind.
 
     Example: the primary's clock is 3 seconds ahead. Each batch waits for 3 seconds at all backups.
 
-    A right time ends the suspicion only if its batch is on the way to be executed. Else a primary could show the right
-    time at numbers far ahead, and have old times executed below them."""
+    A correct timestamp ends the suspicion only if its batch is on the way to be executed. Else a primary could show the
+    right time at numbers far ahead, and have old times executed below them."""
     timers, skew = core.timers, core.settings.clock_skew_ms * MILLISECOND
     is_behind = core.wall - batch.time > skew + max(0, timers.delayed_until - core.now)
     is_ahead = not is_vouched and batch.time - (core.wall - (core.now - since)) > skew
@@ -179,7 +181,7 @@ def has_gap_below(core: Core, sequence_number: int) -> bool:
 
 
 def restate(core: Core) -> None:
-    """Update what the timer is waiting for, and restart it if that has changed (TIMER-1)."""
+    """Update what the view-change timer is waiting for, and restart it if that has changed (TIMER-1)."""
     timers = core.timers
     pending = what_waits(core) if core.mode is Mode.NORMAL and core.transfer is None else None
     if pending != timers.timed:
@@ -191,7 +193,8 @@ def restate(core: Core) -> None:
 
 
 def rings_at(core: Core) -> int:
-    """Return when the timer expires. Each MiB of pending requests adds 250 ms, up to twice the timeout (TIMER-10)."""
+    """Return when the view-change timer expires. Each MiB of pending requests adds 250 ms, up to twice the timeout
+    (TIMER-10)."""
     timers, mebibytes = core.timers, core.waiting.total_bytes >> 20
     work = min(mebibytes * TIME_FOR_A_MEBIBYTE, 2 * timers.timeout)
     return timers.started + timers.timeout + work + time_for_network(core)
@@ -261,8 +264,8 @@ def what_waits(core: Core) -> object:
     """Return what the view-change timer should run for, or None.
 
     That is the current client's `Turn`. Failing that it is the next sequence number, if it or a later one is proposed,
-    a recovery point lies ahead (REC-4, P19), or a tick is overdue. Nothing is timed at the border, beyond which no
-    primary can order anything.
+    a recovery point lies ahead (REC-4, P19), or a tick is overdue. Nothing is timed at the configuration's final
+    sequence number, beyond which no primary can order anything.
     """
     if core.is_at_border:
         return None

@@ -33,10 +33,11 @@ from quorate.core.state import Mode, Vouched
 from quorate.messages.protocol import Commit, Prepare, PrePrepare, SlotFlag, Status
 
 SHARE: Final = 4
-"""A backup tolerates waiting for 1 / SHARE of the time. Three backups that are left out in turn each wait for a
-third."""
+"""A backup tolerates waiting for withheld proposals for 1 / SHARE of the time. That catches a primary that leaves out
+each of three backups in turn, as each then waits for a third."""
 PATIENCE: Final = 2
-"""The accumulated wait is limited to the view-change timeout divided by this."""
+"""A backup suspects the primary once its accumulated wait for withheld proposals reaches 1 / PATIENCE of the
+view-change timeout."""
 LONGEST: Final = 2
 """Maximum number of status intervals counted for a single outage."""
 LACKS: Final = 3
@@ -44,7 +45,8 @@ LACKS: Final = 3
 
 
 def voted(core: Core, slot: Slot, vote: Prepare | Commit) -> None:
-    """After a vote, check whether f + 1 others vouch for a proposal that this backup lacks, or for another digest."""
+    """Check whether f + 1 others have now sent PREPAREs for a digest that this backup has not accepted. If so, flag
+    equivocation if the primary proposed another digest here, or else start timing the wait for the proposal."""
     number, digest, vouched = slot.sequence_number, vote.digest, core.reach.vouched
     if slot.digest == digest or type(vote) is not Prepare or number in vouched or number <= core.last_executed:
         return
@@ -61,7 +63,7 @@ def voted(core: Core, slot: Slot, vote: Prepare | Commit) -> None:
 
 
 def told(slot: Slot | None) -> set[bytes]:
-    """The digests that were proposed to this replica for this number, accepted or parked."""
+    """Return the digests that the primary proposed to this replica for a slot, whether accepted or deferred."""
     digests = () if slot is None else (slot.digest, None if slot.parked is None else slot.parked.digest)
     return {digest for digest in digests if digest is not None}
 
@@ -101,8 +103,8 @@ def asks(core: Core) -> bool:
 
 
 def ask_at(core: Core) -> int | None:
-    """Return the time to request proposals that peers have. Each is asked for once. Peers answer no second STATUS
-    within half a status interval, so there is a little more than that between two questions."""
+    """Return when to send a STATUS to request proposals that only peers have, or None. Each is requested once. Peers
+    ignore a second STATUS within half a status interval, so requests are spaced slightly further apart."""
     reach, patience = core.reach, core.patience
     if not reach.vouched:
         return None
@@ -162,9 +164,12 @@ def is_awaited(core: Core) -> bool:
 
 
 def end_wait(core: Core, since: int) -> None:
-    """Record how long this backup waited for a proposal. Several proposals that were waited for at the same time count
-    once. Until a proposal comes in time again it is one outage, of which only a part counts (`LONGEST`), unless others
-    have left the view."""
+    """Add the time since *since* to this backup's total wait for withheld proposals, and suspect the primary at the
+    limit.
+
+    Overlapping waits count once. Consecutive late proposals form one outage, which counts for at most `LONGEST` status
+    intervals unless another replica has left the view.
+    """
     reach = core.reach
     if core.now <= since + core.patience:
         return
@@ -181,7 +186,8 @@ def end_wait(core: Core, since: int) -> None:
 
 
 def is_to_blame(core: Core) -> bool:
-    """Whether the wait is the primary's fault: others lack proposals too, and earlier primaries were heard."""
+    """Whether missing proposals are the primary's fault rather than the local network's: f others lack proposals too or
+    have left the view, and at most f other primaries were recently abandoned for the same reason."""
     reach = core.reach
     lately = core.now - core.timers.timeout
     lacking = {replica for replica, at in reach.lacking.items() if len(at) == LACKS and at[0] > lately}
