@@ -47,9 +47,9 @@ class Grant(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     public_key: ClientId
     name: ClientName
     is_administrator: bool = False
-    """Whether it may change the access table."""
+    """Whether the client may change the access table."""
     is_read_only: bool = False
-    """Whether it is restricted to read-only operations."""
+    """Whether the client is restricted to read-only operations."""
     prefixes: Prefixes = ()
     """The key prefixes that the client may access. Empty: all keys."""
 
@@ -97,7 +97,7 @@ class RaiseStateFormat(Struct, frozen=True, array_like=True, forbid_unknown_fiel
 
 
 class ChangeMembers(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=6):
-    """Switch to this `messages.members.Membership` once its newcomers are ready. Needs state format 3."""
+    """Switch to this `messages.members.Membership` once the replicas that it adds are ready. Needs state format 3."""
 
     membership: EncodedMembership
 
@@ -109,7 +109,8 @@ class CancelChange(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
 
 
 class RequireApprovals(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=8):
-    """Require `count` approvals within `lifetime` seconds for a change. This and later operations need format 3."""
+    """Require `count` approvals within `lifetime` seconds for a change. This operation and those defined below need
+    state format 3."""
 
     count: ApprovalCount
     lifetime: Lifetime

@@ -1,4 +1,5 @@
-"""Administration by k of m: proposals, and the audit log (docs/operations/founding.md)."""
+"""Proposals and audit log entries, for changes that k of m administrators must approve
+(docs/operations/founding.md)."""
 
 from __future__ import annotations
 
@@ -46,5 +47,6 @@ class AuditEntry(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
 
 
 def subject_of_membership(encoded: bytes) -> str:
-    """Return a configuration's label in the audit log: its number and digest prefix. The chain has the details."""
+    """Return a configuration's label in the audit log: its number and digest prefix. The chain of configurations has
+    the details."""
     return f"configuration {decode_members(encoded, Membership).number} {sha256(encoded).hexdigest()[:DIGITS]}"

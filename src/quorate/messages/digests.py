@@ -37,7 +37,7 @@ def reply_digest(outcome: int, results: tuple[bytes | None, ...]) -> bytes:
 
 
 def answer_digest(result: bytes) -> bytes:
-    """The digest of the answer that a client knows (AWAIT)."""
+    """Return the digest of a read's result, with which an AWAIT names the result that its client already has."""
     return sha256(b"quorate answer" + result).digest()
 
 

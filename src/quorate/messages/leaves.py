@@ -14,7 +14,8 @@ Fetch = Callable[[Path], bytes | None]
 
 
 class LazyLeaves(MutableMapping[Path, bytes]):
-    """Leaves that are in memory once: either in *held*, which this object takes over, or in a service.
+    """A mapping of checkpoint leaves that avoids a second copy: each leaf is in *held*, which this object takes over,
+    until it is installed in the service, and is then read back from there.
 
     *between_pieces* is called after each installed piece but the last.
     """
@@ -55,7 +56,7 @@ class LazyLeaves(MutableMapping[Path, bytes]):
 
 
 def pieces_of(leaves: Mapping[Path, bytes], fetch: Fetch) -> Iterator[Mapping[Path, bytes]]:
-    """Yield one or more pieces, each of which the caller installs before it takes the next.
+    """Split *leaves* into one or more pieces of about `PIECE_BYTES`. The caller installs each before taking the next.
 
     `LazyLeaves` then frees the piece, and reads it back with *fetch* on demand. Any other mapping is a single piece.
     """

@@ -20,7 +20,8 @@ from quorate.messages.protocol import REPLICAS_MAX, Digest, Natural, ReplicaId, 
 MEMBER_NAME: Final = r"^([A-Za-z0-9_][A-Za-z0-9_.-]{0,62})?\Z"
 MEMBERSHIP_BYTES_MAX: Final = 32 << 10
 CHAIN_BYTES_MAX: Final = 512 << 10
-"""Maximum size of the chain. The oldest transitions are dropped beyond it: with four replicas, after about 250."""
+"""Maximum size of the chain of configuration transitions. The oldest transitions are dropped beyond it: with four
+replicas, after about 250."""
 
 HexKey = Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")]
 EncodedMembership = Annotated[bytes, Meta(max_length=MEMBERSHIP_BYTES_MAX)]
@@ -65,12 +66,13 @@ class Transition(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
     """A new configuration, its initial checkpoint, and the previous configuration's certificate for both."""
 
     membership: EncodedMembership
-    """The bytes as they were ordered. Digests cover these, and so do not depend on a later version's encoder."""
+    """The encoded `Membership`, exactly as ordered. Digests cover these bytes, so they do not depend on a later
+    version's encoder."""
     border: Natural
     """The last sequence number of the configuration before."""
     checkpoint: Digest
     certificate: Annotated[tuple[bytes, ...], Meta(max_length=REPLICAS_MAX)] = ()
-    """The frames of a quorum of NEW-CONFIGURATIONs. Members may have different ones."""
+    """The frames of a quorum of NEW-CONFIGURATIONs. Different members may hold different quorums."""
 
     def digest(self) -> bytes:
         """Return the digest that NEW-CONFIGURATION messages sign."""
@@ -79,7 +81,7 @@ class Transition(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
 
 
 class Ready(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=2):
-    """A newcomer's report that it has a recent checkpoint, ordered in session 0 under its own key (MEMBER-2)."""
+    """A joining replica's report that it has a recent checkpoint, ordered in session 0 under its own key (MEMBER-2)."""
 
     since: Natural
     """The sequence number at which its change was accepted. This binds the report to that change."""

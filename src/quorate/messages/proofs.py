@@ -57,8 +57,8 @@ class FetchEvidence(Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
 
 class Complaint(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=26):
-    """COMPLAINT: a quorum has outvoted a replica's reply to this client. It has no answer, and is sent only in state
-    format 4."""
+    """COMPLAINT: a client reports that the reply of replica `accused` contradicted a quorum's. It has no answer, and is
+    sent only in state format 4."""
 
     client: ClientId
     accused: ReplicaId

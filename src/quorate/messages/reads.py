@@ -22,7 +22,7 @@ ADVICE_NONCE: Final = 2**63 - 1
 """Nonce reserved for throttling advice. A READ-REPLY with it asks a heavy client to put at most `sequence_number`
 operations into a message. Older clients ignore it, but would count a new message type as malformed."""
 ADVICE_LASTS: Final = 300_000
-"""How long that advice applies, in microseconds."""
+"""How long throttling advice (`ADVICE_NONCE`) applies, in microseconds."""
 
 
 class Read(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=20):

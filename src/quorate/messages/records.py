@@ -51,7 +51,7 @@ class DecidedRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
 
 class BatchRecord(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=4):
-    """A batch whose digest stands in P or Q, or is decided. `sequence_number` is the latest that needs it."""
+    """A batch whose digest is in P or Q, or is decided. `sequence_number` is the highest that refers to it."""
 
     sequence_number: Natural
     digest: Digest
@@ -160,10 +160,12 @@ Record = (
 
 
 def current_records(records: Iterable[Record], border: int, is_signed: Callable[[bytes], bool]) -> list[Record]:
-    """MEMBER-8: the records without the votes and views of earlier configurations, which stay in the log until they
-    are replaced. Views begin anew in each configuration, so an old one could pass for the highest.
+    """MEMBER-8: return *records* without the votes and views of earlier configurations. Those stay in the log until
+    they are replaced, and as view numbers restart in each configuration, an old view could pass for the highest.
 
-    The present configuration began after *border*; 0: it is the first. *is_signed* checks a frame in it (MEMBER-5)."""
+    *border* is the previous configuration's last sequence number, or 0 if there is none. *is_signed* verifies a frame
+    under the current configuration (MEMBER-5).
+    """
 
     def is_current(record: Record) -> bool:
         if isinstance(record, PrePreparedRecord | PreparedRecord):

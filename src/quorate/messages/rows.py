@@ -19,7 +19,8 @@ Change = bytes | tuple[bytes, int]
 
 
 class RowChanges(dict[Path, Any]):
-    """An argument for `record_changes` that accepts any `Change`. A plain dictionary gets only whole leaves."""
+    """A dictionary for `record_changes` that asks for row-level changes. A plain dictionary receives only whole
+    leaves."""
 
 
 class _Row(Struct, array_like=True, gc=False):
