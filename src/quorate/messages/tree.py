@@ -21,7 +21,7 @@ from hashlib import sha256
 from typing import Final
 
 Path = tuple[int, ...]
-"""A node: () is the root, (3,) its fourth child, (3, 7) a child of that."""
+"""The path of a tree node: () is the root, (3,) its fourth child, and (3, 7) that node's eighth child."""
 
 DIGEST_SIZE = 32
 EMPTY = bytes(DIGEST_SIZE)
@@ -50,7 +50,7 @@ class NodeKind(Enum):
 
 _INNER: bytes = NodeKind.INNER.value
 _LEAF: bytes = NodeKind.LEAF.value
-"""Cached for speed, because a checkpoint hashes every changed leaf."""
+"""The `NodeKind` values as plain bytes, cached for speed because a checkpoint hashes every changed leaf."""
 
 
 def leaf_digest(path: Path, contents: bytes) -> bytes:
