@@ -13,15 +13,16 @@ from typing import Final, TypeAlias
 Budget: TypeAlias = "array[int]"
 """The remaining budget, in a one-element array shared with native code."""
 UNITS_PER_WORK_MS: Final = 100_000
-"""Units per ms of `operation_work_ms`, a tenth of that time. With less, resending the rest would cost throughput."""
+"""Budget units per millisecond of `operation_work_ms`: a request gets about a tenth of that time. With less, resending
+the postponed operations would cost throughput."""
 
 
 def new_budget() -> Budget:
-    """A budget that the core has not filled yet."""
+    """Return an empty work budget, which the core refills for each request."""
     return array("q", [0])
 
 
 def has_deterministic_access(service: object) -> bool:
-    """Whether the class declares that all replicas access the state alike. A subclass may add a cache, so it does not
-    inherit the declaration."""
+    """Whether the service's own class sets `deterministic_access`, promising that all replicas read and write the same
+    keys. The flag is not inherited, as a subclass may add a cache."""
     return bool(vars(type(service)).get("deterministic_access"))

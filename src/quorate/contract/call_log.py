@@ -1,8 +1,8 @@
 """A replica's local log of the calls, writes and results of recent batches.
 
-It is read only after replicas have been found to differ, to name the call. A second execution could not tell, as it
-would give yet other values. So writing is a plain copy, and all decoding is left to the reader. No result depends on
-the log.
+It is read only after replicas have been found to differ, to identify the non-deterministic call. Executing it again
+would not help, as that would give different values. So writing is a plain copy, and all decoding is left to the reader.
+No result depends on the log.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ class CallLog:
         self.sums_writes: Final = sums_writes
 
     def begin(self, sequence_number: int, state_format: int) -> None:
-        """Record a batch, in place of any earlier execution of it."""
+        """Start recording a batch, replacing any earlier record of it."""
         batch = _Batch(sequence_number, bytearray(), state_format >= features.NET_CHANGES)
         self._current = self._slots[sequence_number % len(self._slots)] = batch
 
@@ -67,7 +67,8 @@ class CallLog:
         self._current = None
 
     def change(self, key: bytes, before: bytes, after: bytes) -> None:
-        """Record a write to a table. The replaced value is subtracted from the sum, so that only net changes count."""
+        """Record a write to a table. The replaced value is subtracted from the batch's checksum, so that only net
+        changes count."""
         if (batch := self._current) is None or (batch.is_net and before == after):
             return
         if self.sums_writes:

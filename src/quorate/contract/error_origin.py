@@ -14,7 +14,7 @@ _THROWN_AT: Final = frozenset({"YIELD_VALUE", "RESUME", "RETURN_GENERATOR", "POP
 
 
 def raising_module(error: BaseException) -> str | None:
-    """The module whose Python code raised an exception. None: compiled code or a signal did."""
+    """Return the name of the module whose Python code raised *error*, or None if compiled code or a signal did."""
     if (last := error.__traceback__) is None:
         return None
     while last.tb_next is not None:

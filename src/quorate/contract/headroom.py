@@ -16,5 +16,5 @@ NO_LIMIT: Final = 1 << 62
 
 
 def new_headroom() -> Headroom:
-    """A headroom without a limit."""
+    """Return a counter of allowed state growth that starts without a limit."""
     return array("q", [NO_LIMIT])

@@ -36,8 +36,8 @@ def equal_nesting() -> Iterator[None]:
 
 
 def call_nested(function: Callable[..., _Result], /, *arguments: Any, **named: Any) -> _Result:
-    """Call *function* as inside `equal_nesting`, but quicker. The native extension and Python reach the method of a
-    replicated class by different numbers of calls, so the limit is set anew just before it."""
+    """Call *function* with `NESTED_CALLS` further stack frames allowed, like `equal_nesting` but faster. Native code
+    and Python reach a replicated method at different stack depths, so the limit is set again just before the call."""
     before = sys.getrecursionlimit()
     sys.setrecursionlimit(_present_depth() + NESTED_CALLS)
     try:
@@ -47,8 +47,9 @@ def call_nested(function: Callable[..., _Result], /, *arguments: Any, **named: A
 
 
 def with_equal_nesting(function: Callable[_Parameters, _Result]) -> Callable[_Parameters, _Result]:
-    """Decorate a function that can run user code, so that it starts with `call_nested`. If that code re-enters the
-    function, the limit is not set again: endless recursion must still raise RecursionError."""
+    """Decorate a function that can run user code, so that it has the same recursion allowance at every replica
+    (`call_nested`). A re-entrant call does not renew the allowance: endless recursion must still raise
+    RecursionError."""
     is_running = False
 
     @wraps(function)

@@ -105,8 +105,8 @@ class Service(Protocol):
 
 
 class StoredTree(Protocol):
-    """The `stored_tree` interface of a service that keeps its own checkpoints on disk. A fetched checkpoint goes there
-    node by node, and not through `install`. See `core.staging`."""
+    """The `stored_tree` interface of a service that keeps its own checkpoints on disk. A fetched checkpoint is written
+    to it node by node, and not through `install`. See `core.staging`."""
 
     @property
     def damage(self) -> str | None:
@@ -125,8 +125,8 @@ class StoredTree(Protocol):
         """Free disk space by discarding everything except the tree being fetched."""
 
     def find_lacking(self) -> Mapping[Path, bytes] | None:
-        """Scan a few nodes, and return the paths and digests of those to fetch. None: there is nothing to do until
-        nodes come, or the disk catches up."""
+        """Scan a few nodes, and return the paths and digests of those to fetch. Return None if there is nothing to do
+        until nodes arrive or the disk catches up."""
 
     def stage(self, path: Path, digest: bytes, data: bytes) -> None:
         """Store a fetched node. The caller has checked it."""
@@ -135,4 +135,5 @@ class StoredTree(Protocol):
         """Whether the whole tree is on disk."""
 
     def adopt(self, sequence_number: int) -> None:
-        """Make the gathered tree the state, forget all held checkpoints, and hold it under *sequence_number*."""
+        """Make the fetched tree the current state, and hold it as checkpoint *sequence_number* in place of all
+        others."""

@@ -17,7 +17,7 @@ EVERYTHING: Final = -1
 KEY_SET: Final = -2
 """The dependency of scans and counts: the set of existing keys."""
 UNTRACKED: Final = -3
-"""State outside of tables and stores. It counts as changed after every batch."""
+"""The dependency that stands for any state outside tables and stores. It counts as changed after every batch."""
 
 
 class Tracker:
@@ -63,8 +63,7 @@ class Tracker:
 
 
 def has_own_state(service: object, base: type) -> bool:
-    """Whether a service keeps an index or a cache beside the state of *base*. It then has to override `revert` or
-    `install` to keep that right."""
+    """Whether a service overrides `revert` or `install` of *base*, which shows that it keeps its own index or cache."""
     return any(
         getattr(getattr(service, name), "__func__", None) is not getattr(base, name) for name in ("revert", "install")
     )
