@@ -18,16 +18,18 @@ SLOWDOWN: Final = 3
 """Throttled connections together get 1 / SLOWDOWN of the time."""
 HEAVY_CONNECTION: Final = 0.05
 HEAVY_KEY: Final = 0.25
-"""Minimum shares of the replica's time at which a connection or key is heavy."""
+"""Minimum share of the replica's time that a connection, or a client key, must use to count as heavy and be
+throttled."""
 HEAVIER: Final = 2
 """Minimum ratio of a heavy client's work to somebody else's, so that equals never throttle each other."""
 WINDOW: Final = 500_000
 REPORT_WINDOW: Final = 10_000_000
 """Time constants of the moving averages, for throttling and for reports."""
 PRESENT: Final = 1_000_000
-"""How long after its last message a client counts as a competitor, so that heavy clients keep messages short."""
+"""Microseconds after its last message for which a client still competes for time, so that heavy clients keep their
+messages short."""
 ACTIVE: Final = 100_000
-"""How long after a light client's last message heavy clients are delayed."""
+"""Microseconds for which heavy clients stay throttled after a light client's last message."""
 DEBT_MAX: Final = 2_000_000
 REVIEW_INTERVAL: Final = 25_000
 
@@ -65,17 +67,19 @@ class Accounts(Generic[Connection]):
         return connection in self.heavy_connections or key in self._heavy_keys
 
     def is_contended(self, now: int) -> bool:
-        """Whether a light client is active."""
+        """Whether an unthrottled client was active recently, so that heavy clients must wait."""
         return now < self._contended_until
 
     def resume_at(self, busy_until: int) -> int:
-        """When heavy connections may go on: their work is done and paid for, or nobody else is active any more."""
+        """Return when throttled connections may resume: once their work has finished and their delay has passed, or
+        once no other client is active."""
         return min(max(self._paid_until, busy_until), self._contended_until)
 
     def charge(
         self, key: bytes, connection: Connection | None, work: int, now: int, factor: int = 1, operations: int = 0
     ) -> None:
-        """Book and count work that has just ended. While its connection is throttled it costs *factor* times."""
+        """Charge *work* microseconds to a connection. If it is being throttled, multiply them by *factor* and extend
+        the delay."""
         self._reported[key] += work
         if self.is_contended(now) and self.is_heavy(key, connection):
             work *= factor

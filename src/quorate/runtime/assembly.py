@@ -62,7 +62,7 @@ class Fittings:
 
     @property
     def are_ordinary(self) -> bool:
-        """Whether no part is overridden, which lets native code run turns without Python."""
+        """Whether no part is overridden, which lets native code run event loop turns without Python."""
         return type(self) is Fittings
 
     def may_recover(self) -> bool:
@@ -94,7 +94,8 @@ class Assembly:
     """The components of one replica, wired together but not started."""
 
     def __init__(self, folder: ReplicaFolder, fittings: Fittings | None = None, ended: Assembly | None = None) -> None:
-        """*ended* is the previous configuration's assembly, if its service and open storage are to be reused."""
+        """Build the components. Pass the previous configuration's assembly as *ended* to reuse its service and open
+        storage."""
         fittings = fittings or Fittings()
         clock, configuration = fittings.clock, folder.configuration
         self.folder: Final = folder
@@ -134,7 +135,7 @@ class Assembly:
 
     @property
     def has_lost_votes(self) -> bool:
-        """Whether the replica has yet to recover."""
+        """Whether the replica has lost its votes, and must recover before it votes again."""
         return self.replica.core.succession.has_lost_votes
 
     def disk(self) -> Disk:
@@ -164,7 +165,8 @@ class Assembly:
         return reachability
 
     def could_vote(self) -> bool:
-        """Whether joining replicas can count on this one's vote. True if it is joining too: it must be ready anyway."""
+        """Whether this replica could vote in the next configuration. Always true for a joining replica, as the change
+        waits for its readiness anyway."""
         why = why_not_voting(self.inspector.brief_report())
         return not self.folder.is_member or (why is None and may_save_configuration(self.folder.path))
 
@@ -247,7 +249,8 @@ class Assembly:
         return None if self.credentials is None else self.credentials.expires
 
     def name_of_client(self, public_key: bytes) -> str | None:
-        """Return the name of a client, newcomer or monitor, or None for an unknown key. A newcomer admits no others."""
+        """Return the name of the client, joining replica or monitor with this key, or None if it is unknown. A replica
+        that is not a member yet recognises only its own key."""
         core = self.replica.core
         if not self.folder.is_member:
             return "newcomer" if public_key == self.authenticator.public_key else None

@@ -42,7 +42,8 @@ class AwakeClock:
         self._granted_at = 0
 
     def now(self) -> int:
-        """Monotonic time, for deadlines. It stands still during a turn, as the whole turn may be left out later."""
+        """Return the monotonic time in microseconds, less the excluded time. It is constant during an event loop turn,
+        as the whole turn may be excluded afterwards."""
         return self._latest if self._is_in_turn else self._clock.now() - self._left_out
 
     def wall(self) -> int:
@@ -55,7 +56,8 @@ class AwakeClock:
         return self._left_out
 
     def on_time(self, deadline: int) -> int:
-        """Return the latest time at which a turn scheduled for *deadline* is still on time."""
+        """Return the earliest time at which a turn due at *deadline* could have begun: *deadline*, or the start of the
+        last turn if that is later."""
         return max(deadline, self._latest)
 
     def told(self, began: int) -> None:

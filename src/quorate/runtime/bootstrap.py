@@ -60,7 +60,7 @@ _NEVER_READY: Final = (
 _LOOK_SECONDS: Final = 0.5
 """Interval between checks for a scheduled recovery."""
 _ALONE_SECONDS: Final = 2.0
-"""Interval between checks of whether only this replica's replay differs."""
+"""Interval between checks of whether this is the only replica whose log replay gave different results."""
 _RETRY_SECONDS: Final = 2.0
 _STATUS_INTERVALS: Final = 30
 """Status intervals without a STATUS after which a peer is presumed down. An idle peer sends three in that time."""
@@ -71,8 +71,10 @@ _STOP_SECONDS: Final = 2.0
 
 
 async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -> bool:
-    """Run a replica until SIGTERM or SIGINT. Returns True if it stopped because it is its turn to recover: then
-    start it again. Raises HasLeft when it is no member any more, and what stopped it otherwise."""
+    """Run a replica until SIGTERM or SIGINT. Return True if it stopped in order to recover, and must be restarted.
+
+    Raises HasLeft once it has been removed from the cluster. Any error that stops the replica propagates.
+    """
     with hold_folder(folder.path), _until_signal() as end:
         if folder.has_endorsed:
             remedy = "`quorate restore BACKUP FOLDER --cluster FILE` makes it a replica of that one"
@@ -94,8 +96,8 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
 async def _run_configurations(
     folder: ReplicaFolder, fittings: Fittings, credentials: Credentials | None, end: asyncio.Future[bool]
 ) -> ReplicaFolder:
-    """MEMBER-8: run one assembly for each configuration, until *end* or until the replica has left. Returns its folder
-    as it is then."""
+    """MEMBER-8: run the replica through successive configurations, until *end* is done or the replica is removed.
+    Return its updated folder."""
     assembly, is_first = Assembly(folder, fittings), True
     host = folder.listens_at[0]
     try:
@@ -158,7 +160,8 @@ async def _first_of(*futures: asyncio.Future[Any]) -> None:
 
 
 async def _finishes_before(end: asyncio.Future[bool], work: Coroutine[Any, Any, None]) -> bool:
-    """Run *work*, cancelling it if *end* completes first. Raises the error of either."""
+    """Run *work*, and return whether it finished before *end*. If not, cancel it. An exception from either
+    propagates."""
     task = asyncio.create_task(work)
     try:
         await _first_of(task, end)
@@ -229,7 +232,8 @@ def _chores(
 
 
 async def _retry_version(assembly: Assembly, service: ObjectsService) -> None:
-    """Load the version in force as soon as the operator has supplied it, even if no client calls."""
+    """Keep trying to load a missing version of the replicated classes, so that it is found once the operator supplies
+    it, even if no client calls."""
     while True:
         await asyncio.sleep(_RETRY_SECONDS)
         if service.version_trouble is not None:
@@ -252,7 +256,8 @@ async def _log_missing_peers(assembly: Assembly) -> None:
 
 
 async def _look_up_members(configuration: ClusterConfiguration) -> None:
-    """Resolve all members' addresses, even those not dialled. Leaving needs them, perhaps while lookups fail."""
+    """Resolve and cache all members' host names, even those not dialled. A removed replica must contact them all,
+    perhaps while DNS is failing."""
     await asyncio.gather(*(host_name(one.host).addresses() for one in configuration.replicas), return_exceptions=True)
 
 
@@ -276,8 +281,11 @@ async def _recover_in_time(assembly: Assembly, end: asyncio.Future[bool], fittin
 
 
 async def _recover_if_alone(assembly: Assembly, replay: Replay, end: asyncio.Future[bool], fittings: Fittings) -> None:
-    """DISK-7: stop the replica, so that it recovers, if its replay differs and the others have executed its whole log.
-    A busy group soon has a checkpoint that it can fetch. An idle one makes none unless somebody recovers (REC-4)."""
+    """DISK-7: stop the replica for recovery if its replay gave different results, and its peers have executed its whole
+    log.
+
+    A busy cluster soon produces a checkpoint to fetch, but an idle one does so only for a recovery (REC-4).
+    """
     quorums = quorums_of(assembly.folder.configuration.replica_count)
     while quorums.faults and assembly.replica.last_executed < replay.until:
         await asyncio.sleep(_ALONE_SECONDS)
@@ -374,7 +382,8 @@ async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]
 
 
 async def _disconnect(listener: Listener, dialers: list[Dialer], waits: bool) -> None:
-    """Close all links. The next configuration does not wait for that, or a peer that reads nothing would delay it."""
+    """Close all links, and with *waits* give them time to flush. A reconfiguration does not wait, as a peer that reads
+    nothing could delay it."""
     listener.close()
     for dialer in dialers:
         dialer.close()
@@ -388,7 +397,8 @@ async def _disconnect(listener: Listener, dialers: list[Dialer], waits: bool) ->
 
 
 def _note_start(assembly: Assembly, end: asyncio.Future[bool]) -> None:
-    """Mark the folder as used. A restored one has its votes from the backup, or else recovers by itself."""
+    """Mark the folder as started, and warn if it is new although the cluster has already run. A restored folder needs
+    no warning: it has its votes from the backup, or recovers by itself."""
     path, configuration = assembly.folder.path, assembly.folder.configuration
     is_new = not (has_started(path, configuration.incarnation) or configuration.restored)
     mark_started(path, configuration.incarnation)
@@ -400,7 +410,7 @@ def _note_start(assembly: Assembly, end: asyncio.Future[bool]) -> None:
 
 
 def _watch_storage(assembly: Assembly) -> FileWatch:
-    """Check the files and the disk of the replica now and then."""
+    """Start the disk probe and the scrubbing of the replica's files. Return the `FileWatch` for the caller to run."""
     keeper, interval = assembly.found.keeper, assembly.folder.configuration.settings.scrub_interval_ms
 
     def log_damage(what: str) -> None:

@@ -1,4 +1,4 @@
-"""Coordinates the turns that run in native code with those that `runtime.node` runs in Python.
+"""Coordinates the event loop turns that run in native code with those that `runtime.node` runs in Python.
 
 If the core, links and journal are all native, a normal turn needs no Python: the event loop calls `Turns.take` on
 input. For anything else, such as a STATUS, a new link or a view change, the node runs a turn and then hands back to
@@ -35,7 +35,8 @@ class TurnTaker(Protocol):
     """The part of `runtime.node.Node` that is needed here."""
 
     def go_on(self, users: Iterable[Link], began: int) -> None:
-        """Continue in Python a native turn that started at *began*. *users* are newly active client links."""
+        """Finish in Python an event loop turn that native code started at *began*. *users* are newly active client
+        links."""
 
     def set_alarm(self, deadline: int) -> None:
         """Schedule a turn no later than *deadline*."""
@@ -44,7 +45,7 @@ class TurnTaker(Protocol):
         """Charge recent work to the clients' accounts."""
 
     def stop(self) -> None:
-        """Stop running turns."""
+        """Stop running event loop turns."""
 
 
 class CompiledDriver(Outlet):
@@ -162,6 +163,7 @@ class CompiledDriver(Outlet):
         asyncio.get_running_loop().call_soon(again)
 
     def hear(self, trouble: int, stable: int) -> None:
-        """Pass the vote writer's status to the keeper. See `VotesWriter.news`."""
+        """Pass the native vote writer's errno (*trouble*) and stable checkpoint number to the `Keeper`. See
+        `VotesWriter.news`."""
         if self._keeper is not None:
             self._keeper.learn(trouble, stable)

@@ -34,8 +34,8 @@ _REASON_MAX: Final = 300
 
 
 def watch_for_crashes(folder: Path) -> None:
-    """Have the system's signals for a crash (SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT) written to a file in the
-    replica's folder. If nothing can be written there, the start of the replica says so."""
+    """Enable `faulthandler`, so that a fatal signal (SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT) leaves a traceback in
+    the replica's folder. An unwritable folder is ignored here, as startup reports it."""
     with suppress(OSError):
         descriptor = os.open(folder / FILE, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         faulthandler.enable(descriptor, all_threads=False)

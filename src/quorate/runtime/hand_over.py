@@ -37,7 +37,7 @@ class _Memory(msgspec.Struct, array_like=True):
 
 def hand_over(replica: Replica, service: Service, records: list[Record], inner: Service | None = None) -> None:
     """Save a replica's *records* and stable state for use after `exec`. *inner* is the service without its wrappers.
-    The file of its classes may have been edited since it was started."""
+    Its initial class version is saved too, as the source file may have been edited since startup."""
     first_version = inner.first_version if isinstance(inner, ObjectsService) else None
     journal, stable = MemoryJournal(records), 0
     leaves: dict[Path, bytes] = {}
@@ -66,7 +66,8 @@ def _leaves_of(service: Service, sequence_number: int, root: bytes) -> dict[Path
 
 
 def take_over(service: Service) -> list[Record] | None:
-    """Fill the new *service* with the state that was handed over, and return the records. None: nothing was."""
+    """Load the state handed over by the previous process into the fresh *service*, and return the records. Return None
+    if nothing was handed over."""
     descriptor = os.environ.pop(DESCRIPTOR, None)
     if descriptor is None:
         return None

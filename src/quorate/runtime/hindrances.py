@@ -23,7 +23,8 @@ QUIET_US: Final = 3_000_000
 
 
 class Hindrances:
-    """Checks that a newcomer has the code of the classes, a folder that it can write, and its links."""
+    """Checks that a joining replica has the code of the replicated classes, a writable folder, and links to its future
+    peers."""
 
     def __init__(
         self,
@@ -41,7 +42,7 @@ class Hindrances:
         self._cut_off_since: int | None = None
 
     def check(self) -> bool:
-        """Whether something keeps the newcomer from joining. The first reason is logged."""
+        """Whether a local problem keeps this replica from joining. The first one found is logged."""
         path, say = self._folder.path, self._telemetry.say_now_and_then
         if (lacking := next(_lacking_versions(unwrapped(self._service)), None)) is not None:
             remedy = f"copy a member's `versions` into {path}, and install its libraries; until then it does not join"
@@ -60,10 +61,12 @@ class Hindrances:
 
 
 def _lacking_versions(service: Service) -> Iterator[dict[str, str]]:
-    """The versions of the replicated classes that the state needs and this machine cannot load, as fields of a log
-    line. Versions do not travel with the state, and all members without one would stop at the same call.
+    """Yield log fields for each class version that the state needs but this machine cannot load. State transfer does
+    not copy code, and all members that lack a version would stop at the same call.
 
-    An empty file says that an earlier version is lost everywhere. Otherwise no member could ever be replaced."""
+    An empty file marks an earlier version as lost everywhere, and is accepted. Otherwise no member could ever be
+    replaced.
+    """
     if not isinstance(service, ObjectsService) or service.versions is None:
         return
     for version in sorted(service.needed_versions()):

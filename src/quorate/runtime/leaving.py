@@ -1,8 +1,8 @@
 """Shutdown of a removed replica (MEMBER-12).
 
-It may be the only one that has the transition. So it hands the chain to whoever connects, and to the new members, until
-a quorum of these has it. Then it destroys its key: with the keys of a whole former quorum, a thief could show a false
-chain to a client that has slept since.
+It may be the only one that has the transition. So it hands the chain of configurations to whoever connects, and to the
+new members, until a quorum of these has it. Then it destroys its key: with the keys of a whole former quorum, a thief
+could show a false chain to a client that has been offline since.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ log: Final = logging.getLogger("quorate")
 
 
 class _Proofs:
-    """Notes who has completed a handshake, and keeps no link. Satisfies `net.links.LinkHandler`."""
+    """A `net.links.LinkHandler` that records which replicas complete a handshake, and then closes each link."""
 
     def __init__(self, departure: Departure) -> None:
         self._departure = departure

@@ -30,7 +30,7 @@ class AlreadyRunning(ConfigurationError):
 def hold_folder(folder: Path) -> Iterator[None]:
     """Lock a folder. Two processes with the identity of one replica would contradict each other's votes.
 
-    The system removes the lock when the process ends, however it ends. The file stays, and keeps its time: that says
+    The system removes the lock when the process ends, however it ends. The file stays, and keeps its mtime, which shows
     when an older Quorate was started last, and so with which version of the classes (`runtime.disk.history`)."""
     path = folder / LOCK_FILE
     try:
@@ -91,7 +91,7 @@ def is_running(folder: Path) -> bool:
 def has_started(folder: Path, incarnation: str) -> bool:
     """Whether a replica was started from this folder in this incarnation of the cluster. Then it may have voted.
 
-    A damaged marker that names no incarnation counts as one that names this one."""
+    A damaged marker that names no incarnation counts as a start."""
     path = folder / MARKER_FILE
     try:
         marked = path.read_text(encoding="ascii", errors="replace").strip()
@@ -103,9 +103,12 @@ def has_started(folder: Path, incarnation: str) -> bool:
 
 
 def mark_started(folder: Path, incarnation: str) -> None:
-    """Write the marker, on disk before the first vote leaves: this incarnation was started from this folder.
+    """Durably record that a replica has started from this folder in this incarnation. Call this before sending any
+    vote.
 
-    A marker that is there already is not touched. An older one is replaced as a whole, so that there is always one."""
+    An existing marker for this incarnation is left alone. An older one is replaced atomically, so there is always a
+    marker.
+    """
     if has_started(folder, incarnation):
         return
     path = folder / MARKER_FILE
@@ -118,7 +121,7 @@ def mark_started(folder: Path, incarnation: str) -> None:
 
 
 def forget_start(folder: Path) -> None:
-    """Remove the marker: the cluster has a new incarnation, in which nobody has voted."""
+    """Remove the start marker, because the cluster has a new incarnation, in which nobody has voted."""
     path = folder / MARKER_FILE
     try:
         path.unlink(missing_ok=True)

@@ -124,7 +124,7 @@ if native.is_used:
 class WatchedService(WithoutExits):
     """A service wrapper that logs exceptions and re-raises them.
 
-    Those of `fetch` and `release` are swallowed: `fetch` returns None, and a later `release` frees the rest.
+    Exceptions from `fetch` and `release` are swallowed: `fetch` returns None, and a later `release` frees the rest.
     """
 
     def __init__(

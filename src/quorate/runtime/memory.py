@@ -42,7 +42,8 @@ def settle_memory() -> None:
 
 
 def _collect_earlier_configurations() -> None:
-    """Collect repeatedly: what a native object held becomes collectable only in the pass after it is freed."""
+    """Unfreeze and garbage-collect the objects of earlier configurations. This takes several passes, as what a native
+    object held becomes collectable only after that object is freed."""
     gc.unfreeze()
     for _ in range(_COLLECTIONS_MAX):
         if not gc.collect():

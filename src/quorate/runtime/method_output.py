@@ -40,7 +40,8 @@ def capture_method_output(folder: ReplicaFolder, *, is_relayed: bool) -> None:
 
 @contextmanager
 def logging_as_in_a_replica() -> Iterator[None]:
-    """Format the messages that a replica formats by default. Before state format 5, that can change the state."""
+    """Within the block, format replicated methods' log messages at INFO and above, as a replica does by default. Before
+    state format 5, formatting a message can change the state."""
     root, handler = logging.getLogger(), _MethodHandler()
     level = root.level
     root.addHandler(handler)
@@ -61,13 +62,13 @@ def _origin_of(record: logging.LogRecord) -> Surroundings | None:
 
 
 class MethodStream:
-    """A text stream that diverts what methods write to it."""
+    """A text stream wrapper that diverts the output of replicated methods to the replica's log."""
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
 
     def write(self, text: str) -> int:
-        """As `TextIO.write`."""
+        """Write *text* to the method output if a replicated method is running, or else to the wrapped stream."""
         surroundings = _running_method()
         if surroundings is None or not isinstance(text, str):
             return self._stream.write(text)
@@ -75,11 +76,12 @@ class MethodStream:
         return len(text)
 
     def writelines(self, lines: Iterable[str]) -> None:
-        """As `TextIO.writelines`."""
+        """Concatenate *lines* and pass them to `write`."""
         self.write("".join(lines))
 
     def flush(self) -> None:
-        """As `TextIO.flush`. A broken pipe at one replica must not become the result of a method."""
+        """Flush the stream, except inside a replicated method: a broken pipe at one replica must not become the
+        method's result."""
         if _running_method() is None:
             self._stream.flush()
 
@@ -89,7 +91,8 @@ class MethodStream:
 
 class _MethodHandler(logging.Handler):
     def handle(self, record: logging.LogRecord) -> bool:
-        """An entry that cannot be migrated fails only the message, as replicas at another level do not read it."""
+        """Handle a log record. If formatting it reads an entry that cannot be migrated, only the message fails and not
+        the method, because replicas with another log level never read that entry."""
         if _origin_of(record) is None or not has_feature(features.READS_NEVER_WRITE):
             return super().handle(record)
         with suppress(Exception):  # `emit` has reported it

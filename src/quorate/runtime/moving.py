@@ -64,8 +64,8 @@ async def keep_trying(write: Callable[[], _Result], telemetry: Telemetry, end: a
 
 
 async def probe_unconnected(identity: Identity, own_id: int, roster: Roster, credentials: Credentials | None) -> None:
-    """Probe the replicas with higher ids now and then, while they have not connected. If either side has missed a
-    change, they may not know this replica's address, and the probe carries the chain."""
+    """Periodically probe the unconnected replicas with higher ids, which should have dialled this one. If either side
+    missed a reconfiguration they may not know its address, so the probe carries the configuration chain."""
     replicas = identity.configuration.replicas
     while True:
         await asyncio.sleep(PROBE_PAUSE_SECONDS)

@@ -77,7 +77,7 @@ class Roster:
         return self._clients.get(public_key, ())
 
     def looks_on(self, link: Link) -> None:
-        """Record an INSPECT on a link. Unless it is already active, it gets no broadcast replies."""
+        """Record that a client link sent INSPECT. If it has sent nothing else, it gets no broadcast replies."""
         if link not in self._users:
             self._onlookers.add(link)
             link.note(takes_part=False)
@@ -112,7 +112,8 @@ class Roster:
         return None if self._native_route is None else self._native_route(client, is_request, number)
 
     def receivers(self, reply: Reply | ReadReply) -> Iterable[Link]:
-        """SESS-5: the links that get a reply."""
+        """SESS-5: return the links to send a reply on: the one that delivered the request, or else the client's
+        `audience` unless it has more than `BROADCAST_MAX` links."""
         number = place_of(reply.session, reply.timestamp) if isinstance(reply, Reply) else reply.nonce
         link = self.origin(reply.client, isinstance(reply, Reply), number)
         if link is not None:

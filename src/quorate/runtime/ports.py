@@ -36,8 +36,8 @@ class Peer(Protocol):
 
     @property
     def half(self) -> bytes:
-        """The value from which a replica's session keys with clients are derived (KEY-5). A client has none, and uses
-        the field to say that it can follow changes of members."""
+        """A replica's key share, from which its session keys with clients are derived (KEY-5). A client has none, and
+        sets the field only to show that it supports reconfiguration."""
 
     @property
     def name(self) -> str:

@@ -33,7 +33,7 @@ _BURST: Final = 200
 
 
 class ProofHandler:
-    """Signs receipts, and keeps evidence and observations."""
+    """Signs receipts, stores evidence of misbehaviour, and counts refusals and complaints against other replicas."""
 
     def __init__(
         self,
@@ -55,7 +55,7 @@ class ProofHandler:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether `end_turn` has to be called after the next turn too."""
+        """Whether receipt requests are waiting for their batches to commit, so that `end_turn` must be called again."""
         return self._signer.is_waiting
 
     def take(self, link: Link, message: ForProofs, now: int) -> None:
@@ -84,7 +84,8 @@ class ProofHandler:
                 writing.add_done_callback(partial(self._log, evidence))
 
     def end_turn(self, now: int) -> None:
-        """Send the signatures. They wait for the disk, since the replica's own COMMIT counts before it is written."""
+        """Send the answers to ATTEST that are ready. They are queued behind pending disk writes, since the replica
+        counts its own COMMIT before it is written."""
         if self._signer.is_waiting:
             self._answers += self._signer.settle(now)
         while self._answers:

@@ -24,9 +24,9 @@ _BYTES_MAX: Final = 4 << 20
 _ENTRY_BYTES: Final = 256
 """Approximate memory overhead of a queued line."""
 _WRITE_SECONDS: Final = 0.01
-"""How long a caller waits for its line, so that a crash right afterwards does not lose it."""
+"""How long a caller waits for its line to be written, so that a crash right afterwards does not lose it."""
 _NO_WAIT_SECONDS: Final = 1.0
-"""How long callers do not wait after such a wait has timed out."""
+"""How long callers skip the `_WRITE_SECONDS` wait after it has timed out."""
 _STALL_SECONDS: Final = 5.0
 """Time without progress after which an exiting process abandons its output."""
 

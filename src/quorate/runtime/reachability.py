@@ -1,4 +1,4 @@
-"""Checks the links that a newcomer will need as a member (MEMBER-2).
+"""Checks the links that a joining replica (a newcomer) will need as a member (MEMBER-2).
 
 While it catches up, it connects to all members. Afterwards the higher id connects to the lower, and it needs links to
 the other newcomers too. So the replicas that vote probe the newcomers, and each notes whose probes arrive.
@@ -47,7 +47,8 @@ class Reachability:
     async def probe_newcomers(
         self, identity: Identity, credentials: Credentials | None, could_vote: Callable[[], bool]
     ) -> None:
-        """Probe the newcomers of each change until its border is fixed, while this replica could vote with them."""
+        """Keep probing the replicas that a pending reconfiguration adds, until all are ready. Nothing is sent while
+        *could_vote* returns False."""
 
         async def probe_one(member: Member) -> None:
             key = bytes.fromhex(member.public_key)
@@ -68,8 +69,8 @@ class Reachability:
             self._note(self._incoming, key)
 
     def missing_links(self) -> list[str]:
-        """Return the dead link directions, if they cut this joining replica off from a quorum of the next
-        configuration. It must not wait for all: a faulty replica could block every change."""
+        """Return the missing links ("to NAME", "from NAME") if they cut this joining replica off from a quorum of the
+        next configuration, or else an empty list. Requiring all links would let a faulty replica block every change."""
         peers = self._next_peers()
         missing = [why for member in peers if (why := self._why_down(member)) is not None]
         count = 1 + len(peers)

@@ -13,7 +13,8 @@ from quorate.messages.reads import Await, Read
 from quorate.runtime.ports import Link
 
 BROADCAST_MAX: Final = 64
-"""Maximum number of a client's links for broadcasting a reply without a route. Older clients rely on that."""
+"""A reply without a known route is sent on all of its client's links, if there are at most this many. Older clients
+rely on that."""
 SESSION_ROUTES: Final = 32_768
 READ_ROUTES: Final = 8192
 AWAIT_ROUTES: Final = 32_768

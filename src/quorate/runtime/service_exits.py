@@ -36,8 +36,9 @@ def _is_ctrl_c(error: BaseException) -> bool:
 
 
 class WithoutExits(ServiceWrapper):
-    """Guards every method and hook that the core calls. A restore uses it directly, so Ctrl-C passes. A replica uses
-    the subclass `WatchedService`."""
+    """A service wrapper that converts `SystemExit` and the like to ServiceExit, in every method and hook that the core
+    calls. Ctrl-C passes through, because a restore uses this class directly. A replica uses the subclass
+    `WatchedService`."""
 
     def __init__(self, inner: Service) -> None:
         super().__init__(inner)

@@ -37,7 +37,7 @@ class _Formatter(logging.Formatter):
 
 
 class TextFormatter(_Formatter):
-    """`time level event key=value ...`; values with spaces in them are quoted."""
+    """Formats log records as `time level event key=value ...`. Values with spaces are quoted."""
 
     def format(self, record: logging.LogRecord) -> str:
         fields = self.flatten(record)
@@ -48,7 +48,7 @@ class TextFormatter(_Formatter):
 
 
 class JsonFormatter(_Formatter):
-    """One JSON object a line."""
+    """Formats each log record as one line of JSON."""
 
     def format(self, record: logging.LogRecord) -> str:
         return json.dumps(self.flatten(record), default=_plain, ensure_ascii=False)

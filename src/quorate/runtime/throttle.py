@@ -27,11 +27,12 @@ QUANTUM: Final = 2000
 SLACK: Final = 1000
 """Minimum wait in microseconds. The event loop's timers are late by about as much."""
 OPERATION_OVERHEAD: Final = 3
-"""Microseconds for decoding, authenticating and sending. The meter misses them, and a native GET takes less."""
+"""Microseconds charged per operation for decoding, authenticating and sending. The meter misses this time, which
+exceeds that of a native GET."""
 FLOOD_FRAMES: Final = 8
 FLOOD_FACTOR: Final = 3
-"""Cost multiplier for a connection with over `FLOOD_FRAMES` held frames. It ignores the advice, so it pays for the
-turns spent queueing its frames."""
+"""Cost multiplier for a connection with over `FLOOD_FRAMES` held frames. Such a client ignores the throttling advice,
+so it pays for the time spent queueing its frames."""
 FRAME_WORK_MIN: Final = 50
 READ_AGE_MAX: Final = 500_000
 """Microseconds after which a held READ is dropped: other replicas have answered it, or its client has had it
@@ -69,7 +70,8 @@ class Throttle:
         self._requests: dict[bytes, tuple[Link, _Held]] = {}
         self._bytes: Counter[bytes] = Counter()
         self._busy_until = 0
-        """Estimated completion time of the last admitted requests and READs. They may be charged turns later."""
+        """Estimated completion time of the last admitted requests and READs. Their measured cost may arrive only
+        later."""
         self._advise_at = 0
         self.held_messages = 0
         """Number of messages delayed so far."""

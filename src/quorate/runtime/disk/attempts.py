@@ -108,7 +108,8 @@ class Executing:
 
     @property
     def quiet_file(self) -> mmap.mmap | None:
-        """The mapping, for native code to do `begin` and `end` itself. None after a recent failure, or with skips."""
+        """The memory-mapped file, so that native code can do `begin` and `end` itself. None if Python must do so,
+        because a batch failed recently or the skip list is not empty."""
         is_quiet = self._suspect is None and not self._skipped_now() and self._done() >= self._wary_until
         return self._map if is_quiet else None
 
@@ -118,7 +119,8 @@ class Executing:
         _BATCH.pack_into(self._map, _PRESENT_AT, sequence_number, digest)
 
     def end(self, is_executed: bool) -> None:
-        """Record that the batch ended without a crash. If it was not executed, it becomes the suspect."""
+        """Record that the batch ended without a crash. If it was not executed, record it as the last failed batch
+        (`Suspect`)."""
         present = self._map[_PRESENT_AT:_DONE_AT]
         batch = Batch(*_BATCH.unpack(present))
         if not is_executed:

@@ -21,7 +21,7 @@ class ChangedLeaves(Protocol):
         """Set the baseline: a checkpoint with these *leaves* that is already on disk."""
 
     def search(self, sequence_number: int, root: bytes) -> Iterator[None]:
-        """Look for what changed up to the checkpoint with this digest, in steps of one node."""
+        """Find the leaves that changed up to the checkpoint with digest *root*, yielding after each node."""
 
     def take(self) -> Mapping[Path, Change]:
         """Return and clear the changed leaves. The caller must write them."""
@@ -94,8 +94,8 @@ class SearchedLeaves:
         return changed
 
     def _compare(self, sequence_number: int, path: Path, digest: bytes) -> list[tuple[Path, bytes]]:
-        """Compare a node with the version before. Note a leaf that changed, and look at the children of an inner
-        node later."""
+        """Compare a node with its last written version. Record a leaf as changed; for an inner node, return the paths
+        and digests of its changed children."""
         data = self._fetch(sequence_number, path) or b""
         kind = kind_of_node(path, data, digest)
         require(kind is not None, f"the node {path} of the state in memory has its digest")

@@ -32,7 +32,7 @@ class CompiledKeeper(Keeper):
         """Whether disk notifications come from the event loop instead of a native driver."""
 
     def commit(self, records: Sequence[Record], then: Callable[[], None]) -> None:
-        """Write *records*, as `Keeper.commit` says."""
+        """Write *records*, and call *then* once they are durable. See `Keeper.commit`."""
         number, is_finished = self._journal.commit(records)
         if is_finished and not self._unfinished:
             then()

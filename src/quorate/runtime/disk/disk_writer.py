@@ -34,7 +34,8 @@ VOTES_A_LOOK: Final = 128 << 10
 STATE_A_LOOK: Final = 1 << 20
 """Bytes read per scrub step. Vote writes wait for the step."""
 PAUSE_INTERVALS: Final = 40
-"""Number of intervals skipped after a pass. Small files would otherwise be read several times a second."""
+"""Number of scrub intervals to skip after a complete pass. Small files would otherwise be read several times a
+second."""
 VOTES: Final = "votes"
 STATE: Final = "state"
 _Result = TypeVar("_Result")
@@ -54,7 +55,7 @@ class CheckedFile(Protocol):
         """Number of completed integrity scans by `look`."""
 
     def look(self, size: int) -> Damage | None:
-        """Check that the file is in its place, and its next *size* bytes."""
+        """Check that the file is still at its path, and verify its next *size* bytes. Return any damage found."""
 
     def rewrite(self) -> None:
         """Write the file anew."""
@@ -68,7 +69,8 @@ class States(Protocol):
 
     @property
     def spare_bytes(self) -> int:
-        """Reusable space inside the files; negative if they need more for the present state. Any thread may ask."""
+        """Bytes of reusable space inside the files, or a negative number if they must grow to hold the current state.
+        Thread-safe."""
 
     @property
     def damaged(self) -> list[str]:
@@ -76,7 +78,7 @@ class States(Protocol):
 
     @property
     def lacks_leaves(self) -> bool:
-        """Whether `write` needs leaves to be supplied again to repair those files. Thread-safe."""
+        """Whether `write` needs leaves to be supplied again to repair the damaged files. Thread-safe."""
 
     def write(self, sequence_number: int, changes: Mapping[Any, Any], /) -> list[TreePath]:
         """Write the changes. Return the leaves that must be rewritten."""
@@ -89,7 +91,8 @@ class States(Protocol):
         """Number of completed integrity scans by `look`."""
 
     def look(self, size: int) -> Damage | None:
-        """Check that the files are in their places, and their next *size* bytes."""
+        """Check that the files are still at their paths, and verify their next *size* bytes. Return any damage
+        found."""
 
     def close(self) -> None:
         """Close the files."""
@@ -125,16 +128,17 @@ class Keeper:
 
     @property
     def spare_bytes(self) -> int:
-        """See `States.spare_bytes`."""
+        """Bytes of reusable space inside the state files. See `States.spare_bytes`."""
         return self.states.spare_bytes
 
     def commit(self, records: Sequence[Record], then: Callable[[], None]) -> None:
-        """Write *records*, and call *then* on the event loop once they are as durable as the setting promises.
-        Records that name a state are written after that state. The calls come in the order of the commits."""
+        """Write *records*, and call *then* on the event loop once they are as durable as the setting promises. Records
+        that refer to a checkpoint are written after its state. The callbacks run in commit order."""
         raise NotImplementedError
 
     def keep_state(self, sequence_number: int, leaves: Mapping[Any, Change]) -> Future[list[TreePath]]:
-        """Write what changed up to a checkpoint. Returns what `StateLog.write` returns, once it is on disk."""
+        """Start writing a checkpoint's changed leaves. Once they are on disk, the future resolves to the paths of the
+        leaves that the next write must include (`StateLog.write`)."""
         loop = asyncio.get_running_loop()
         self._newest_state = self._submit(self._writers[STATE], self._write_state, sequence_number, leaves, loop)
         return self._newest_state
@@ -160,7 +164,7 @@ class Keeper:
             self._submit_look(name, files, size)
 
     async def check_paths(self) -> None:
-        """Check that all files are in their places, without reading them."""
+        """Check that no file was deleted or replaced, without reading the contents."""
         for name, files in ((VOTES, self._file), (STATE, self.states)):
             if name not in self._troubles:
                 await asyncio.shield(asyncio.wrap_future(self._submit_look(name, files, 0)))
@@ -268,7 +272,7 @@ class Keeper:
 
 
 class PythonKeeper(Keeper):
-    """Writes votes in a thread of Python."""
+    """A `Keeper` that writes votes in a Python thread."""
 
     def __init__(self, journal: FileJournal, states: States, is_synced: bool) -> None:
         super().__init__(journal, states)
@@ -277,10 +281,10 @@ class PythonKeeper(Keeper):
         self._syncer = ThreadPoolExecutor(1, "sync")
         self._is_syncing = False
         self._committing = 0
-        """The commits that are not finished."""
+        """Number of commits in progress."""
 
     def commit(self, records: Sequence[Record], then: Callable[[], None]) -> None:
-        """Write *records*, as `Keeper.commit` says."""
+        """Write *records*, and call *then* once they are durable. See `Keeper.commit`."""
         loop = asyncio.get_running_loop()
         if self._is_appended_at_once(records):
             then()
@@ -305,8 +309,8 @@ class PythonKeeper(Keeper):
         super().close()
 
     def _is_appended_at_once(self, records: Sequence[Record]) -> bool:
-        """Write records at once if they need not be synced, the thread is idle, and no state has to be written
-        before."""
+        """Append records directly on the event loop, and return whether that succeeded. This requires async durability,
+        an idle writer thread, and no records that wait for a checkpoint's state."""
         is_free = self._committing + self._looks == 0 and self._journal.is_ready and not _speak_of_a_state(records)
         if self._is_synced or not is_free:
             return False
@@ -351,8 +355,8 @@ def _call(loop: asyncio.AbstractEventLoop, what: Callable[[], None]) -> None:
 
 
 def _speak_of_a_state(records: Sequence[Record]) -> bool:
-    """Whether these records must wait for a state to reach the disk. The state of a checkpoint is already there. A
-    fetched one is on its way."""
+    """Whether these records refer to a checkpoint, and so must be written after its state. A locally taken checkpoint
+    is on disk already, but a fetched one may not be."""
     return any(isinstance(record, CheckpointRecord | StableRecord) for record in records)
 
 

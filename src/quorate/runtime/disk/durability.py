@@ -114,7 +114,7 @@ def find(folder: ReplicaFolder) -> Found:
 
 
 def _sync_found(folder: ReplicaFolder, journal: FileJournal) -> None:
-    """DISK-1: fsync the loaded files, as the last process may have died before its sync. This one must not repeat
+    """DISK-1: fsync the loaded files, as the last process may have died before its sync. This process must not repeat
     votes, or vote under a `cluster.toml`, that a power cut could still undo."""
     try:
         journal.sync_loaded()
@@ -134,7 +134,8 @@ def _in_memory(folder: ReplicaFolder, service: Service, was_there: bool) -> Foun
 
 
 def _why_not_this_newcomer(folder: ReplicaFolder, records: Sequence[Record]) -> str | None:
-    """MEMBER-11: return why votes count as lost if a former newcomer has only key records, or else None."""
+    """MEMBER-11: return a "votes lost" reason if a member that was added by reconfiguration has only key records, as it
+    must then have joined from another folder. Otherwise return None."""
     first = folder.configuration.first()
     is_founder = folder.settings.replica_id is not None or (first and folder.key_pair.public_key in first.member_keys())
     was_newcomer = folder.is_member and not is_founder
@@ -169,7 +170,8 @@ def _with_state(found: Found, folder: ReplicaFolder, journal: FileJournal) -> Fo
 
 
 def _begin_with(kept: KeptService, stable: int, leaves: dict[TreePath, bytes], keeper: Keeper) -> None:
-    """Give the service its stored state. `changed_settings` cannot tell whether a user's class can read it."""
+    """Load the stored state into the service. Raises ConfigurationError if the service cannot read it, which
+    `changed_settings` cannot predict for a user's class."""
     try:
         kept.begin(stable, leaves)
     except InvariantViolation as error:
@@ -181,7 +183,7 @@ def _begin_with(kept: KeptService, stable: int, leaves: dict[TreePath, bytes], k
 
 def check_settings(folder: ReplicaFolder) -> None:
     """Raise ConfigurationError if the replica's storage depends on a setting that was changed (DISK-6). Nothing is
-    written. Votes that are missing or damaged depend on nothing."""
+    written. A missing or damaged vote log passes the check."""
     journal = FileJournal(storage_of(folder), owner_of(folder))
     if _load(journal, was_there=True) is None:
         _check_settings(folder, journal.records())
@@ -193,7 +195,7 @@ def _check_settings(folder: ReplicaFolder, records: Sequence[Record]) -> None:
 
 
 def _keeper_of(journal: FileJournal, states: States, place: Path, owner: Owner, is_synced: bool) -> Keeper:
-    """Create the native keeper if the extension is in use, or else the Python one."""
+    """Create the disk writer: the native one if the extension is in use, or else the Python one."""
     if not native.is_used:
         return PythonKeeper(journal, states, is_synced)
     journal.close()
@@ -214,8 +216,8 @@ def _load(journal: FileJournal, was_there: bool) -> str | None:
 
 
 def let_recover(folder: ReplicaFolder, is_clean: bool) -> None:
-    """Make the replica recover at its next start, whatever it kept. It keeps the stable checkpoint of its state,
-    whose certificate and digest are checked then; with *is_clean* it keeps nothing. Raises ConfigurationError."""
+    """Mark a stopped replica to recover at its next start. Its stable checkpoint is kept and verified then, unless
+    *is_clean* is set. Raises ConfigurationError."""
     configuration = folder.configuration
     if quorums_of(configuration.replica_count).faults == 0:
         raise ConfigurationError(f"{folder.path}: with fewer than four replicas none can be spared while it recovers")

@@ -43,10 +43,10 @@ class KeptService(ServiceWrapper):
         self.release = inner.release
         self._keep = keep
         self._version = 0
-        """The newest checkpoint that is on disk; at first that of the empty state."""
+        """Sequence number of the newest checkpoint on disk; 0 for the initial, empty state."""
         self._changed = changed_leaves_of(inner)
         self._wanted: list[Path] = []
-        """Leaves that are written with the next version, changed or not."""
+        """Paths of the leaves that the state log wants rewritten with the next checkpoint, changed or not."""
         self._copies: dict[Path, bytes] = {}
         self._search: Iterator[None] | None = None
         self._writing: Future[list[Path]] | None = None
@@ -56,7 +56,8 @@ class KeptService(ServiceWrapper):
         """The writes of a partly installed state, since the last complete version."""
 
     def begin(self, sequence_number: int, leaves: dict[Path, bytes]) -> None:
-        """Move *leaves* into the inner service, which is new. They are on disk as this version."""
+        """Load checkpoint *sequence_number*, which is already on disk, by moving its *leaves* into the fresh inner
+        service."""
         move_into(emptied(self.inner), sequence_number, leaves, self._changed.take)
         self._version = self._frozen = sequence_number
         self._changed.begin(sequence_number, leaves)
@@ -86,7 +87,8 @@ class KeptService(ServiceWrapper):
         return digest
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """Take over a fetched state, consuming *leaves*. Records that name it are written after it."""
+        """Install a fetched state, consuming *leaves*, and start writing it. Records that refer to it are written
+        afterwards."""
         self._wanted, self._copies = [], {}
         move_into(self.inner, sequence_number, leaves if isinstance(leaves, dict) else dict(leaves), self._write_piece)
         digest = self.inner.digest(sequence_number)

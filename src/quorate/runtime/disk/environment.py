@@ -43,8 +43,8 @@ def environment_of(folder: ReplicaFolder) -> dict[str, str]:
 
 
 def _sources_of(service: str) -> dict[str, str]:
-    """The digests of a user's service, and of the imported modules beside it. A file of replicated classes is left
-    out, as its versions are kept."""
+    """Return the source digests of a user's service and of the imported modules in its folder, by display name. A file
+    of replicated classes is omitted, as its versions are archived."""
     origin = getattr(sys.modules.get(service.partition(":")[0]), "__file__", None)
     if service in BUILT_IN or origin is None:
         return {}
@@ -61,7 +61,8 @@ def _sources_of(service: str) -> dict[str, str]:
 
 
 def with_period(periods: Sequence[Period], present: Period) -> tuple[Period, ...]:
-    """Append *present* if the environment changed, and drop periods in which no new batch was executed."""
+    """Return the history of execution environments, with *present* appended if its environment is new. Periods in which
+    no new batch was executed are dropped."""
     kept = [period for period in periods if period.since < present.since]
     if not kept or kept[-1].environment != present.environment:
         kept.append(present)

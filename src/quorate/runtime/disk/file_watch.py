@@ -46,13 +46,13 @@ class FileWatch:
         return self._unwritten + ([] if self._found.keeper is None else self._found.keeper.states.damaged)
 
     async def run(self) -> None:
-        """Check at intervals, for ever."""
+        """Check the files every `CHECK_SECONDS`, until cancelled."""
         while True:
             await asyncio.sleep(CHECK_SECONDS)
             await self.check()
 
     async def check(self, *, with_state: bool = True) -> None:
-        """Check once, and repair as long as the disk accepts writes."""
+        """Check the files once, and rewrite missing or damaged ones unless the disk is failing."""
         before, keeper = self._unwritten, self._found.keeper
         for path in await asyncio.wrap_future(self._thread.submit(self._repair_small_files)):
             if path.name not in before:
@@ -76,7 +76,8 @@ class FileWatch:
                 await service.write_again(lambda: keeper.states.lacks_leaves and keeper.trouble is None)
 
     def _repair_small_files(self) -> list[Path]:
-        """Compare the sizes of all files, and the contents of the next one. Returns those that were wrong."""
+        """Check the start marker, conditions and class sources, and rewrite and return those that are missing or
+        changed. Each call compares the sizes of all, and the contents of one in rotation."""
         files, service = dict(self._constant), unwrapped(self._found.service)
         if isinstance(service, ObjectsService) and service.versions is not None:
             archive = service.versions.archive

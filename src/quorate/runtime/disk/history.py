@@ -43,7 +43,7 @@ def first_version_of(service: str, place: Path, owner: Owner, records: Sequence[
 
 
 def keep_classes(service: Service, replica: Path) -> None:
-    """Keep the versions of a service of replicated classes in the replica's folder, or warn."""
+    """Archive the service's class versions in the replica's folder. Log a warning if that fails."""
     try:
         if isinstance(service, ObjectsService) and service.versions is not None:
             service.versions.keep_in(replica)

@@ -24,7 +24,7 @@ from quorate.services.store import tree_of
 INTERVAL_SECONDS: Final = 1.0
 SHORT_INTERVAL_SECONDS: Final = 0.1
 _SCARCE_BYTES: Final = 1 << 30
-"""Free space below which a fast writer could fill the disk within the longer interval."""
+"""Free space below which the disk is polled more often, as a fast writer could fill it within `INTERVAL_SECONDS`."""
 _CONNECT_SECONDS: Final = 1.0
 _WITHOUT_DISK: Final = Space(RESERVE_MAX, RESERVE_MAX)
 """A dummy measurement that withdraws a now diskless replica's earlier report."""
@@ -100,7 +100,8 @@ class SpaceWatch:
                 result.set_result(measure(self._folder, spare_bytes))
 
     def _is_connecting(self, node: Node) -> bool:
-        """Whether a new cluster's replicas are still connecting. A report would make it look used to the last one."""
+        """Whether a new cluster's replicas are still connecting. Disk reports wait meanwhile: executing one would make
+        the last replica warn that the cluster has run without it."""
         if len(node.first_heard()) < self._folder.configuration.replica_count - 1:
             self._unconnected_at = time.monotonic()
         return not self._replica.last_executed and time.monotonic() < self._unconnected_at + _CONNECT_SECONDS

@@ -1,4 +1,4 @@
-"""Opens the store of a service at a replica's start, and lets the replica's keeper write it."""
+"""Opens the store of a service at a replica's start, and lets the replica's disk writer write it."""
 
 from __future__ import annotations
 
@@ -55,11 +55,12 @@ class StoredStates:
         return self._engine.reusable_bytes
 
     def write_with(self, keeper: Keeper) -> None:
-        """Route the store's writes through the keeper's thread."""
+        """Route the store's writes through the disk writer's thread."""
         self._tree.nodes.writer = partial(keeper.keep_state, 0)
 
     def write(self, sequence_number: int, changes: Changes, /) -> list[TreePath]:
-        """Add and remove nodes. They belong to no single checkpoint, and none has to be written once more."""
+        """Add and remove tree nodes in the store. *sequence_number* is ignored, as nodes are shared between
+        checkpoints. Always returns an empty list: nothing needs rewriting."""
         self._tree.nodes.write(changes)
         return []
 

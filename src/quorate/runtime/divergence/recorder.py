@@ -53,7 +53,8 @@ def read_saved(folder: ReplicaFolder) -> Saved | None:
 
 
 def attach_call_log(service: Service, name: str, window: int) -> CallLog | None:
-    """Let a service record its writes. Built-in services run no Python code of the user's, and are spared the cost."""
+    """Create a call log, attach it to the service's table or store, and return it. Return None for a built-in service,
+    which runs no user code and is spared the cost."""
     if name in BUILT_IN:
         return None
     service = unwrapped(service)
@@ -73,12 +74,14 @@ class Recorder:
         self._replica = replica
         self._service = unwrapped(service)
         self._disputed: set[int] = set()
-        """The batches that clients have asked for. Replicas do not compare them with each other."""
+        """Sequence numbers of the batches on which clients have requested reports. That is the only sign of a dispute,
+        as replicas do not compare batches themselves."""
         self._checksums: dict[str, str] = {}
         self._checksum_inputs: object = None
 
     def numbers(self) -> range:
-        """The batches that can be compared, including one whose replay has stopped the replica."""
+        """Return the sequence numbers of the batches executed since the stable checkpoint, including one whose replay
+        stopped the replica."""
         core = self._replica.core
         return range(core.log.low_watermark + 1, max(core.last_executed, core.replay.differs_at) + 1)
 
@@ -125,7 +128,8 @@ class Recorder:
             telemetry.say(logging.WARNING, "state-not-saved", {"why": repr(error)})
 
     async def _checkpoint(self) -> CheckpointRecord | None:
-        """Write the present state. A restart ignores it, like any checkpoint that is not stable."""
+        """Checkpoint the current state to disk and return its record, or None if that is not possible now. A restart
+        ignores it, like any checkpoint that is not stable."""
         core = self._replica.core
         if (newest := self._replica.newest_checkpoint()) is None:
             return None

@@ -47,14 +47,15 @@ def title_of(operation: bytes, has_classes: bool, shows_data: bool = True, size:
 
 
 def report_operations(requests: Iterable[Request], has_classes: bool, shows_data: bool = True) -> BatchReport:
-    """The report of a batch that is in no call log."""
+    """Build a batch report that lists only the operations, for a batch whose outputs were not recorded."""
     operations = [one for request in requests for one in request.operations]
     calls = [CallReport(title_of(one, has_classes, shows_data)) for one in operations[:_OPERATIONS_MAX]]
     return BatchReport([*calls, _LATER] if len(operations) > len(calls) else calls or [CallReport(TICK)])
 
 
 class Reporter:
-    """Decodes the records of one batch. Unless it *shows_data*, it names only classes, methods and fields."""
+    """Builds a batch's report from its call log records. Unless *shows_data* is set, the report names only classes,
+    methods and fields."""
 
     def __init__(self, table: Rows | None, has_classes: bool, seed: bytes, shows_data: bool) -> None:
         self._table = table

@@ -24,9 +24,9 @@ class SlowCall(NamedTuple):
 
     title: str
     sequence_number: int
-    """The call's batch, or 0 if unordered, like a read."""
+    """Sequence number of the call's batch, or 0 for an unordered call such as a read."""
     is_state_transfer: bool = False
-    """Whether it installs a fetched state. That is expected to be slow, and a restart would only repeat it."""
+    """Whether the call installs a fetched state. That is expected to be slow, and a restart would only repeat it."""
 
 
 def write_slow_call(folder: Path, call: SlowCall | None) -> None:

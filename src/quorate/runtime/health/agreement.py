@@ -17,9 +17,9 @@ class Disagreement(NamedTuple):
 
 
 def find_disagreement(signed: Mapping[int, Mapping[int, str]], quorums: Quorums) -> Disagreement | None:
-    """The newest checkpoint for which replicas signed different digests. *signed* has the digests by replica and
-    sequence number. The search ends at a checkpoint for which a quorum signed one digest and nobody another:
-    whatever differed before it has been mended."""
+    """The newest checkpoint for which replicas signed different digests. None if there is none. *signed* maps replica
+    -> sequence number -> digest. The search ends at a checkpoint for which a quorum signed one digest and nobody
+    another: whatever differed before it has been mended."""
     numbers = {number for digests in signed.values() for number in digests}
     for number in sorted(numbers, reverse=True):
         by_digest: dict[str, list[int]] = {}

@@ -22,7 +22,7 @@ _REMEDY: Final = (
 
 
 async def warn_if_late(first_heard: Callable[[], Mapping[int, int]], quorums: Quorums, telemetry: Telemetry) -> None:
-    """Log a warning if f + 1 peers had already executed batches when they were first heard."""
+    """Log a warning if f + 1 peers had already executed batches when their first STATUS arrived."""
     while quorums.faults:
         executed = first_heard().values()
         if sum(number > 0 for number in executed) >= quorums.weak:

@@ -11,12 +11,13 @@ from quorate.messages.report import Heard
 
 LAG_SECONDS: Final = 3
 """Time within which a healthy replica catches up with its peers. That covers a STATUS and a few round trips of 300 ms,
-if it has to ask."""
+in case it needs retransmissions."""
 _LAG: Final = LAG_SECONDS * 1_000_000
 _MARK_INTERVAL: Final = 50_000
 """Minimum interval between progress samples of one replica, in microseconds."""
 _SILENT_INTERVALS: Final = 50
-"""Silence threshold in status intervals. A replica sends STATUS at least every ten."""
+"""Number of status intervals without a STATUS after which a peer counts as silent. A healthy one sends a STATUS at
+least every ten."""
 _SILENT_SECONDS_MIN: Final = 5.0
 
 

@@ -219,7 +219,8 @@ class Inspector:
         return self._parts.roster.clients_with(limit)[:_NAMES_MAX]
 
     def _outdated_clients(self) -> list[str]:
-        """Some of the connected clients that cannot follow a change. After the first change none can connect."""
+        """Return the names of some connected clients that are too old to follow a reconfiguration. After the first
+        reconfiguration such clients cannot connect."""
         configuration = self._parts.folder.configuration
         if configuration.number or not names_halves(configuration):
             return []
@@ -267,7 +268,8 @@ def settings_of(configuration: ClusterConfiguration) -> dict[str, object]:
 
 
 def _versions_of(service: Service) -> list[str]:
-    """The class versions stored on this machine. A file that was merely copied here is untested."""
+    """Return the class versions stored on this machine. They are not test-loaded, so one that was copied here may not
+    work."""
     if not isinstance(service, ObjectsService) or service.versions is None:
         return []
     try:
@@ -277,7 +279,7 @@ def _versions_of(service: Service) -> list[str]:
 
 
 def _version_in_force(service: Service, replica: Replica) -> str | None:
-    """The version of the replicated classes that executes the next call. None: the service has no versions, or a
+    """The version of the replicated classes that executes the next call. None if the service has no versions, or a
     tentative batch may have changed it."""
     service = unwrapped(service)
     if not isinstance(service, ObjectsService) or replica.core.tentative is not None:

@@ -49,7 +49,7 @@ class Report(Protocol):
 
     @property
     def is_waiting(self) -> bool:
-        """Whether something waits for execution."""
+        """Whether a request or proposal is waiting to be executed."""
 
     @property
     def disk_alarm(self) -> bool:
@@ -77,7 +77,7 @@ class Sources(NamedTuple):
     certificate_expires: Callable[[], int | None]
     """When the replica's certificate ends, in seconds since 1970; None without TLS."""
     check_invariants: Callable[[], None]
-    """Raises InvariantViolation."""
+    """Checks the replica's invariants, and raises InvariantViolation if one is broken."""
     disk: Callable[[], Disk] = Disk
     certificate_refused: Callable[[], str | None] = lambda: None
     """Why the updated certificate files were rejected."""

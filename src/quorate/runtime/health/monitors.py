@@ -56,7 +56,7 @@ class Monitors:
 
 
 def _read(path: Path) -> tuple[dict[bytes, str], str | None]:
-    """The monitors by key, and what is wrong with the file."""
+    """Parse the monitors file. Return the names by public key, and a description of any problem with the file."""
     try:
         with path.open("rb") as file:
             content = file.read(_FILE_BYTES_MAX + 1)

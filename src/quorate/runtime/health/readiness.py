@@ -31,8 +31,8 @@ def hangs(disk: Disk | None) -> bool:
 
 
 def why_not_voting(report: Report, statuses: Collection[str] = (NORMAL,)) -> str | None:
-    """Return the local reason why a replica cannot vote in one of *statuses*, or None. Replicas, gateways and commands
-    all use this rule."""
+    """Return the local reason why a replica cannot vote, or None if it can. *statuses* are the modes that count as
+    voting. Replicas, gateways and commands all use this rule."""
     if report.storage_trouble is not None:
         return "its disk cannot be written"
     if hangs(report.disk):
