@@ -24,7 +24,7 @@ class Epochs:
     """The replicas' recovery epochs at a checkpoint. Signatures from other epochs do not count (EPOCH-1)."""
 
     def __init__(self, tables: TablesSnapshot) -> None:
-        """Raises MalformedMessage."""
+        """Read the epochs from a checkpoint's tables. Raises MalformedMessage."""
         self._epochs = {row.replica: row.epoch for row in decode_recoveries(tables.recoveries)}
 
     def of(self, replica: int) -> int:

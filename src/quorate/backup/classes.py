@@ -46,13 +46,14 @@ def present_version(service: str) -> str | None:
 
 
 def sources_in(members: Iterable[FilePath]) -> dict[str, bytes]:
-    """Return the members' archived sources by file name. No digest covers `IMPORTS`, so the most common copy wins."""
+    """Return the members' archived sources by file name. Where copies differ the most common wins, as no digest covers
+    the `IMPORTS` files."""
     copies = Counter(file for member in members for file in read_sources(member / VERSIONS_FOLDER).items())
     return dict(file for file, _ in reversed(copies.most_common()))
 
 
 def sources_of(service: str, members: Iterable[FilePath] = ()) -> tuple[bytes, ...]:
-    """Every version of the service's module that this machine has, or the folder of one of these *members*."""
+    """Return the source of every version of the service's module found on this machine or in the *members*' folders."""
     module = module_of(service)
     files = sources_in(members)
     try:
@@ -68,7 +69,7 @@ def sources_of(service: str, members: Iterable[FilePath] = ()) -> tuple[bytes, .
 
 
 def keep_in(replica: FilePath, sources: Iterable[bytes]) -> None:
-    """Put versions into the folder of a replica."""
+    """Write the class *sources* to a replica's `versions` folder. Raises ConfigurationError."""
     try:
         write_sources(replica / VERSIONS_FOLDER, sources)
     except OSError as error:
@@ -85,8 +86,11 @@ def version_in(path: Path, leaf: bytes) -> str | None:
 
 
 def unpack(service: str, sources: Sequence[bytes], version: str | None) -> FilePath | None:
-    """Stage the versions of a backup, unless the code is read-only. If this machine lacks the module, *version* becomes
-    it, in the current folder, and its path is returned."""
+    """Store a backup's class versions next to the service's module, if that location is writable.
+
+    If the module does not exist on this machine, create it from *version* in the current folder, and return its path.
+    Otherwise return None.
+    """
     module, made = module_of(service), None
     files = {file_name(source): source for source in sources}
     whole = files.get(f"{version}{IMPORTS}") or files.get(f"{version}.py")

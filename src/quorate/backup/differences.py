@@ -18,13 +18,13 @@ _BATCHES_MAX: Final = 10
 
 
 class Difference(NamedTuple):
-    """A batch whose results or writes are not the ones that replicas noted."""
+    """A batch whose results or writes in a restore differ from those that the replicas recorded."""
 
     sequence_number: int
     is_disputed: bool
     """Whether some replicas recorded the same results as the restore."""
     calls: tuple[str, ...]
-    """Its distinct calls. A checksum covers a whole batch, so it cannot tell which of them differ."""
+    """The batch's distinct calls. A checksum covers a whole batch, so it cannot tell which of them differ."""
 
 
 class Checksum(NamedTuple):
@@ -36,7 +36,8 @@ class Checksum(NamedTuple):
 
 
 def is_settled(agreeing: int, total: int, faults: int) -> bool:
-    """Whether replicas confirm a result: all agree, or at most f deviate from f + 1, of which one is correct."""
+    """Whether *agreeing* of *total* replicas confirm a result: either all agree, or at least f + 1 agree and at most f
+    differ."""
     return agreeing == total or total - agreeing <= faults < agreeing
 
 
@@ -46,7 +47,8 @@ def checksums_in(rings: Iterable[bytes]) -> Iterator[Checksum]:
 
 
 def disputed_batches(checksums: Iterable[Checksum], faults: int) -> list[int]:
-    """The sequence numbers at which replicas differ and confirm no result, in order."""
+    """Return the sorted sequence numbers at which the replicas' checksums differ, and none has enough support
+    (`is_settled`)."""
     votes: defaultdict[tuple[int, object], Counter[object]] = defaultdict(Counter)
     for number, scope, value in checksums:
         votes[number, scope][value] += 1
@@ -61,7 +63,8 @@ def calls_in(requests: Iterable[Request], service: str) -> tuple[str, ...]:
 
 
 def other_results(differences: Sequence[Difference]) -> str:
-    """Name the batches that differ, and the calls of the first one: later ones may only have used its values."""
+    """Return a message that lists the batches whose results differ. It names the calls of the first only, as later ones
+    may merely have used its values."""
     first, numbers = differences[0], _listed([str(one.sequence_number) for one in differences], _BATCHES_MAX)
     calls = printable(_listed(first.calls, _CALLS_MAX))
     calls = calls if len(first.calls) == 1 else f"at least one of {calls}"

@@ -63,7 +63,7 @@ class Description(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_f
 
     @property
     def target(self) -> Target:
-        """The checkpoint."""
+        """The sequence number and digest of the backup's checkpoint."""
         return Target(self.sequence_number, self.digest)
 
 
@@ -248,7 +248,7 @@ class BackupReader:
 def describe(
     configuration: ClusterConfiguration, target: Target, service_digest: bytes, certificate: tuple[bytes, ...]
 ) -> Description:
-    """The description of a backup; *configuration* is its public part."""
+    """Build a backup's header. *configuration* must be the public part of the cluster's configuration."""
     assert len(certificate) <= REPLICAS_MAX
     return Description(configuration.as_json(), target.sequence_number, target.digest, service_digest, certificate)
 

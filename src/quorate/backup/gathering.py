@@ -94,7 +94,7 @@ class Gathering:
 
 
 def digest_of(service: Service, sequence_number: int) -> bytes:
-    """Freeze a service's state under a sequence number, and hash all of it."""
+    """Checkpoint a service's state at *sequence_number*, hash it to completion, and return the digest."""
     digest = service.checkpoint(sequence_number)
     while digest is None:
         digest = service.digest(sequence_number)

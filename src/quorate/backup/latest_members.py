@@ -19,7 +19,7 @@ class Absent(NamedTuple):
     """A member of the latest configuration that has not entered it. It may sign a backup like any member."""
 
     replica: ReplicaFolder
-    """The member's folder, with the latest configuration."""
+    """The member's folder, with its configuration replaced by the latest one."""
     has_its_votes: bool
 
     def is_witness(self, records: Sequence[Record]) -> bool:
@@ -42,8 +42,8 @@ def latest_members(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> tup
 
 
 def _of_one_incarnation(members: list[ReplicaFolder]) -> list[ReplicaFolder]:
-    """Drop the folders of replicas that left an earlier incarnation. Raises ConfigurationError if several remain:
-    nothing says which is the later one, and the numbers of configurations begin anew in each."""
+    """Drop the folders of replicas that left an earlier incarnation. Raises ConfigurationError if several incarnations
+    remain: nothing says which is the later one, and the numbers of configurations begin anew in each."""
     present = {one.configuration.domain() for one in members if identify(one.path).is_present}
     members = [one for one in members if not present or one.configuration.domain() in present]
     groups: dict[bytes, list[str]] = {}

@@ -76,9 +76,9 @@ class Result(NamedTuple):
     folder: FilePath | None = None
     """The folder whose checkpoint was taken."""
     makers: Sequence[KeyPair] = ()
-    """The keys of the folders that have signed."""
+    """The key pairs of the replicas that signed the backup."""
     different: Sequence[Difference] = ()
-    """The batches for which its state has other results than clients were told."""
+    """The batches whose results in the backed-up state differ from those that clients were told."""
 
 
 class LiveBackup:
@@ -110,8 +110,8 @@ class LiveBackup:
         self._watch: asyncio.Timeout | None = None
 
     async def run(self, file: BinaryIO, as_it_is: bool) -> Result:
-        """Write the backup to *file*, which is empty. With *as_it_is* the newest checkpoint will do: the cluster need
-        not order anything, and the latest operations may not be in it. Raises RequestFailed."""
+        """Write the backup to *file*, which is empty. With *as_it_is*, use the current stable checkpoint: the cluster
+        need not order anything, and the latest operations may not be in it. Raises RequestFailed."""
         try:
             async with asyncio.timeout(self._patience) as self._watch:
                 lowest = 1 if as_it_is else await self._pass_checkpoint()
@@ -167,7 +167,8 @@ class LiveBackup:
             await asyncio.sleep(PAUSE_SECONDS)
 
     async def _ask_all(self, lowest: int) -> dict[int, Offer]:
-        """Collect the replicas' offers. Once one is certified, wait only `GRACE_SECONDS` for the others."""
+        """Ask each replica for its stable checkpoint. Once one is certified, wait only `GRACE_SECONDS` for the other
+        replicas."""
         offers: dict[int, Offer] = {}
         asked = {asyncio.create_task(self._ask_for_root(replica)): replica for replica in self._believable()}
         waiting = set(asked)

@@ -56,7 +56,7 @@ _Value = TypeVar("_Value")
 
 
 class _Kept(NamedTuple):
-    """The records of one replica."""
+    """A stopped replica's folder, with its log and result checksums."""
 
     replica: ReplicaFolder
     log: Log
@@ -69,7 +69,8 @@ class _Kept(NamedTuple):
 
     @property
     def has_run(self) -> bool:
-        """Whether a replica has run from this folder. A freshly restored one may have a copy that voted elsewhere."""
+        """Whether a replica has run from this folder. If a restored folder has not, a copy of it may have voted
+        elsewhere."""
         has_more = any(not isinstance(record, CheckpointRecord | StableRecord) for record in self.log.records)
         return has_more or has_started(self.replica.path, self.replica.configuration.incarnation)
 
@@ -108,9 +109,9 @@ def back_up_folders(
     passphrase_of: PassphraseSource,
     chosen: int | None = None,
 ) -> Result:
-    """Write what stopped replicas kept to *file*; their folders stay as they are. A folder that is empty or damaged is
-    passed over with a remark. The backup begins with the newest state of the *chosen* replica, if there is one,
-    whether the others agree with it or not. If the replicas have diverged, one is chosen anyway.
+    """Write a backup of stopped replicas' folders to *file*, without changing them. Empty or damaged folders are
+    skipped with a remark. With *chosen*, the backup starts from that replica's newest state, even if the others
+    disagree. If the replicas have diverged and none is chosen, one is picked automatically.
 
     Raises ConfigurationError when a replica runs, none has run or the folders do not belong together, and BackupRefused
     when none of them has a whole state."""
@@ -143,7 +144,7 @@ def back_up_folders(
 def _candidates(
     kept: Sequence[_Kept], absent: Sequence[Absent], chosen: int | None, has_diverged: bool, remarks: list[str]
 ) -> Iterator[tuple[_Kept, int]]:
-    """The states with which the backup may begin, the best first."""
+    """Yield the (replica, checkpoint number) pairs from which the backup may start, the best first."""
     if chosen is not None:
         if not (owners := [one for one in kept if one.replica.replica_id == chosen]):
             remarks.append(f"no folder of replica {chosen} could be read")
@@ -157,7 +158,8 @@ def _candidates(
 
 
 def _first_divergence(kept: Sequence[_Kept]) -> int | None:
-    """The first batch above all stable checkpoints on which the replicas confirm no result or state."""
+    """Return the first sequence number above all stable checkpoints at which the replicas' results or states differ and
+    none has enough support, or None."""
     checksums = list(checksums_in(one.notes for one in kept))
     for one in kept:
         # The notes of a `TableService` cover only its results.
@@ -172,8 +174,8 @@ def _first_divergence(kept: Sequence[_Kept]) -> int | None:
 def _own_states(
     owners: Sequence[_Kept], kept: Sequence[_Kept], absent: Sequence[Absent], remarks: list[str]
 ) -> Iterator[tuple[_Kept, int]]:
-    """The states of *owners* with which nothing acknowledged is lost, the newest first. The order of the folders does
-    not matter, so that the members of a founded cluster all choose the same."""
+    """Yield the (replica, checkpoint number) pairs of *owners* from which a backup loses no acknowledged write, newest
+    first. The result is independent of the folders' order, so all members of a founded cluster choose the same."""
     states = [(one, number) for one in owners for number in {one.log.stable, *_checkpoints_of(one)}]
     for one, number in sorted(states, key=lambda state: (-state[1], state[0].replica.replica_id)):
         if len(_tail_of(number, kept, absent).witnesses) < witnesses_needed(one.replica.configuration.replica_count):
@@ -184,7 +186,7 @@ def _own_states(
 
 
 def _outvoted(owner: _Kept, last: int, kept: Sequence[_Kept]) -> Iterator[Difference]:
-    """The batches in a replica's own state for which the others confirm different results."""
+    """Yield the batches up to *last* for which the other replicas agree on results that differ from *owner*'s."""
     configuration, own = owner.replica.configuration, decode_ring(owner.notes)
     rings, faults = [decode_ring(one.notes) for one in kept], quorums_of(configuration.replica_count).faults
     batches = batches_above(owner.log.stable, owner.log.records)
@@ -195,7 +197,8 @@ def _outvoted(owner: _Kept, last: int, kept: Sequence[_Kept]) -> Iterator[Differ
 
 
 def _is_overtaken(record: CheckpointRecord, kept: Sequence[_Kept]) -> bool:
-    """Whether a state ends in a tentative batch, in whose place f + 1 replicas have executed another one."""
+    """Whether a checkpoint ends in a tentatively executed batch, and f + 1 replicas executed a different batch at that
+    number."""
     configuration, seed = kept[0].replica.configuration, decode_snapshot(record.tables).seed
     notes = filter(None, (decode_ring(one.notes).get(record.sequence_number) for one in kept))
     return sum(not seed.startswith(noted) for noted, _ in notes) >= quorums_of(configuration.replica_count).weak
@@ -219,7 +222,7 @@ def last_batch_of(replica: ReplicaFolder) -> int | None:
 
 
 class _UnusableState(Exception):
-    """The backup cannot begin with this replica's stable checkpoint."""
+    """The backup cannot start from this checkpoint of a replica."""
 
 
 def _load_all(folders: Sequence[FilePath], passphrase_of: PassphraseSource, remarks: list[str]) -> list[ReplicaFolder]:
@@ -392,7 +395,8 @@ def _first_version(kept: _Kept) -> str | None:
 
 
 def _base_of(kept: _Kept, number: int, stack: ExitStack) -> _Base:
-    """A checkpoint of a replica. Number 0 is the state with which the cluster began."""
+    """Load a replica's checkpoint *number* into a new service. Number 0 is the cluster's initial state. Raises
+    _UnusableState."""
     replica = kept.replica
     name = replica.configuration.service  # a checkpoint of classes is read without their code
     service = ObjectsService({}) if classes.has_versions(name) else load_service(name, replica.configuration.settings)

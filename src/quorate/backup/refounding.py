@@ -1,4 +1,5 @@
-"""A restore without a dealer: each member restores its own replica (docs/operations/founding.md).
+"""A restore without a dealer (a party that holds all keys): each member restores its own replica
+(docs/operations/founding.md).
 
 No party has all keys, so nobody can sign a certificate for the first checkpoint. `cluster.toml` names its digest
 instead. Each member computes that state from the backup by itself, and compares.
@@ -47,7 +48,8 @@ class First(NamedTuple):
 def first_checkpoint(
     reader: BackupReader, anchor: Anchor, new: ClusterConfiguration, near: Path, tell: Callable[[int], None]
 ) -> Iterator[First]:
-    """Verify a backup, and compute the state with which a configuration begins. A store is filled beside *near*."""
+    """Verify a backup, and yield the initial checkpoint of configuration *new*. A disk-backed service uses a temporary
+    store on the disk of *near*."""
     beginning = new.beginning
     assert beginning is not None
     if (anchor.configuration.cluster_id, anchor.configuration.service) != (new.cluster_id, new.service):
@@ -97,7 +99,7 @@ def _tables_for(new: ClusterConfiguration, state: State, number: int, time: int)
 
 
 def refuse_other_state(first: First, beginning: Beginning, name: str) -> None:
-    """Raise BackupRefused unless the backup gives the checkpoint that the file names."""
+    """Raise BackupRefused unless the checkpoint computed from the backup is the one that `cluster.toml` names."""
     if (first.state.sequence_number, first.digest.hex()) != (beginning.sequence_number, beginning.digest):
         why = (
             f"{other_results(first.different)}. Code that is not deterministic gives each member another state: begin "
@@ -112,8 +114,12 @@ def refuse_other_state(first: First, beginning: Beginning, name: str) -> None:
 
 
 def refuse_loss(first: First, beginning: Beginning, replica: ReplicaFolder, name: str) -> None:
-    """Raise ConfigurationError unless a stopped replica knows that all its batches are restored as they were executed.
-    Any quorum includes an endorser, so one of them notices each acknowledged operation that would be lost."""
+    """Raise ConfigurationError unless a stopped replica's log shows that the restore keeps all its batches and their
+    results.
+
+    Every quorum includes a replica that endorses the restore, so any lost acknowledged operation is noticed by one of
+    them.
+    """
     summary, anew = first.summary, "Begin again with a backup of the stopped replicas' folders"
     if beginning.skipped:
         why = "the file has --skip: results that clients were told would be lost. Ask its assembler why"

@@ -55,7 +55,8 @@ class Repaired(NamedTuple):
 
 
 def left_by_replicas(cluster: ClusterFolder, passphrase_of: PassphraseSource) -> Iterator[dict[int, Saved]]:
-    """Yield two accounts of the stopped replicas' last batches: as saved at shutdown, then from their logs."""
+    """Yield two mappings of replica id to checksums and batch reports: first those saved at shutdown, then those
+    rebuilt from the logs."""
     folders = {at: load_replica(path, passphrase_of) for at, path in cluster.replicas_here().items()}
     logs = {at: whole_log(folder) for at, folder in folders.items()}
     saved = {at: one for at, folder in folders.items() if (one := read_saved(folder)) is not None}
@@ -77,7 +78,8 @@ def _from_log(folder: ReplicaFolder, log: Log) -> Saved:
 
 
 def repair_cluster(cluster: ClusterFolder, replica_id: int, passphrase_of: PassphraseSource) -> Repaired:
-    """Give all replicas of a stopped cluster the state of one, and the code that is on disk."""
+    """Repair a stopped cluster: give all replicas the state of replica *replica_id*, and activate the service's current
+    code."""
     if replica_id >= (replicas := cluster.configuration.replica_count):
         raise ConfigurationError(f"there is no replica {replica_id}: choose one from 0 to {replicas - 1}")
     if cluster.configuration.settings.durability == "memory":
@@ -94,7 +96,7 @@ def repair_cluster(cluster: ClusterFolder, replica_id: int, passphrase_of: Passp
 
 
 def execute_batches(made: Result, file: BinaryIO, path: Path) -> Result:
-    """Replace the backup in *file* by one of the state after its batches.
+    """Execute the batches that follow the checkpoint of the backup in *file*, and rewrite it with the resulting state.
 
     Members who keep their own keys each compute the first state from the backup. If its batches are not deterministic,
     they agree only if those were executed once for all."""

@@ -1,4 +1,4 @@
-"""Executes decided batches outside a replica: for a restore, a repair, and the simulator's judge.
+"""Executes decided batches outside a replica: for a restore, a repair, and the simulator's checker.
 
 It drives a real core through the replicas' own steps, including checkpoints and reconfigurations. A restored cluster
 gets the result as a checkpoint, so it may have any other settings.
@@ -138,7 +138,7 @@ class Executor:
     def execute(self, tail: Tail, skipped: Collection[int], tell: Callable[[int], None]) -> list[Difference]:
         """Execute the batches, except those in *skipped*. Call *tell* with each sequence number first.
 
-        Returns those whose results may not be the ones that clients were told.
+        Returns the batches whose results may not be the ones that clients were told.
         """
         numbered = list(enumerate(tail.batches, self._core.last_executed + 1))
         attempts = Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
@@ -186,7 +186,8 @@ class Executor:
             checkpoints.stabilise(core, newest, ())
 
     def _reconfigure(self, transition: Transition) -> None:
-        """MEMBER-8: each configuration has its own core, which begins with the checkpoint at the border."""
+        """MEMBER-8: switch to the next configuration, with a new core that starts from the old one's final
+        checkpoint."""
         before, held = self._core.configuration, self._core.checkpoints.held[transition.border]
         after, state = before.after(transition), State(transition.border, held.tables, held.service_digest, {})
         if keeps_service(self.service, before, after):
@@ -207,7 +208,7 @@ class Executor:
         return self._with_contents(state, frozen)
 
     def _with_contents(self, state: State, frozen: int) -> State:
-        """Add the service's part, which it holds as the checkpoint *frozen*."""
+        """Return *state* with the service's data added: its store, or the leaves of its checkpoint *frozen*."""
         if self._has_store:
             return state._replace(tree=tree_of(self.service))
         nodes = nodes_of(self._core.service, frozen, state.service_digest)

@@ -1,4 +1,4 @@
-"""A folder with the last backups of a cluster."""
+"""Backup rotation: keeps a cluster's most recent backups in a folder."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The state of a service on a store, during a backup or a restore. It goes from disk to disk, node by node."""
+"""Restores the state of a disk-backed service node by node, without holding it in memory."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def filling(configuration: ClusterConfiguration, near: FilePath) -> Iterator[Fil
 
 
 def copy_tree(source: Tree, root: bytes, place: FilePath) -> None:
-    """Make a replica's store in *place*, with this tree alone, and read it back. Raises OSError and StoreDamaged."""
+    """Create a store in *place* with a copy of the tree *root*, and verify it. Raises OSError and StoreDamaged."""
     with closing(LmdbEngine(place)) as engine:
         nodes = Nodes(engine)
         for node in source.nodes.walk(root):

@@ -54,7 +54,7 @@ def batches_above(checkpoint: int, records: Sequence[Record]) -> Iterator[OpenBa
 
 
 def highest_known(records: Sequence[Record]) -> int:
-    """The highest sequence number that some replica has prepared or passed."""
+    """Return the highest sequence number that *records* show as prepared, decided or checkpointed, or 0."""
     kinds = (PreparedRecord, DecidedRecord, CheckpointRecord)
     return max((record.sequence_number for record in records if isinstance(record, kinds)), default=0)
 

@@ -21,7 +21,7 @@ _CERTIFICATE: Final = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIF
 
 
 class OldAuthority(NamedTuple):
-    """The authority of the cluster that was backed up, with its private key."""
+    """The certificate authority of the cluster that was backed up, with its private key."""
 
     folder: Path
     seed: bytes

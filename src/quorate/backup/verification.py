@@ -54,7 +54,8 @@ class Uncertified(NamedTuple):
     versions: list[str]
     """The versions of the replicated classes that the batches put into force."""
     copies: list[int]
-    """Replicas whose complete folders were read as keyless copies, according to the signers."""
+    """Replicas whose complete folders were read, according to the signers, but were copies without a private key and so
+    could not sign."""
 
 
 class Summary(NamedTuple):
@@ -192,7 +193,8 @@ def open_backup(path: FilePath) -> Iterator[BackupReader]:
 def verify(
     reader: BackupReader, anchor: Anchor, take: Callable[[Path, bytes], None], tell: Callable[[int], None]
 ) -> Summary:
-    """Check the signatures, then every byte. *take* gets each leaf; none of it is to be used before this returns.
+    """Verify a backup's signatures and contents, and return its summary. *take* is called with each leaf, which must
+    not be used until this returns. *tell* is called with the number of bytes read.
 
     Raises BackupRefused."""
     theirs = reader.configuration
@@ -248,8 +250,11 @@ def administrators_of(tables: TablesSnapshot) -> set[bytes]:
 
 
 def _check_supplement(reader: BackupReader, believed: ClusterConfiguration) -> Uncertified | None:
-    """A supplement with batches has to be signed by the replicas whose folders were read, any other by an administrator
-    of the certified checkpoint."""
+    """Verify the supplement's signatures, and return a summary of its batches, or None if it has none.
+
+    A supplement with batches must be signed by the replicas whose folders were read, and any other by an administrator
+    of the certified checkpoint. Raises BackupRefused.
+    """
     if reader.statement is None:
         return None
     tail = reader.supplement.tail
@@ -274,7 +279,8 @@ def _check_supplement(reader: BackupReader, believed: ClusterConfiguration) -> U
 
 
 def _versions_named(tail: Tail, tables: TablesSnapshot) -> list[str]:
-    """Return the code versions named in the batches, in order. Non-administrators were refused, and are ignored."""
+    """Return the code versions named in the batches, in order. Requests of non-administrators are ignored, as they were
+    refused."""
     refused = {row.grant.public_key for row in decode_rows(tables.access) if not row.grant.is_administrator}
     requests = (request for one in tail.batches if not one.is_skipped for request in open_batch(one.batch).requests)
     operations = (operation for one in requests if one.client not in refused for operation in one.operations)

@@ -1,7 +1,7 @@
 """Decides which stopped replicas count towards a backup, and whether they suffice. Pure.
 
 A *witness* is a replica whose votes are all covered by the backup. If every quorum includes a witness, the backup has
-every acknowledged write. The simulator's judge uses the same rules.
+every acknowledged write. The simulator's checker uses the same rules.
 """
 
 from __future__ import annotations
@@ -34,7 +34,8 @@ class Log:
 
 
 def latest_joined(logs: Sequence[Log]) -> int:
-    """Return the latest configuration number whose initial state some log has, or else the earliest number."""
+    """Return the number of the latest configuration whose initial checkpoint some log has reached. If there is none,
+    return the lowest configuration number among the logs."""
     joined = [log.configuration.number for log in logs if log.stable >= log.configuration.border]
     return max(joined, default=min(log.configuration.number for log in logs))
 
@@ -48,16 +49,17 @@ def has_missed(public_key: bytes, own: ClusterConfiguration, latest: ClusterConf
 
 
 def has_stayed_away(public_key: bytes, latest: ClusterConfiguration, records: Sequence[Record]) -> bool:
-    """Whether a replica whose folder has missed *latest* cannot have voted in it.
+    """Whether a replica whose folder lacks configuration *latest* has certainly not voted in it.
 
-    A replica stores a configuration before it votes in it (MEMBER-8), so a whole folder without it proves that.
-    But the folder may be an old copy: then the others' *records* hold its signatures from after the border."""
+    A replica stores a configuration before it votes in it (MEMBER-8), so an intact folder without it is proof, unless
+    the folder is an old copy. In that case the others' *records* hold CHECKPOINTs that it signed in *latest*.
+    """
     return highest_signed(latest.id_of(public_key), records) <= latest.border
 
 
 def successors_at(checkpoint: int, configuration: ClusterConfiguration, table: bytes) -> tuple[Member, ...]:
-    """The replicas of the next configuration, if the checkpoint with this membership table is the last of its own.
-    Raises MalformedMessage and ConfigurationError."""
+    """Return the next configuration's replicas if *checkpoint*, whose membership table is *table*, ends its
+    configuration. Otherwise return an empty tuple."""
     members = Members(configuration)
     members.restore(table)
     if (change := members.change) is None or not 0 < change.border <= checkpoint:
@@ -73,8 +75,11 @@ def witnesses_needed(replica_count: int) -> int:
 def may_have_gone_on(
     configuration: ClusterConfiguration, witnesses: Collection[int], successors: Sequence[Member]
 ) -> bool:
-    """Whether a quorum of the next configuration may have voted without the witnesses.
+    """Whether the next configuration may have ordered requests that the backup lacks, because too few of its members
+    are among the *witnesses* (the replicas whose votes were all read).
 
-    If it has begun, the border was stable at a quorum (MEMBER-6), so enough folders always show the border."""
+    If it has begun, the old configuration's final checkpoint was stable at a quorum (MEMBER-6), so enough folders
+    always reveal the change.
+    """
     read = {member.public_key for at, member in enumerate(configuration.replicas) if at in witnesses}
     return bool(successors) and sum(one.public_key in read for one in successors) < witnesses_needed(len(successors))
