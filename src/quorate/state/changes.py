@@ -85,7 +85,7 @@ class Changes(Generic[Value]):
 
     def __init__(self) -> None:
         self.before: dict[bytes, Value | None] = {}
-        """Append-only: each key is added at its first change in the interval."""
+        """The previous value of each changed key. Append-only: a key is added at its first change in the interval."""
         self._leaves: dict[int, Keys] = {}
         self._seen = 0
         self._pending: list[bytes] = []

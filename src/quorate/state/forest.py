@@ -102,7 +102,8 @@ class Forest:
         self._roots[sequence_number] = self._root(sequence_number)
 
     def keys_below(self, shape: Shape, paths: Iterable[Path], number: int) -> Iterator[bytes]:
-        """The keys of table *number*, which has this *shape*, below *paths*; and perhaps some of their neighbours."""
+        """Yield the keys of table *number*, which has this *shape*, in the subtrees at *paths*. Keys of neighbouring
+        leaves may be included."""
         for leaves in (shape.leaves_below(path[1:]) for path in paths if path[0] == number):
             cursor, keys = self._tables[number].scan(leaves.start, 1)
             yield from keys
