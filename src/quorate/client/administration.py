@@ -104,7 +104,7 @@ class Administration:
         return _accepted(await self._execute(ResetTime()))
 
     async def approve(self, operation: AccessOperation) -> int:
-        """Approve the operation of a proposal. Returns the sequence number at which it is done."""
+        """Approve a proposal by submitting its *operation*. Returns the sequence number at which it took effect."""
         return _accepted(await self._execute(operation))
 
     async def withdraw(self, number: int) -> int:
@@ -130,7 +130,7 @@ class Administration:
         return rows
 
     async def rows(self) -> list[AccessRow]:
-        """The access table, in the order of the keys."""
+        """Return all rows of the access table, sorted by public key."""
         rows: list[AccessRow] = []
         while True:
             listed = await self._execute(ListClients(rows[-1].grant.public_key if rows else b""))

@@ -7,7 +7,7 @@ from quorate.messages.reads import ADVICE_LASTS, ReadReply
 
 
 class Advice:
-    """Each replica's latest advised message limit. Times are monotonic microseconds."""
+    """The operations-per-message limits that replicas ask a throttled client to keep. Times are in microseconds."""
 
     def __init__(self, replica_count: int) -> None:
         self._needed = quorums_of(replica_count).weak
@@ -18,7 +18,7 @@ class Advice:
         self._limits[reply.replica] = max(1, reply.sequence_number), now + ADVICE_LASTS
 
     def limit(self, now: int) -> int | None:
-        """The lowest limit that f + 1 replicas ask for, so faulty ones cannot slow the client. None: there is none."""
+        """Return the lowest limit that f + 1 replicas support, or None. Faulty ones alone cannot slow the client."""
         if len(self._limits) < self._needed:
             return None
         self._limits = {replica: given for replica, given in self._limits.items() if now < given[1]}

@@ -272,8 +272,9 @@ class AsyncClient:
     async def fetch_backup(
         self, replica_id: int, nonce: int, sequence_number: int, paths: tuple[Path, ...], timeout: float
     ) -> Pieces:
-        """Nodes of a checkpoint that a replica holds, for administrators. The caller has to check them
-        (`quorate.backup`). Raises RequestTimeout if no answer is arriving (LINK-11)."""
+        """Fetch nodes of one replica's checkpoint tree, as an administrator. The caller must verify them
+        (`quorate.backup`). Raises RequestTimeout if the answer stops arriving (LINK-11).
+        """
         try:
             async with self.large_answers.timeout(replica_id, timeout):
                 return await self._backups.ask(replica_id, nonce, sequence_number, paths)
@@ -356,7 +357,9 @@ class AsyncClient:
 
     @property
     def outvoted(self) -> dict[int, int]:
-        """Each replica's count of outvoted replies in this configuration, from four sampled requests a second."""
+        """Number of replies from each replica that contradicted the quorum, in this configuration. Up to four requests
+        a second are sampled.
+        """
         return dict(self._coalescer.audit.counts)
 
     def bulk(self) -> AsyncClient:
@@ -422,7 +425,9 @@ class AsyncClient:
         return len(self.connected) < self._reach().needed
 
     def _may_probe(self) -> bool:
-        """Otherwise a late READ goes to the coalescer, which reports refusals and waits for links."""
+        """Whether a late READ may wait while the replicas are probed for liveness (RO-7). If not, it is ordered
+        instead, since that path reports refusals and waits for connections.
+        """
         quorum = quorums_of(self.configuration.replica_count).quorum
         return len(self.connected) >= quorum and not self._coalescer.is_refused
 
@@ -434,7 +439,7 @@ class AsyncClient:
         return self._authenticator.mailbox(needed, quorums.quorum, separate_bytes)
 
     def _let_mailbox_send(self) -> None:
-        """Hand link I/O to the native mailbox if all links are native."""
+        """Let the native extension send requests and read replies directly, if it manages all connections."""
         switchboard = self._replicas.switchboard
         if self._mailbox is None or switchboard is None or switchboard.has_strays:
             self._coalescer.launch = self._queries.ask = None
@@ -482,7 +487,7 @@ class AsyncClient:
             self._awaits.send_again(replica_id)
 
     def _receive_from_links(self, frames_max: int) -> list[tuple[int, list[bytes]]]:
-        """Let the native mailbox read the links. Return the frames left for `_receive`."""
+        """Read and process replies in the native extension. Return the frames that Python has to handle."""
         assert self._mailbox is not None
         assert self._replicas.switchboard is not None
         sockets = self._replicas.switchboard.sockets

@@ -1,6 +1,6 @@
-"""Compares all replies to a few requests, to see whose answers are outvoted (PROOF-6). Pure.
+"""Compares all replies to a sample of requests, to find replicas that contradict the quorum (PROOF-6). Pure.
 
-A client otherwise drops the replies that come after a quorum's, so it would never hear a slow liar.
+A client otherwise drops the replies that come after a quorum's, so it would never notice a slow faulty replica.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ INTERVAL: Final = 250_000
 
 
 class Audit:
-    """The replies to the request that is audited, in one configuration."""
+    """Collects all replies to one sampled request at a time, and counts those that contradict the quorum."""
 
     def __init__(self, replica_count: int, now: int) -> None:
         self.counts: Final[Counter[int]] = Counter()
@@ -33,12 +33,13 @@ class Audit:
         self._outvoted: set[int] = set()
 
     def awaits(self, reply: Reply) -> bool:
-        """Whether an unverified reply is needed for the audit. A correct replica may answer with another outcome, as
-        when the session has closed meanwhile."""
+        """Whether an unverified reply is needed for the audit. Only EXECUTED replies are compared, because correct
+        replicas may differ in other outcomes, for example if the session has closed meanwhile.
+        """
         return (reply.session, reply.timestamp) == self.request and reply.outcome == Outcome.EXECUTED
 
     def receive(self, reply: Reply) -> set[int]:
-        """Record a verified reply. Return the newly outvoted replicas."""
+        """Record a verified reply. Return the replicas that are newly found to contradict the quorum."""
         self._votes.take(reply)
         newly = self._votes.outvoted() - self._outvoted
         self._outvoted |= newly

@@ -27,7 +27,7 @@ OLDER_AWAITS_MAX: Final = 128
 Such a replica keeps 256 AWAITs per key and silently drops the rest, and other processes may share the key.
 """
 _POLLS_PER_SECOND: Final = 5000
-"""Limit on the combined polling rate of those callers."""
+"""Maximum combined polling rate of the callers in excess of `OLDER_AWAITS_MAX`."""
 
 
 class _Awaited:
@@ -37,11 +37,11 @@ class _Awaited:
         self.nonce: Final = nonce
         self.frame: Final = frame
         self.expires: Final = expires
-        """When its callers read again at the latest, on the event loop's clock."""
+        """Event loop time at which the callers stop waiting and read again."""
         self.callers = 0
         self.answered: set[int] = set()
         self.changed: set[int] = set()
-        """The replicas that reported a change. The others in `answered` cannot tell."""
+        """The replicas that reported a change. The others in `answered` replied that they cannot watch the result."""
         self.is_over = asyncio.Event()
         """Set once enough replicas have answered."""
         self.has_changed = asyncio.Event()
@@ -49,7 +49,7 @@ class _Awaited:
 
 
 class _Room:
-    """Checks on demand whether a quorum supports the higher AWAIT limit."""
+    """Finds out on demand whether a quorum of replicas supports more than `OLDER_AWAITS_MAX` concurrent AWAITs."""
 
     def __init__(self, replica_count: int, inspect: Callable[[int], Awaitable[Report]]) -> None:
         self.quorums = quorums_of(replica_count)
@@ -62,8 +62,9 @@ class _Room:
         """How many callers wait for the next poll."""
 
     async def is_found(self) -> bool:
-        """Wait until a quorum reports room for many AWAITs, and return True. Return False if the next poll, which all
-        callers share, is due first."""
+        """Wait until a quorum is known to support many AWAITs, and return True. Return False if the time for the next
+        poll, which all callers share, comes first.
+        """
         if self._is_enough.is_set():
             return True
         for replica in range(self.quorums.replica_count):
@@ -93,7 +94,7 @@ class _Room:
 
 
 class Awaits:
-    """The pending AWAITs, by nonce."""
+    """Sends AWAIT long polls, and wakes their callers when the result of a read may have changed."""
 
     def __init__(
         self,

@@ -16,7 +16,7 @@ class Pieces(NamedTuple):
 
     sequence_number: int
     answer: int
-    """A `BackupAnswer`."""
+    """The reply's status, as a `BackupAnswer` value."""
     paths: tuple[Path, ...]
     """Paths of the returned nodes. Empty if the answer is the root entry, or nothing."""
     data: tuple[bytes, ...]

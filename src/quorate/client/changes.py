@@ -38,8 +38,8 @@ LIVE_RANGES: Final = {
     "client_requests_per_second": (100, _LARGEST),
     "client_bytes_per_second": (64 << 10, _LARGEST),
 }
-"""The lowest and highest value that a live change may give a setting. With a value outside its range the cluster might
-be unable to order the change that undoes it, or to send the chunks of a large Redis reply that it has cut already.
+"""The (minimum, maximum) for changing each setting on a running cluster. Outside this range, the cluster might be
+unable to order the change back, or to send the existing chunks of a large Redis reply.
 
 The client checks this, and only for the settings that it changes. Replicas could not agree on which those are: before
 the first change, each has the settings of its own `cluster.toml`."""
@@ -65,9 +65,10 @@ class DesiredChange(Struct, frozen=True):
 def exchange(
     configuration: ClusterConfiguration, leaving: tuple[str, ...], joining: tuple[Member, ...]
 ) -> DesiredChange:
-    """Build a change in which some replicas leave and others join. A key in both stays, as in a repeated command.
+    """Build a change in which some replicas leave and others join.
 
-    Raises ConfigurationError if a member is to take another's place: the group would only shrink.
+    A key that is in both lists stays, so a command can be repeated. Raises ConfigurationError if a replacement is
+    already a member, as the cluster would only shrink.
     """
     leaving = tuple(key for key in leaving if all(key != member.public_key for member in joining))
     for member in joining if leaving else ():
@@ -77,7 +78,7 @@ def exchange(
 
 
 def named_replicas(configuration: ClusterConfiguration) -> list[Member]:
-    """The replicas, each with the name that it keeps when its id changes."""
+    """Return the replicas with their names filled in. Unlike ids, names survive reconfigurations."""
     replicas = enumerate(configuration.replicas)
     return [structs.replace(member, name=configuration.name_of(replica_id)) for replica_id, member in replicas]
 
@@ -121,14 +122,14 @@ def next_step(
 
 
 def is_same_step(one: Membership, other: Membership) -> bool:
-    """Whether two steps make the same change. Their first primaries may differ: these depend on when each was made."""
+    """Whether two configurations are equal apart from the first primary, which depends on when they were planned."""
     return structs.replace(one, view=other.view) == other
 
 
 def _replicas_after(
     before: list[Member], wish: DesiredChange, working: Sequence[str]
 ) -> tuple[list[Member], tuple[int, ...]]:
-    """The replicas after one step, and the ids of those that move. Replicas that do not work leave first."""
+    """Return the replicas after the next step, and the ids of those with a new address. Failed replicas leave first."""
     keys = [member.public_key for member in before]
     leaving = sorted((key for key in keys if key in wish.leaving), key=lambda key: key in working)
     leaving = leaving[: leavers_max(len(before))]
@@ -173,7 +174,7 @@ def _first_primary(
 
 
 def changed_settings(before: Settings, after: Settings) -> dict[str, bool | int | str]:
-    """The new values of the live settings that differ."""
+    """Return the new value of each setting that differs and can be changed on a running cluster."""
     values = structs.asdict(after).items()
     return {name: value for name, value in values if value != getattr(before, name) and name not in NEVER_LIVE}
 
@@ -206,8 +207,11 @@ def _short_periods(settings: Settings, replica_count: int) -> dict[str, tuple[in
 def check_proposed(
     configuration: ClusterConfiguration, settings: Settings, membership: Membership, working: Sequence[str]
 ) -> None:
-    """Check a proposed configuration before it is approved: replicas may have failed since, and its proposer may not
-    have checked it. Raises ConfigurationError if the cluster would stop, or a name or an id would mislead."""
+    """Check a proposed configuration before approving it, as replicas may have failed since it was proposed.
+
+    Raises ConfigurationError if it would stop the cluster, rename or reorder the remaining replicas, or give two
+    replicas the same name. The proposer may not have checked this.
+    """
     _first_primary(configuration, membership.replicas, membership.moved, working)
     successor = preview(configuration, membership)
     refuse_extremes(settings, changed_settings(settings, successor.settings), successor.replica_count)
@@ -222,8 +226,9 @@ def check_proposed(
 
 
 def preview(configuration: ClusterConfiguration, membership: Membership) -> ClusterConfiguration:
-    """The configuration that would follow. Raises ConfigurationError if no replica could run it: all would stop at the
-    same moment, and nobody could take the change back."""
+    """Return the configuration that *membership* would produce. Raises ConfigurationError if it is invalid: all
+    replicas would stop at once, and the change could not be undone.
+    """
     settings_in(membership)
     for member in membership.replicas:
         try:

@@ -22,12 +22,13 @@ _WAS_CLOSED: Final = "the client was closed: the outcome is unknown"
 _PAUSE_SECONDS: Final = 2.0
 _WAKE_ALL_SECONDS: Final = 0.01
 _of_the_parent: Final[list[object]] = []
-"""Objects inherited through a fork that the parent still uses. They must not be freed here: both processes share the
-connections, and that would end the parent's."""
+"""References that keep objects inherited through a fork alive. Freeing them in the child would close connections that
+the parent still uses.
+"""
 
 
 class Job(Outcome[_Result]):
-    """The outcome of a coroutine or an operation in the client's thread. It is in *unfinished* until it is done."""
+    """A cancellable future for work in the client's thread. It stays in the set *unfinished* until it is done."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, unfinished: set[Job[Any]]) -> None:
         super().__init__()
@@ -139,7 +140,7 @@ class _CallQueue:
 
 
 class ClientThread:
-    """Connects, and then runs coroutines for other threads until it is stopped."""
+    """A thread that connects an `AsyncClient`, and runs coroutines on it for other threads until it is stopped."""
 
     def __init__(self, connecting: AbstractAsyncContextManager[AsyncClient]) -> None:
         self.connected: Final[Outcome[AsyncClient]] = Outcome()
@@ -151,14 +152,15 @@ class ClientThread:
         start_real_thread(partial(self._run, connecting))
 
     def begin(self, work: Work[_Result]) -> Job[_Result]:
-        """Run a coroutine, after `connected` and before `stop`. It sees the caller's context variables, and so its
-        timeouts."""
+        """Start a coroutine in the client's thread, with the caller's context variables and thus its timeouts. Call
+        this only after `connected` is set, and before `stop`.
+        """
         job: Job[_Result] = Job(self._loop, self._jobs)
         self._loop.call_soon_threadsafe(self._begin, job, work)
         return job
 
     def submit(self, operation: bytes, only_reads: bool, timeout: float | None) -> Job[bytes]:
-        """Start an operation, as `AsyncClient.submit` does. This saves the task that `begin` makes."""
+        """Start an operation, as `AsyncClient.submit` does. This is cheaper than `begin`, as it creates no task."""
         return self._queue.put(operation, only_reads, timeout)
 
     def is_current(self) -> bool:
@@ -174,8 +176,9 @@ class ClientThread:
             self._loop.call_soon_threadsafe(self._stop.set)
 
     def pause(self) -> None:
-        """Keep the thread out of the native extension for a moment. An exiting interpreter ends other threads wherever
-        they are, and inside of Rust that aborts the process."""
+        """Block the client's thread briefly in Python code, for interpreter shutdown. The interpreter ends other
+        threads wherever they are, and doing so inside the native extension aborts the process.
+        """
         paused: Outcome[None] = Outcome()
 
         def rest() -> None:

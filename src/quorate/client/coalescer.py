@@ -46,12 +46,13 @@ _STALLED_MICROSECONDS: Final = 100_000
 """Time without a request starting or finishing after which writes count as stalled."""
 _LARGE_BYTES: Final = 256 << 10
 _HOLD_MICROSECONDS: Final = 10_000
-"""Maximum time to hold a request behind a larger one. A request costs the replicas as much as dozens of operations, and
-an uneven split of callers would otherwise persist."""
+"""Maximum time that a small batch waits for a larger request in flight, so that their callers merge. A request costs
+the replicas as much as dozens of operations, and an uneven split would otherwise persist.
+"""
 
 
 Launch = Callable[[tuple[int, int, int], int, bool, Sequence[Waiting]], bool]
-"""`quorate_native.Mailbox.launch`, bound to the links."""
+"""A function that sends a request natively: `quorate_native.Mailbox.launch`, bound to the sockets."""
 
 
 def error_of(completed: Completed) -> RequestFailed:
@@ -76,7 +77,7 @@ class _Lane:
         """Whether the current request may change something."""
 
     def take_back(self) -> None:
-        """Take the current request back from the native sender, if it has it."""
+        """Make Python track the current request, if the native extension sent it and is still tracking it."""
         self.session.take_back(tuple([waiting.operation for waiting in self.carried]))
 
     def is_deserted(self) -> bool:
@@ -85,7 +86,7 @@ class _Lane:
 
 
 class Coalescer:
-    """Turns operations into requests and replies into results. Used from one event loop, inside which it is made."""
+    """Batches operations into requests, and delivers their results. Create and use it in a single event loop."""
 
     def __init__(
         self,
@@ -141,7 +142,7 @@ class Coalescer:
         self._expect(submitted)
 
     def take_over(self, submitted: Sequence[Waiting]) -> None:
-        """Queue operations moved from another queue, which has already bounded their number."""
+        """Queue operations moved from another queue. The length limit is skipped, as that queue has applied its own."""
         if self._refusal is not None:
             fail_all(submitted, self._refusal)
             return
@@ -214,7 +215,11 @@ class Coalescer:
         decisions: Sequence[Decision],
         replies: Sequence[Reply],
     ) -> None:
-        """Process the output of `Mailbox.take`."""
+        """Process the native extension's findings about received replies (`Mailbox.take`).
+
+        *answered* lists the sessions whose results it has delivered, and *lacking* those that have only an agreed
+        digest. *decisions* are agreed outcomes for Python to handle, and *replies* are left for Python to count.
+        """
         now = microseconds_now()
         for lane in self._lanes:
             if lane.number in answered:
@@ -234,7 +239,7 @@ class Coalescer:
             self.receive(*replies)
 
     def recall(self) -> None:
-        """Take all requests, and the replies received so far, back from the native mailbox."""
+        """Move the tracking of all pending requests, with their replies so far, from the native extension to Python."""
         for lane in self._lanes:
             lane.take_back()
         if self._mailbox is not None and (held := self._mailbox.release()):
@@ -266,8 +271,8 @@ class Coalescer:
     def refuse(self, error: RequestRefused | None) -> None:
         """Record that the replicas refuse this client, or with None that they accept it again.
 
-        Unsent operations fail at once. Sent ones may have been executed, which PermissionDenied would deny, so with
-        that error they are left to time out.
+        Unsent operations fail at once. PermissionDenied implies that nothing was executed, so operations that were
+        already sent are left to time out instead of failing with that error.
         """
         self._refusal = error
         if error is None or self._is_closed:
@@ -312,7 +317,7 @@ class Coalescer:
         return max(larger) + _HOLD_MICROSECONDS if larger else 0
 
     def _begin(self, lane: _Lane, now: int) -> None:
-        """Send the request that carries a lane's operations."""
+        """Send the operations assigned to a session as one request."""
         # Large requests bypass the native sender: they are often retransmitted, and Python would encode them again.
         is_large = len(lane.carried[0].operation) >= _LARGE_BYTES
         loan = None if self.launch is None or is_large else lane.session.lend(now)
@@ -331,7 +336,7 @@ class Coalescer:
             self._settle(lane, now)
 
     def _begin_audit(self, session: int, timestamp: int, now: int) -> None:
-        """Audit this request, unless the last audited one is still pending: the mailbox supports only one."""
+        """Sample this request for the reply audit, unless the last sample is pending: the extension tracks only one."""
         if session and not any(lane.session.awaits(*self.audit.request) for lane in self._lanes):
             self.audit.begin(session, timestamp, now)
             if self._mailbox is not None:
@@ -353,14 +358,14 @@ class Coalescer:
         return free[0] if free else None
 
     def _desert(self, lane: _Lane) -> bool:
-        """Abandon a request whose callers have all left."""
+        """Abandon the session's request if no caller waits for it any more. Return whether the session is free."""
         if lane.is_deserted():
             lane.session.abandon()
             lane.carried, lane.writes = (), False
         return not lane.carried
 
     def _settle(self, lane: _Lane, now: int) -> None:
-        """Advance a lane's session and perform its effects."""
+        """Process a session's replies and timers, then send its messages and deliver its results."""
         for effect in lane.session.settle(now):
             match effect:
                 case SendRequest():
@@ -411,7 +416,7 @@ class Coalescer:
                 waiting.future.set_result(result)
 
     def _end(self, lane: _Lane, now: int) -> None:
-        """Free a lane whose request has completed."""
+        """Mark a session as free after its request has completed, and schedule the next dispatch."""
         self._moved_at = now
         self._gathering.expected = len(lane.carried)
         lane.carried, lane.writes = (), False

@@ -1,4 +1,4 @@
-"""Keeps a client's folder and the client in the same configuration."""
+"""Keeps a client's configuration and the `cluster.toml` in its folder in sync across reconfigurations."""
 
 from __future__ import annotations
 
@@ -18,7 +18,9 @@ LOOK_SECONDS: Final = 1.0
 
 
 def write_down(folder: Path, configuration: ClusterConfiguration) -> None:
-    """Save a later configuration. A client whose folder is read-only follows the chain anew at each start."""
+    """Save a newer configuration in the client's folder, or log a warning. If it is not saved, the client learns it
+    from the replicas again at each start.
+    """
     try:
         save_configuration(folder, configuration)
     except (OSError, ConfigurationError) as error:
@@ -30,7 +32,7 @@ def write_down(folder: Path, configuration: ClusterConfiguration) -> None:
 async def look_when_cut_off(
     folder: Path, is_cut_off: Callable[[], bool], follow: Callable[[ClusterConfiguration], None]
 ) -> None:
-    """While the client is cut off, poll its folder for a later configuration.
+    """While too few replicas are reachable, poll the client's folder for a newer configuration.
 
     All replicas that it knows may have left, and another process or an operator may have updated the folder.
     """

@@ -35,7 +35,7 @@ def _original(name: str) -> Any:
 
 
 def real_lock() -> _thread.LockType:
-    """A lock of the operating system. Its holder must not let another greenlet run."""
+    """Return an operating system lock, even under gevent. Do not yield to another greenlet while holding it."""
     return _original("allocate_lock")()  # type: ignore[no-any-return]
 
 

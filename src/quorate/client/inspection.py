@@ -1,4 +1,4 @@
-"""INSPECT: requests one replica's status report, which no other replica confirms."""
+"""INSPECT: requests one replica's status report. The report is that replica's own claim, not a quorum's."""
 
 from __future__ import annotations
 

@@ -19,13 +19,15 @@ SECONDS_MAX: Final = 40.0
 
 
 class LargeAnswers:
-    """The time limits of large answers. *received* tells how many bytes the link to a replica has brought."""
+    """Adaptive timeouts for large answers from one replica. `received(replica)` gives the bytes received from it."""
 
     def __init__(self, replica_count: int, received: Callable[[int], int]) -> None:
         self._faults = quorums_of(replica_count).faults
         self._received = received
         self._took: dict[int, float] = {}
-        """Each replica's longest recent transfer time. Each faster transfer can halve it."""
+        """Each replica's longest recent transfer time, in seconds. It decays by up to half with each faster
+        transfer.
+        """
 
     @asynccontextmanager
     async def timeout(self, replica: int, seconds: float) -> AsyncIterator[None]:

@@ -39,7 +39,7 @@ class Openings:
         return timestamp
 
     def pass_by(self, known: int) -> None:
-        """Advance past *known*, an opening timestamp that the replicas have already seen."""
+        """Make future timestamps larger than *known*, a session-opening timestamp that the replicas have seen."""
         self._least = max(self._least, known + self._step)
 
 
@@ -50,8 +50,9 @@ class Views:
         self._faults = quorums_of(replica_count).faults
         self._latest = [first] * replica_count
         self.believed = first
-        """The (f + 1)-th largest of the replicas' latest views. At least one correct replica has got that far,
-        whatever f liars say (B13). It never goes back, as no correct replica does."""
+        """The estimated current view: the (f + 1)-th largest that replicas have reported. At least one correct replica
+        has reached it, whatever f faulty ones claim (B13). It never decreases.
+        """
 
     def state(self, replica: int, view: int) -> None:
         """Record the view in a replica's authenticated reply."""

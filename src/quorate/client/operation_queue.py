@@ -33,11 +33,13 @@ class OperationQueue:
         return iter(self._waiting)
 
     def open(self, expiry: int | None) -> None:
-        """Enable `put` for operations with no deadline, or with one at or after *expiry* if that is given."""
+        """Enable the fast path `put`. It accepts only operations that need no new timer: those without a deadline, or
+        with one at or after *expiry*, the time of the next timeout check.
+        """
         self._is_open, self._expiry = True, expiry
 
     def shut(self) -> None:
-        """Disable `put`."""
+        """Disable the fast path `put` until the next `open`."""
         self._is_open = False
 
     def put(self, operation: object, receiver: Receiver, timeout: float | None) -> bool:

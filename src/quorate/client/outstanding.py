@@ -12,7 +12,9 @@ from quorate.core.quorum import Quorums, designated_of
 from quorate.messages.protocol import Reply, Request
 
 FRUITLESS_ROUNDS_MAX: Final = 12
-"""Maximum retransmission rounds that yield only digests: twice what gives every replica a turn to reply (DIG-5)."""
+"""Number of retransmission rounds with only digest replies after which the results count as lost. It is twice the
+number needed for every replica to have a turn at sending them (DIG-5).
+"""
 
 
 class Step(Enum):
@@ -47,7 +49,7 @@ class Outstanding:
         self.request = request
         self.frame = frame
         self.is_signed = is_signed
-        """Whether the request was signed, whatever the policy says."""
+        """Whether a signature was forced, as for a retransmission, regardless of the authentication setting."""
         self.votes = Votes(quorums, has_read_only_path)
         self.began = now
         self.deadline = now + interval
@@ -87,8 +89,9 @@ class Outstanding:
         return self.fruitless_rounds >= FRUITLESS_ROUNDS_MAX
 
     def lacks_results(self, now: int) -> bool:
-        """Whether the full results are overdue, although enough replicas agree on their digest. The designated replier
-        gets twice as long as the others took."""
+        """Whether the results' digest is agreed, but the full results have not been requested from all replicas yet. If
+        so, also set the designated replier's deadline, at twice the time that the digests took.
+        """
         if self.was_asked_whole or self.votes.agreed() is None:
             return False
         if self.whole_due is None:

@@ -23,17 +23,19 @@ from quorate.core.estimates import BANDWIDTH_LASTS, NEAR, SAMPLE_BYTES, Estimato
 SAMPLE_MICROSECONDS: Final = 100_000
 """Minimum interval between samples (requests multicast so that backups can time the primary)."""
 EAGER_SAMPLES: Final = 32
-"""Number of samples sent at the minimum interval after a view change, or after latency doubles. Backups need 13 to
-judge a primary, and some more to agree on that."""
+"""Number of requests multicast at the minimum interval after a view change, or after latency doubles. Backups need 13
+such samples to assess the primary's speed, and some more to agree on it.
+"""
 ONE_IN: Final = 16
-"""After the eager samples, one request in this many is a sample."""
+"""In steady state, one request in this many is multicast so that backups can time the primary."""
 USUAL_LASTS: Final = 512
-"""Number of requests between reductions of the baseline latency. On a busy machine latency fluctuates, which would
-otherwise trigger eager samples all the time."""
+"""Number of requests after which the baseline latency may be lowered. Lowering it at once would let the latency
+fluctuations of a busy machine trigger bursts of multicast requests all the time.
+"""
 FAR: Final = 30_000
-"""Shortest recent round trip, in microseconds, from which a client saves round trips rather than work."""
+"""Round-trip time, in microseconds, from which a client counts as distant and spends work to save round trips."""
 MAKING_SHARE: Final = 16
-"""The transfer time of large results, divided by this, is allowed for replicas to compute them."""
+"""Divisor of the expected transfer time of large results, giving the extra time allowed for computing them."""
 _MICROSECONDS_A_BYTE: Final = 1
 """Maximum transfer time allowed per result byte. That is 8 Mbit/s, so two sessions can share a link of 20 Mbit/s."""
 _MILLISECOND: Final = 1000
@@ -100,11 +102,11 @@ class Pacing(FixedPacing):
         self._estimator = Estimator(configuration.settings.view_change_timeout_ms * _MILLISECOND)
         self._view = 0
         self._usual = 0
-        """The baseline round-trip time. Eager sampling restarts when latency doubles."""
+        """The baseline round-trip time. When latency doubles, requests are multicast more often for a while."""
         self._requests = 0
         self._eager = EAGER_SAMPLES
         self._unsampled = 0
-        """Number of requests since the last sample."""
+        """Number of requests since the last one that was multicast to time the primary."""
         self._largest = self._largest_until = 0
         """Size of the largest recent results, and when that record expires."""
 

@@ -43,7 +43,7 @@ READS_MAX: Final = 4
 
 
 Ask = Callable[[int, Sequence[Waiting]], None]
-"""`quorate_native.Mailbox.ask`, bound to the links."""
+"""A function that sends a READ natively: `quorate_native.Mailbox.ask`, bound to the sockets."""
 
 
 class _Carried:
@@ -147,14 +147,15 @@ class Queries:
         self._settle()
 
     def receive_probe(self, inspection: Inspection) -> None:
-        """Take in a verified INSPECTION."""
+        """Process a verified INSPECTION, which may answer the liveness probe of a late READ (RO-7)."""
         if self._carried:
             self._reads.receive_probe(inspection, microseconds_now())
             self._settle()
 
     def receive_advice(self, advice: ReadReply) -> None:
-        """Handle verified throttling advice. The first limit ends a read pause, as READs may have failed only because
-        of their size."""
+        """Record a replica's verified throttling limit. When throttling starts, reset the back-off of unordered reads,
+        as earlier READs may have failed only because of their size.
+        """
         now = microseconds_now()
         was_free = self._coalescer.advice.limit(now) is None
         self._coalescer.advice.receive(advice, now)
@@ -173,14 +174,14 @@ class Queries:
         self._settle()
 
     def _take_back(self, nonce: int) -> None:
-        """Take over a READ from the native mailbox, if the mailbox sent it."""
+        """Make Python track the READ *nonce*, if the native extension sent it and is still tracking it."""
         carried = self._carried.get(nonce)
         if carried is not None and carried.is_lent:
             carried.is_lent = False
             self._reads.take_back(nonce, len(carried.waiting), carried.sent)
 
     def recall(self, now: int) -> None:
-        """Take over all READs from the native mailbox, with the replies received so far."""
+        """Move the tracking of all pending READs, with their replies so far, from the native extension to Python."""
         for nonce in self._carried:
             self._take_back(nonce)
         for reply in [] if self._mailbox is None else self._mailbox.release_reads():
@@ -228,7 +229,7 @@ class Queries:
         self._carried[nonce] = _Carried(taken, now, self.ask is not None)
 
     def _settle(self) -> None:
-        """Carry out the effects of `Reads.settle`, and set the alarm."""
+        """Evaluate the pending READs: send messages, deliver results or fall back to ordering, and reset the timer."""
         now = microseconds_now()
         for effect in self._reads.settle(now):
             match effect:

@@ -26,7 +26,7 @@ class ReadPause:
         return now >= self._until
 
     def note(self, asked: int, ordered: int, sent: int, now: int) -> None:
-        """Update the back-off after a READ, of whose *asked* operations *ordered* had to fall back to ordering."""
+        """Update the back-off after a READ of *asked* operations, of which *ordered* fell back to ordering."""
         if 2 * ordered <= asked:
             self._pause = self._until = 0
         elif sent >= self._failed_at:

@@ -85,7 +85,7 @@ class Certificates:
         return best
 
     def certified(self, place: int) -> bytes | None:
-        """The result for which a quorum vouches (RO-4)."""
+        """Return the result on which a quorum agrees for the operation at index *place*, or None (RO-4)."""
         count, result = self.best(place)
         return result if count >= self._quorums.quorum else None
 
@@ -126,7 +126,7 @@ class Reads:
         pacing: FixedPacing | None = None,
         may_probe: Callable[[], bool] = lambda: False,
     ) -> None:
-        """Unless *may_probe* returns true, a READ is ordered as soon as `patience` has passed."""
+        """*may_probe* says whether a late READ may wait while replicas are probed (RO-7). If not, it is ordered."""
         self._authenticator = authenticator
         self._may_probe = may_probe
         self._quorums = quorums_of(configuration.replica_count)
@@ -195,7 +195,7 @@ class Reads:
             reading.deadline = min(reading.deadline, now + max(PATIENCE_MIN, now - reading.sent))
 
     def receive_probe(self, inspection: Inspection, now: int) -> None:
-        """Take in an authentic INSPECTION, which may answer a probe."""
+        """Record a verified INSPECTION if it answers the liveness probe of a late READ (RO-7)."""
         for reading in self._readings.values():
             if reading.probe == inspection.nonce:
                 reading.responsive.add(inspection.replica)

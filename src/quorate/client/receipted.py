@@ -1,4 +1,4 @@
-"""The targets of `with_receipt`: a method call, a transaction, or a raw operation."""
+"""Implements `with_receipt` for a method call, a transaction, or a raw operation."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 async def perform(
     receipts: Receipts, what: Operation | Pending[Any] | Sequence[Pending[Any]], timeout: float | None
 ) -> tuple[Any, Receipt]:
-    """See `AsyncClient.with_receipt`."""
+    """Execute *what*, and return its result and receipt. See `AsyncClient.with_receipt`."""
     if isinstance(what, Operation | str):
         return await receipts.invoke(bytes_of(what), seconds_to_send(timeout))
     from quorate.objects.opened import Pending, results_of, written  # it is large, and gateways never use it

@@ -1,7 +1,7 @@
-"""Operations with receipts.
+"""Executes operations and collects receipts for them: quorums of signatures over request and result.
 
 PROOF-3  A replica can sign only the last request of a session. So such an operation is ordered alone, in a session that
-         stays idle until a quorum of one configuration has signed the same.
+         stays idle until a quorum of one configuration has signed the same result.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class _Gathering(NamedTuple):
 
 
 class Receipts:
-    """The sessions for operations with receipts. Used inside one event loop."""
+    """Executes operations in dedicated sessions, and collects their signed receipts. Use it from one event loop."""
 
     def __init__(
         self,
@@ -62,7 +62,7 @@ class Receipts:
         self._last_signers: set[int] = set()
         self._has_format = self._is_closed = False
         self.is_replaced = False
-        """Whether a restore has cut the client off. Then its sessions raise, and nobody signs."""
+        """Whether the cluster was restored or replaced. If so, requests fail and no signatures can be collected."""
 
     def awaits(self, answer: Inspection) -> bool:
         """Whether an unverified answer is still needed."""
@@ -170,7 +170,9 @@ class Receipts:
         raise RequestRefused(CLOSED)
 
     async def collect(self, request: Request, result: bytes, took: float) -> Receipt:
-        """The receipt of a request whose execution *took* that many seconds. Raises NoReceipt."""
+        """Collect a quorum's signatures for an executed request, and return the receipt. Raises NoReceipt. *took* is
+        the request's latency in seconds, which sets the retry interval.
+        """
         while not self._is_closed:
             signatures = Signatures(self._configuration, request, result)
             await self._gather(signatures, request, 2 * took)
@@ -184,7 +186,7 @@ class Receipts:
         raise _no_receipt("the client was closed", result)
 
     async def _gather(self, signatures: Signatures, request: Request, pause: float) -> None:
-        """Request signatures from the previous signers, then from all missing ones with backoff."""
+        """Request signatures, first from the signers of the last receipt, then with backoff from all missing ones."""
         question = Attest(request.client, new_nonce(), request.session, request.timestamp)
         is_due, (shortest, longest) = asyncio.Event(), _PAUSE_SECONDS
         self._gatherings[question.nonce] = _Gathering(signatures, is_due)

@@ -105,14 +105,17 @@ class Replicas:
         on_refusal: Callable[[RequestRefused | None], None] = lambda error: None,
         on_moved: Callable[[ClusterConfiguration], None] = lambda configuration: None,
     ) -> None:
-        """KEY-5: *authenticator* has a replica's session key only while there is a link whose handshake named it.
-        Otherwise a thief of an old key could answer in that replica's name, by the link of another one.
+        """Start connecting to the replicas of *configuration*.
 
-        *on_refusal* is told why this client may not use the cluster, as soon as a quorum says so, and None when that
-        has changed. If a quorum refuses, the others are too few for any answer to be believed. If fewer refuse, they
-        may not have heard yet that an administrator added the client.
+        *authenticator* holds a replica's session key only while the link that negotiated it is open (KEY-5). Otherwise
+        a stolen old key could be used to impersonate that replica over another link.
 
-        *on_moved* is told of a later configuration. It has to call `connect`."""
+        *on_refusal* is called with an error once a quorum refuses this client, and with None when that ends. Fewer
+        refusals are ignored, as those replicas may not know yet that the client was added. With a quorum, too few
+        replicas remain for a trusted answer.
+
+        *on_moved* is called with each newer configuration, and must call `connect`.
+        """
         self.counters: Final[dict[str, int]] = {}
         """Connection event counts, by reason."""
         self._on_frames = on_frames
@@ -161,14 +164,16 @@ class Replicas:
         ]
 
     def _ping(self, replica_id: int) -> bytes:
-        """A replica answers INSPECT even while it can order nothing."""
+        """Build a keep-alive frame. It is an INSPECT, which a replica answers even while it cannot order requests."""
         return self._authenticator.seal_question(Inspect(self._authenticator.client_id, 0), replica_id)
 
     def _hear_of(self, chain: tuple[bytes, ...]) -> None:
         asyncio.get_running_loop().call_soon(self._follow, chain)  # not inside the handshake, which a move closes
 
     def _follow(self, chain: tuple[bytes, ...]) -> None:
-        """MEMBER-7: switch configurations at once, even if an old quorum stays connected: over f of it may lie."""
+        """Switch to the latest valid configuration in *chain* (MEMBER-7). This happens even while a quorum of the old
+        one is connected, as more than f former members may be faulty.
+        """
         if (latest := follow(self._configuration, chain)) is not self._configuration:
             self._on_moved(latest)
 
@@ -178,7 +183,7 @@ class Replicas:
         return [replica_id for replica_id, dialer in enumerate(self._dialers) if dialer.link is not None]
 
     def progress(self) -> list[int]:
-        """`Link.progress`, by replica."""
+        """Return a counter per replica that changes while its link transfers a large frame, and is 0 otherwise."""
         return [0 if dialer.link is None else dialer.link.progress for dialer in self._dialers]
 
     def received(self, replica_id: int) -> int:
@@ -212,7 +217,7 @@ class Replicas:
         return next((remedy for code, remedy in _REMEDIES.items() if code in asked), "")
 
     def refusal(self) -> RequestRefused | None:
-        """Why a quorum refuses this client; None: no quorum does."""
+        """Return the error with which a quorum refuses this client, or None if no quorum does."""
         codes = list(self._refusing.values())
         return next((copy(error) for code, error in _REFUSALS.items() if codes.count(code) >= self._enough), None)
 

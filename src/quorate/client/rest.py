@@ -16,11 +16,11 @@ from typing import Final
 from quorate.messages.protocol import Outcome, Reply, Request
 
 ASK_MICROSECONDS: Final = 1_000_000
-"""Keep-alive interval: half of the time for which a session is trusted, leaving half for the replies."""
+"""Keep-alive interval: half the time for which an idle session is assumed open, leaving half for the replies."""
 REST_MAX: Final = 600_000_000
 """Idle time after which keep-alives stop, in microseconds."""
 SESSIONS_MIN: Final = 64
-"""Minimum `sessions_per_client` for keep-alives. With fewer, other processes could evict a session between two."""
+"""Minimum `sessions_per_client` for keep-alives. With fewer, a session could be evicted between two of them."""
 
 
 class Rest:

@@ -11,7 +11,7 @@ caller's `REQUEST`. `_RULES` says what follows from each outcome in each step.
 an earlier copy of the request was executed (C3), so the request fails. "Session expired" says that none was, so the
 caller may send it again (SESS-3). Before state format 4 there is no such answer, and an idle session is opened anew.
 
-**Timestamps** of openings, and of requests after a rest, come from the wall clock, with random bits below it. If that
+**Timestamps** of openings, and of requests after idling, come from the wall clock, with random bits below it. If that
 of an opening is too old (STALE), the session is opened with a larger one.
 """
 
@@ -43,7 +43,7 @@ _SPREAD: Final = 1 << 20
 _BACK_OFF_MAX: Final = 16
 """Maximum retransmission interval, as a multiple of the first."""
 SIGNED_AFTERWARDS: Final = 100
-"""Number of requests that are signed from the start after a retransmission (REQ-3)."""
+"""Number of new requests that are signed after a retransmission, as replicas may be rejecting the MACs (REQ-3)."""
 RESULTS_LOST: Final = (
     "the request was executed, but the replicas no longer have its large result, for example since they were restarted "
     "or replaced before it arrived: call again only if the operation is idempotent"
@@ -124,9 +124,9 @@ class Session:
         self._to_sign = 0
         """Number of upcoming requests to sign regardless of the policy."""
         self._lent_at: int | None = None
-        """When the current request was delegated with `lend`."""
+        """When the current request was delegated to the native sender, or None if it was not."""
         self._lent_until = 0
-        """When an unanswered delegated request is taken back. Only then is its size considered."""
+        """When Python takes over a natively sent request that has no answer. Only then is its size considered."""
         self._results_due: int | None = None
         """Deadline for the full results, once enough replicas agree on their digest."""
         self._unreliable: set[int] = set()
@@ -203,8 +203,8 @@ class Session:
             self._request(now)
 
     def administer(self, operations: tuple[bytes, ...], now: int) -> None:
-        """Have *operations* on the access table executed. It does no harm if they are executed twice. So if the
-        outcome is unknown, they are sent again as another request."""
+        """Start a request with administrative *operations* on the access table. They are idempotent, so they are resent
+        as a new request if their outcome is unknown."""
         if self._operations is not None:
             raise RuntimeError("a session has one outstanding request: wait for it, or abandon it")
         check_size(self._configuration, operations)
@@ -222,7 +222,7 @@ class Session:
             self._rest.receive(reply)
 
     def believe(self, ballot: Ballot, voters: Iterable[tuple[int, int, bool]], now: int) -> None:
-        """Conclude the current request with a *ballot* that enough replicas sent, in place of `receive` and `settle`.
+        """Complete the current request with an agreed outcome, whose replies the native extension has counted.
 
         *voters* holds (replica, view, whether it sent full results) for each replica that answered.
         """
@@ -251,8 +251,8 @@ class Session:
             self._outstanding.deadline, self._outstanding.has_lost_primary = now, True
 
     def follow(self, configuration: ClusterConfiguration, now: int) -> None:
-        """Switch to a later configuration, after the authenticator has. The session stays open, as the client table
-        crosses the border. The present request goes to the new replicas, and no earlier reply counts for it."""
+        """Switch to a newer configuration; the authenticator must switch first. The session survives this. Any pending
+        request is resent to the new replicas, and its earlier replies no longer count."""
         self._use(configuration)
         self._pacing.follow(configuration)
         self._unreliable.clear()
@@ -338,19 +338,19 @@ class Session:
         return Loan((self._session, timestamp, self._views.believed), self.primary, goes_to_all)
 
     def await_results(self, now: int) -> None:
-        """Set the deadline for a delegated request's full results (DIG-1): as long again as the digests took."""
+        """Set the deadline for a natively sent request's full results, at twice the digests' latency (DIG-1)."""
         if self._lent_at is not None and self._results_due is None:
             self._results_due = min(2 * now - self._lent_at, self._lent_until)
 
     def give_back(self, now: int) -> None:
-        """Mark the delegated request as completed."""
+        """Record that the native sender has completed the request delegated by `lend`."""
         if self._lent_at is not None:
             self._pacing.answered(self._lent_at, 0, now)
         self.abandon()
         self._last_used = now
 
     def take_back(self, operations: tuple[bytes, ...]) -> None:
-        """Resume a delegated request, if any, as if this session had sent it."""
+        """Take over the request delegated to the native sender, if any, as if this session had sent it."""
         if self._lent_at is None or self._session is None:
             return
         began, self._lent_at = self._lent_at, None
@@ -397,7 +397,7 @@ class Session:
         self._send(Step.OPENING, opening, now)
 
     def _timestamp_at(self, now: int) -> int:
-        """Return the next request timestamp. After idling it follows the clock, to pass closed sessions' (SESS-3)."""
+        """Return the next request timestamp. After idling it jumps to the clock, above closed sessions' (SESS-3)."""
         if self._is_lasting and now - self._last_used >= IDLE_MICROSECONDS:
             return max(self._next_timestamp, self._openings.next(now))
         return self._next_timestamp
@@ -433,8 +433,8 @@ class Session:
         return self._outstanding
 
     def _first_copy(self, step: Step, frame: bytes, now: int) -> SendRequest:
-        """Send the first copy to the probable primary. A large request goes to all (SEP-1), and so does another one
-        now and then."""
+        """Return the effect for a request's first transmission. It normally goes only to the presumed primary. Large
+        requests (SEP-1), and those that `_goes_to_all` selects, go to all replicas."""
         settings = self._configuration.settings
         is_separate = settings.separate_requests and len(frame) > SEPARATE_BYTES
         if not self._goes_to_all(step, now) and not is_separate:
@@ -442,7 +442,7 @@ class Session:
         return SendRequest(self._everyone, frame, needs_primary=is_separate)
 
     def _goes_to_all(self, step: Step, now: int) -> bool:
-        """Whether to broadcast this request: it is a sample (TIMER-5), or the session's first on a link (SESS-5)."""
+        """Whether to broadcast: so backups can time the primary (TIMER-5), or as a link's first request (SESS-5)."""
         is_sample = step is Step.REQUEST and self._pacing.samples(self._views.believed, now)
         announced = self._announced_links if step is Step.REQUEST else 0
         self._announced_links = self._pacing.links_opened if step is Step.REQUEST else 0
@@ -476,8 +476,8 @@ class Session:
         self._effects.append(SendRequest(receivers, outstanding.frame))
 
     def _retransmit_when_due(self, outstanding: Outstanding, now: int) -> None:
-        """Send the request to all replicas, with growing pauses (OSDI'99 4.1). It is signed, and so are the next ones:
-        some replicas may no longer accept this client's MACs (REQ-3)."""
+        """Retransmit an overdue request to all replicas, with exponential backoff (OSDI'99 4.1). This and the next
+        requests are signed, as some replicas may no longer accept this client's MACs (REQ-3)."""
         if now >= outstanding.deadline and outstanding.is_on_its_way(self._pacing, now):
             outstanding.deadline = now + self._pacing.interval()
         if now >= outstanding.deadline:
@@ -531,7 +531,7 @@ class Session:
             self._administer(now)
 
     def _passed_by(self, ballot: Ballot, now: int) -> bool:
-        """Advance session 0's timestamp beyond the replicas'. Return False if they did not report theirs."""
+        """After a STALE reply, raise session 0's timestamp above the reported one. If none is given, return False."""
         number = number_of(ballot.results)
         if number is None:
             self._on_unexpected(ballot, now)

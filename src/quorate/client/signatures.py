@@ -17,7 +17,7 @@ _decode_answer: Final = msgspec.msgpack.Decoder(Attestation | int).decode
 
 
 class Signatures:
-    """The signatures of one configuration for one request."""
+    """Collects the replicas' signatures for one request's receipt, within one configuration."""
 
     def __init__(self, configuration: ClusterConfiguration, request: Request, result: bytes) -> None:
         self.configuration: Final = configuration
@@ -32,7 +32,7 @@ class Signatures:
 
     @property
     def is_over(self) -> bool:
-        """Whether a quorum has signed, or can no longer be reached."""
+        """Whether collection has ended: a quorum has signed, or too few replicas remain to form one."""
         most = max(map(len, self._by_place.values()), default=0)
         return self.claim is not None or most + len(self.awaited) < self.quorum
 

@@ -28,7 +28,7 @@ class Reach(NamedTuple):
     is_throttled: bool = False
 
     def describe(self) -> str:
-        """For example "3 of 4 replicas are connected (replica 2 at 127.0.0.1:7002: Connection refused)"."""
+        """Format a summary, such as "3 of 4 replicas are connected (replica 2 at ...: Connection refused)"."""
         count = f"{self.connected} of {self.total} replicas {'is' if self.connected == 1 else 'are'} connected"
         return f"{count} ({self.failures})" if self.failures else count
 

@@ -41,7 +41,7 @@ class _Line:
 
     lock: Any
     free: int = 0
-    """Number of further waiters that may try without watching, because that much was available."""
+    """Number of further waiters that may try at once, since the last watch saw that many more units available."""
 
     def take(self) -> bool:
         is_free, self.free = self.free > 0, max(0, self.free - 1)
@@ -56,7 +56,7 @@ class Wait(NamedTuple):
     is_over: Callable[[Any, Any], bool]
     seconds: float
     shared: object = None
-    """The object whose `available()` is watched, if other waiters may share the watch."""
+    """The proxy whose `available()` is watched, so that its waiters can share one watch. None disables sharing."""
 
     def line(self, loop: object, lock: object) -> _Line:
         return _Line(lock) if self.shared is None else _LINES.setdefault((os.getpid(), loop, self.shared), _Line(lock))

@@ -244,7 +244,7 @@ def _result_of(job: Job[_Result]) -> _Result:
 
 _clients: Final[WeakSet[Client]] = WeakSet()
 _stopping: Final[WeakSet[ClientThread]] = WeakSet()
-"""The threads of dropped clients."""
+"""The threads of garbage-collected clients, which may still be shutting down."""
 
 
 def _note_fork() -> None:
@@ -254,8 +254,9 @@ def _note_fork() -> None:
 
 
 class _Exit:
-    """Pauses all clients just before the interpreter ends their threads. Any handler of `atexit` may use a client, also
-    one that runs after ours. So it is done when `atexit` drops its handlers, after the last has run."""
+    """Pauses all client threads just before the interpreter ends them. Any `atexit` handler may still use a client, so
+    this happens in `__del__`, when `atexit` drops its handlers after running the last one.
+    """
 
     def __call__(self) -> None:
         pass

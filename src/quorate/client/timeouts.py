@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Default(float):
-    """A timeout not chosen by the caller. A `quorate.timeout` block replaces it, also by a longer one."""
+    """A default timeout. Unlike an explicit one, it is overridden by a `quorate.timeout` block, even a longer one."""
 
 
 INVOKE_SECONDS: Final = Default(30.0)
@@ -50,7 +50,7 @@ def timeout(seconds: float | None) -> Iterator[None]:
 
 
 def checked(seconds: float | None) -> float:
-    """A timeout as a number; None is infinite."""
+    """Validate a timeout and return it as a float, with infinity for None."""
     if seconds is None:
         return math.inf
     if not isinstance(seconds, int | float):
@@ -61,7 +61,7 @@ def checked(seconds: float | None) -> float:
 
 
 def seconds_left(seconds: float | None) -> float | None:
-    """How long a caller with this timeout may wait from now on; None: for ever."""
+    """Return the timeout *seconds* as limited by enclosing `quorate.timeout` blocks, or None for no limit."""
     left = checked(seconds)
     deadlines = [deadline for block in _blocks.get() for deadline in block]
     if deadlines:

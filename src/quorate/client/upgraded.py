@@ -1,4 +1,4 @@
-"""Finds out when a cluster that began with an older version is upgraded, so that requests get cheaper."""
+"""Detects an upgrade of the cluster's state format, so that the client can use cheaper forms of requests."""
 
 from __future__ import annotations
 

@@ -22,9 +22,9 @@ class Vote(NamedTuple):
     """A replica's latest reply."""
 
     said: Ballot | bytes
-    """The ballot; or its digest, if the results are large."""
+    """The value that is compared between replicas: the outcome and results, or their digest if they are large."""
     ballot: Ballot | None
-    """The ballot with its results; None: only the digest came."""
+    """The outcome and full results, or None if the replica sent only a digest."""
     view: int
     is_tentative: bool
 
@@ -37,7 +37,9 @@ class Votes:
         self._has_read_only_path = has_read_only_path
         self._votes: dict[int, Vote] = {}
         self._earlier: list[Vote] = []
-        """Replies of earlier configurations that had large results. They do not count."""
+        """Replies from earlier configurations, kept only for their large results. They do not count towards a
+        quorum.
+        """
 
     def keep_results_of(self, earlier: Votes) -> None:
         """DIG-3: keep the large results that came in an earlier configuration. The replicas that hold them may have
@@ -84,7 +86,7 @@ class Votes:
         return replica in self._votes
 
     def has_whole(self, replica: int) -> bool:
-        """Whether this replica has sent the results."""
+        """Whether this replica has sent the full results, and not just their digest."""
         return replica in self._votes and self._votes[replica].ballot is not None
 
     def replies_needed(self) -> int:
@@ -102,7 +104,7 @@ class Votes:
         return self._quorums.quorum
 
     def certified(self) -> Ballot | None:
-        """The result that enough replicas agree on, once one of them has sent it (DIG-3)."""
+        """Return the agreed outcome and results, or None until enough replicas agree and one sends them (DIG-3)."""
         said = self.agreed()
         if not isinstance(said, bytes):
             return said

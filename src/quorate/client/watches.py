@@ -60,7 +60,7 @@ class Watch(_Watch[_Result], Generator[_Result, None, None]):
         self._begin = begin
 
     def send(self, value: None) -> _Result:
-        """The next result, as `next` gives it."""
+        """Wait for the next value and return it. This implements `next()`."""
         seconds = seconds_left(self.timeout)
         while not self._is_closed:
             if self._next is None:
@@ -79,7 +79,7 @@ class Watch(_Watch[_Result], Generator[_Result, None, None]):
         raise error
 
     def close(self) -> None:
-        """End the watch, also for a thread that waits for its next step."""
+        """End the watch. A thread that is waiting for the next value stops iterating."""
         self._is_closed = True
         if self._next is not None:
             self._next.cancel()
@@ -100,7 +100,7 @@ class AsyncWatch(_Watch[_Result], AsyncGenerator[_Result, None]):
         self._begin = begin
 
     async def asend(self, value: None) -> _Result:
-        """The next result, as `anext` gives it."""
+        """Wait for the next value and return it. This implements `anext()`."""
         if self._is_closed:
             raise StopAsyncIteration
         if self._next is None:
