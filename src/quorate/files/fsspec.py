@@ -86,7 +86,7 @@ class QuorateFileSystem(LiteralNames):
         return make_instance, (type(self), (), {**self.storage_options, "client": self._key[0]})
 
     def close(self) -> None:
-        """Close the connection, also for equal file systems and their open files. The next call connects again."""
+        """Close the connection, which all instances with the same options share. The next call reconnects."""
         if (volume := _volumes.pop(self._key, None)) is not None:
             volume.connection.close()
 

@@ -57,4 +57,4 @@ class LiteralNames(AbstractFileSystem):  # type: ignore[misc]
 
 
 class LocalNames(LiteralNames, LocalFileSystem):  # type: ignore[misc]
-    """This machine's files, as the sources of `put`."""
+    """The local file system with literal names, used to expand the source paths of `put`."""

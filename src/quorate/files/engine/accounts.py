@@ -27,12 +27,12 @@ OF_USERS: Final = Table("user account", Account, Account())
 
 
 def charge_volume(tx: Transaction, volume: int, size: int, files: int) -> None:
-    """Add to a volume's use, or refuse with ENOSPC."""
+    """Add *size* bytes and *files* files to a volume's usage. Fails with ENOSPC if that exceeds its limits."""
     _charge(tx, OF_VOLUMES, (volume,), size, files, Errno.ENOSPC)
 
 
 def charge_user(tx: Transaction, volume: int, uid: int, size: int, files: int) -> None:
-    """Add to a user's use, or refuse with EDQUOT."""
+    """Add *size* bytes and *files* files to a user's usage. Fails with EDQUOT if that exceeds the quota."""
     _charge(tx, OF_USERS, (volume, uid), size, files, Errno.EDQUOT)
 
 

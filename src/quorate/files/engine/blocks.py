@@ -23,7 +23,7 @@ class Pointer(Struct, frozen=True, array_like=True):
 
     number: int
     height: int
-    """0 for a block. A node's children are one level lower."""
+    """Height of the subtree: 0 for a data block, and one more than its children for a node."""
     used: int
     """Bytes in this subtree that count against quotas."""
 

@@ -140,7 +140,7 @@ def _pieces(offset: int, end: int) -> Iterator[_Piece]:
 
 
 def _allocated(tx: Transaction, tree: trees.Tree, pieces: Iterator[_Piece]) -> Iterator[_Piece]:
-    """Clip *pieces* to the space that is already allocated."""
+    """Clip each (block index, start, stop) range to the space that its block has already allocated."""
     for index, start, stop in pieces:
         if start < (room := trees.room_for(len(trees.read(tx, tree, index)))):
             yield index, start, min(stop, room)

@@ -26,7 +26,7 @@ _QUIET: Final = 5 * _SECOND
 _PENALTY: Final = 60
 """After a recall, no delegation is granted for this multiple of the time that the change waited."""
 _OLD_CLIENT_PAUSE: Final = 600 * _SECOND
-"""No delegation is granted for this time after a change that could not wait."""
+"""No delegation is granted for this time after a change by an older client, which cannot wait for a recall."""
 _RECALLED_MAX: Final = limits.LEASE_SECONDS_MAX * _SECOND
 """Maximum time that unlinked files are kept for a holder that renews its lease but ignores a recall."""
 _FILES_A_SLICE: Final = 64
@@ -38,7 +38,7 @@ class _Grant(Struct, frozen=True, array_like=True):
     ends: int
     recalled_at: int | None = None
     is_exclusive: bool = False
-    """Whether the holder grants locks. Other leases then get no delegation, and must register their open files."""
+    """Whether the holder grants file locks locally. Other leases then get no delegation, and register open files."""
 
 
 class _Volume(Struct, frozen=True, array_like=True):
@@ -46,9 +46,9 @@ class _Volume(Struct, frozen=True, array_like=True):
     grants: dict[int, _Grant] = field(default_factory=dict)
     """The granted delegations, keyed by lease."""
     up_to_date: tuple[int, ...] = ()
-    """Leases that have held a delegation since the last change by any other lease."""
+    """Leases whose caches are still valid: they have held a delegation since any other lease's last change."""
     writers: tuple[tuple[int, int], ...] = ()
-    """The last two writing leases, with times. Two, so that one differs from the lease requesting a delegation."""
+    """(lease, time) of the last two writers. Keeping two ensures that one is not the lease asking for a delegation."""
     paused_until: int = 0
 
 
@@ -119,7 +119,9 @@ def recall(run: Execution) -> bool:
 
 
 def note_changes(run: Execution) -> None:
-    """Record the conflicts of a call that is about to be committed."""
+    """Update the delegations of the volumes that a call changes: recall those of other leases, mark their caches as
+    stale, and record the writer. Call this just before committing.
+    """
     for root in _conflicts(run):
         if VOLUME_NAMES.find(run.tx, root) is None:  # the call has removed it
             _VOLUMES.put(run.tx, None, root)
@@ -150,7 +152,9 @@ def keep_for_holders(run: Execution, inode: Inode) -> None:
 
 
 def release_kept_files(tx: Transaction, time: int) -> None:
-    """Release a batch of the files kept for holders that have since answered or lost their leases."""
+    """Release a batch of unlinked files that were kept in case a delegation holder had them open, once no recall is
+    outstanding.
+    """
     root = next((root for root in _KEEPING.get(tx) if not _awaits_return(tx, root, time)), None)
     if root is not None:
         kept = _kept_files(root)

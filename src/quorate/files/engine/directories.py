@@ -67,7 +67,7 @@ def entries_after(tx: Transaction, directory: Inode, cookie: int) -> Iterator[En
 
 
 def pop_page(tx: Transaction, directory: Inode) -> list[Entry]:
-    """Remove and return the first entries of a directory that no client can reach. Link counts stay as they are."""
+    """Remove and return the first page of entries of a removed volume's directory. Link counts are not updated."""
     data = next(trees.blocks_from(tx, directory.contents, 0), None)
     if data is None:
         return []

@@ -25,7 +25,7 @@ class Execution:
         self.lease: Final = call.lease
         self.can_wait: Final = can_wait
         self.found = FOUND
-        """The inode that the `FOUND` placeholder resolves to."""
+        """The inode last looked up or created in this call, to which the `FOUND` placeholder resolves."""
 
     @property
     def now(self) -> int:

@@ -58,14 +58,14 @@ class Inode(Struct, frozen=True, array_like=True):
 
 
 class Claims(Struct, frozen=True, array_like=True):
-    """The holds and locks on a file. Any of them keeps an unlinked file alive."""
+    """The leases that hold a file open, and the locks on it. Any of them keeps an unlinked file alive."""
 
     holders: tuple[int, ...] = ()
     locks: tuple[HeldLock, ...] = ()
 
     @property
     def delegated_to(self) -> int | None:
-        """The lease that grants the file's `fcntl` locks itself."""
+        """The lease whose client may grant this file's `fcntl` locks locally, or None."""
         return next((lock.lease for lock in self.locks if lock.owner == DELEGATED_OWNER), None)
 
 
@@ -81,7 +81,7 @@ def changed(inode: Inode, now: int) -> Inode:
 
 
 def modified(inode: Inode, now: int) -> Inode:
-    """Return a copy with a new ctime and mtime. If the agreed time was set back, only the ctime stays ahead."""
+    """Return a copy with a new ctime and mtime. After a clock reset the ctime still increases; the mtime is *now*."""
     time = max(now, inode.ctime + 1)
     return replace(inode, mtime=time if time < now + _SECOND else now, ctime=time)
 

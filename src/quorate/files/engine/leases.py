@@ -100,7 +100,7 @@ def release(run: Execution, operation: operations.Release) -> Done:
 
 
 def set_claims(tx: Transaction, lease: int, number: int, claims: Claims) -> None:
-    """Store a file's claims after *lease* has changed its own. An unlinked file is deleted with its last claim."""
+    """Store the holds and locks of inode *number* after *lease* changed its own. Delete it if unlinked and unused."""
     count = (lease in claims.holders) + sum(lock.lease == lease for lock in claims.locks)
     claimed = {**_CLAIMED.get(tx, lease), number: count}
     if not count:
@@ -114,7 +114,7 @@ def set_claims(tx: Transaction, lease: int, number: int, claims: Claims) -> None
 
 
 def expire(tx: Transaction, time: int) -> None:
-    """End the expired leases, and remove a batch of the claims of one ended lease."""
+    """End the expired leases, and release a batch of the open files and locks of one ended lease."""
     due = schedule.deadlines(tx)[schedule.Chore.LEASES]
     terms = {lease: _aged(term, due, time) for lease, term in _TERMS.get(tx).items()}
     ended = next((lease for lease, term in terms.items() if term.ends is None), None)

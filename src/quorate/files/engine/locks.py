@@ -28,7 +28,7 @@ from quorate.files.protocol.results import Conflict, Done, HeldLock
 
 _Queue = list[waiters.Waiter[tuple[int, HeldLock]]]
 _WAITERS: Final = Table[_Queue]("lock waiters", _Queue, [])
-"""The lock wait queue, in one row for all files. A ticket is an inode and the requested lock."""
+"""The lock wait queue, in one row for all files. Each waiter is identified by (inode, requested lock)."""
 _DEADLOCK_MICROSECONDS: Final = 10_000_000
 _RIVALS_CHECKED_MAX: Final = 16
 """Maximum number of earlier waiters checked per call, as each is compared with all locks of the file."""

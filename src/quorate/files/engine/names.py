@@ -18,7 +18,7 @@ from quorate.files.protocol.errors import Errno, need
 from quorate.files.protocol.results import Data, Found, Listing, Named
 
 _ENTRY_WORK: Final = 4000
-"""Cost per listed entry, in addition to its rows, which the store charges only once per call."""
+"""Work units charged per listed directory entry, in addition to the store's once-per-call charge for each row."""
 
 
 def lookup(run: Execution, operation: operations.Lookup) -> Found:

@@ -33,7 +33,7 @@ def remove_volume(run: Execution, operation: RemoveVolume) -> Done:
 
 
 def delete_slice(tx: Transaction, time: int) -> None:
-    """Delete some files of removed volumes. A file that a lease holds goes when the lease ends."""
+    """Delete a batch of files from removed volumes. A file that is held open is deleted when its lease ends."""
     work = 0
     while work < FILES_A_SLICE and not _PENDING.is_empty(tx):
         directory = INODES.get(tx, _PENDING.pop(tx))

@@ -1,4 +1,4 @@
-"""`rename`. Errors come in the order in which Linux checks."""
+"""The `rename` operation. Errors are checked in the same order as in Linux."""
 
 from __future__ import annotations
 

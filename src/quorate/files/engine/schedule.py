@@ -9,7 +9,7 @@ from quorate.files.engine.transaction import Table, Transaction
 
 AT_ONCE: Final = 0
 PAUSE: Final = 10_000
-"""The microseconds between two slices of long work."""
+"""Delay between two batches of a long background task, in microseconds."""
 
 
 class Chore(IntEnum):

@@ -96,7 +96,7 @@ _FIRST_FORMATS: Final[dict[type, int]] = {
 }
 _LATER: Final = encode_answer(Errno.EINPROGRESS)
 _STEP_WORK: Final = 20_000
-"""Fixed cost of one step of a call, excluding store accesses."""
+"""Work units charged for each operation in a call, excluding store accesses."""
 _CHORES: Final = {
     schedule.Chore.RECLAIM: blocks.reclaim,
     schedule.Chore.REMOVAL: removal.delete_slice,

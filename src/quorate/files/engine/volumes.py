@@ -26,7 +26,7 @@ _FITTED_PERCENT: Final = 75
 """The default volume's share of a small disk, which leaves room for the vote log to grow."""
 _PROMISED_MAX: Final = 1 << 62
 _IS_FIRST_SIZED: Final = Table("first volume sized", bool, False)
-"""Whether an administrator has chosen the first volume's size."""
+"""Whether an administrator has set the default volume's size, which disables automatic shrinking."""
 _NAME: Final = re.compile(rb"[A-Za-z0-9][A-Za-z0-9_.:-]*")
 _ROOTS: Final = Table("roots", dict[bytes, int], {})
 
@@ -101,7 +101,7 @@ def unregister(tx: Transaction, name: bytes) -> None:
 
 
 def fit_first_volume(tx: Transaction, capacity: int) -> None:
-    """Shrink the first volume so that its free space fits into *capacity* bytes of disk."""
+    """Shrink the default volume so that its free space fits into *capacity* bytes of disk."""
     root = _ROOTS.get(tx)[FIRST_VOLUME.volume]
     account = OF_VOLUMES.get(tx, root)
     size = account.bytes_used + capacity * _FITTED_PERCENT // 100 // DISK_FACTOR

@@ -24,7 +24,7 @@ _SETATTR: Final = Struct("=I12xQ8xqq8xII4xI4xII")
 _SETXATTR: Final = Struct("=4xI")
 _GETXATTR: Final = Struct("=I4x")
 _MUST_EXIST: Final = {2: True, 1: False}
-"""Maps XATTR_REPLACE and XATTR_CREATE to `must_exist`. With both flags, one of two steps fails the call."""
+"""Maps XATTR_REPLACE and XATTR_CREATE to `SetXattr.must_exist`. Given both, both are checked and the call fails."""
 _NAMESPACES: Final = (b"user.", b"trusted.")
 
 

@@ -55,7 +55,9 @@ class CachedInode:
             self.bytes_used += size
 
     def advance(self, attributes: Attributes) -> None:
-        """Adopt the inode's next attributes. The caller updates names and contents."""
+        """Replace the attributes after a change, and drop cached query results. The caller updates names and
+        contents.
+        """
         self.attributes = attributes
         self.answers.clear()
         self.bytes_used, self._answer_bytes = self.bytes_used - self._answer_bytes, 0
@@ -90,7 +92,9 @@ class CachedInode:
                     return
 
     def _overlay(self, offset: int, data: bytes, size: int) -> None:
-        """Write *data* into the cached chunks, and into those that it fully determines in a file of *size* bytes."""
+        """Write *data* into the cached chunks of a file of *size* bytes. An uncached chunk is added only if *data*
+        covers all its existing bytes.
+        """
         end = offset + len(data)
         for index in _indexes(offset, end):
             start = index * CHUNK_BYTES

@@ -33,7 +33,7 @@ _AT_ONCE: Final = os.O_APPEND | os.O_DSYNC | getattr(os, "O_DIRECT", 0)  # impor
 _DIRECT_IO: Final = 1
 _FROM_MAPPED_MEMORY: Final = 1
 _AROUND_THE_CACHE: Final = 2
-"""The flag for a valid lock owner, which the kernel sets only on I/O that bypasses the page cache."""
+"""FUSE's "lock owner is valid" flag. It identifies I/O that bypasses the page cache, as only that has it set."""
 _PUNCH_HOLE_AND_KEEP_SIZE: Final = 3
 _WRITE_BACK_SECONDS: Final = 1.0
 
@@ -256,7 +256,9 @@ async def _write_for_program(job: Job, handle: Handle, offset: int, data: bytes,
 
 @asynccontextmanager
 async def _turn_to_grow(job: Job, size: int, *, has_room: bool) -> AsyncIterator[None]:
-    """Lock the file for an unbuffered change. If space is short, flush first, so that buffered writes get it."""
+    """Lock the file for an unbuffered change. If space is short, flush all buffered writes first, so they get
+    priority.
+    """
     with job.room.committing(size):
         if not has_room:
             await job.wait_for(lambda: asyncio.shield(job.open_files.flush_all()))
@@ -306,7 +308,9 @@ async def _reserve(job: Job, handle: Handle, offset: int, end: int) -> None:
 
 
 async def sync(job: Job) -> bytes:
-    """Handle FSYNC. As in Linux, a write error is reported once per handle open at the time, or else on a later one."""
+    """Handle FSYNC. As in Linux, a write error is reported once to each handle that was open when it occurred. If none
+    of them saw it, it is reported to a later handle.
+    """
     handle = job.open_files[wire.HANDLE.unpack_from(job.request.body)[0]]
     await job.open_files.flush(job.inode)
     if job.is_abandoned:

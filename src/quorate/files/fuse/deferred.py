@@ -22,11 +22,11 @@ HOLDS_MAX: Final = 256
 LOCKED_FILES_MAX: Final = 64
 """Limits on deferred holds and on locally locked files, which bound the calls needed to answer a recall."""
 _GONE: Final = (errno.ETIME, errno.ESTALE, errno.ENOLCK)
-"""Errors not worth a retry: the lease or file is gone, or the claim limit is reached."""
+"""Errors not worth a retry: the lease or file is gone, or the lease has too many open files and locks."""
 
 
 class Deferred:
-    """The deferred holds and locks of one delegation under *lease*."""
+    """The open files (holds) and locks that a mount has not yet reported to the cluster, under one delegation."""
 
     def __init__(self, calls: Calls, lease: int) -> None:
         self.lease: Final = lease
@@ -35,13 +35,15 @@ class Deferred:
         self._sending = asyncio.Lock()
         self._creations: set[asyncio.Event] = set()
         self._requests: dict[int, list[op.LockRange]] = {}
-        """For each delegated file, its single owner's lock requests since the last full unlock."""
+        """Locally granted lock requests since the last full unlock, by inode. All of a file's requests have one
+        owner.
+        """
         self._contended: set[int] = set()
         """Contended files, whose locks the cluster grants."""
         self._is_returned = False
 
     async def create(self, creation: op.Create, caller: Caller) -> Attributes | None:
-        """Create a file and defer its hold. Return None, creating nothing, if the delegation cannot cover it."""
+        """Create a file, recording it as open only locally. Return None, creating nothing, if that is not possible."""
         if len(self.holds) + len(self._creations) >= HOLDS_MAX:
             return None
         self._creations.add(done := asyncio.Event())
@@ -59,7 +61,7 @@ class Deferred:
         return file
 
     async def send_holds(self, inodes: Collection[int]) -> None:
-        """Send any deferred holds on *inodes* to the cluster."""
+        """Tell the cluster to hold open those *inodes* that so far are recorded as open only locally."""
         if not self.holds.isdisjoint(inodes):
             async with self._sending:
                 sent = sorted(self.holds.intersection(inodes))
@@ -76,7 +78,7 @@ class Deferred:
         return was_deferred
 
     async def delegate_locks(self, inode: int) -> None:
-        """Ask for the right to grant a file's locks."""
+        """Ask the cluster for the right to grant a file's locks locally."""
         async with self._sending:
             known = self._contended.union(self._requests)
             if self._is_returned or inode in known or len(known) >= LOCKED_FILES_MAX:
@@ -88,7 +90,7 @@ class Deferred:
                 self._contended.remove(inode)
 
     def can_grant(self, inode: int, lock: op.LockRange) -> bool:
-        """Whether a request is known to have no conflict."""
+        """Whether this mount may grant *lock* locally, because no conflict is possible."""
         earlier = self._requests.get(inode)
         if earlier is None or inode in self._contended or lock.is_flock:
             return False

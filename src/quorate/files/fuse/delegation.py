@@ -1,4 +1,4 @@
-"""Gets a mount's delegation when programs need it, renews it, and returns it (docs/internals/delegations.md)."""
+"""Acquires, renews and returns a mount's delegation: its right to cache a volume (docs/internals/delegations.md)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def usable_time(granted: results.Delegation, wall_time: int, skew: int) -> int:
 
 
 class Delegation:
-    """A mount's delegation, valid only while `keep` runs. *skew_ms* is the setting `clock_skew_ms`."""
+    """A mount's right to cache its volume, valid only while `keep` runs. *skew_ms* is the setting `clock_skew_ms`."""
 
     def __init__(self, calls: Calls, files: AsyncFiles, clock: Clock, cache: VolumeCache, skew_ms: int) -> None:
         self._skew = skew_ms * SECOND // 1000
@@ -65,7 +65,7 @@ class Delegation:
         return self.is_valid
 
     async def keep(self, root: int) -> None:
-        """Serve `acquire` for the volume *root* until this is cancelled."""
+        """Background task: obtain, renew and return the delegation of volume *root* as `acquire` demands."""
         while True:
             self._is_wanted.clear()
             self._is_decided.clear()

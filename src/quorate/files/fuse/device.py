@@ -23,7 +23,7 @@ _TYPE: Final = "fuse.quorate"
 _MS_RDONLY: Final = 1
 _MS_NOEXEC: Final = 8
 _MS_NOSUID_AND_NODEV: Final = 2 | 4
-"""Any client of the volume may claim to be root, so its files must not grant privileges on this machine."""
+"""Mount flags that disable setuid files and devices, as any client of the volume can create them as root."""
 _MNT_DETACH_AND_NOFOLLOW: Final = 2 | 8
 _FUSE_DEV_IOC_CLONE: Final = 0x8004E500
 
@@ -106,7 +106,7 @@ def clone(mounted: int) -> io.FileIO:
 
 
 def is_mounted(folder: Path) -> bool:
-    """Whether a volume is mounted on this full path, dead or alive."""
+    """Whether a Quorate volume is mounted on the absolute path *folder*, even if its server process has died."""
     found = system.mount_at(folder)
     return found is not None and found.kind == _TYPE
 

@@ -15,7 +15,7 @@ RUN_BATCHES: Final = 4
 
 
 class Author(NamedTuple):
-    """The caller of a change, and the lease epoch in which it was requested."""
+    """The user who requested a change, and the `Lease.epoch` at that time, which detects locks lost since."""
 
     caller: Caller
     epoch: int
@@ -82,7 +82,7 @@ class WriteBuffer:
         return not is_one_run or sum(batch.size for batch in self._batches) >= RUN_BATCHES * self._batch_bytes
 
     def add(self, author: Author, offset: int, data: bytes, time: int | None = None, reach: Reach = Reach.ALL) -> bool:
-        """Add a write after all others. Returns whether it begins a new piece."""
+        """Append a write to the buffer. Return False if it was merged with the previous, contiguous write."""
         if not self._has_room(author, reach, len(data)):
             self._batches.append(Batch(author, reach))
         batch, before = self._batches[-1], len(self._batches[-1].pieces)
@@ -104,7 +104,7 @@ class WriteBuffer:
         return Unsent(pieces, max(0, size), any(len(data) == count for _, data in pieces))
 
     def can_precede(self, author: Author) -> bool:
-        """Whether buffered writes exist and all fit in one call with another operation by *author*."""
+        """Whether there are buffered writes, and they can all be sent in the same call as an operation by *author*."""
         return len(self._batches) == 1 and self._has_room(author, Reach.ALL, 0)
 
     def take(self) -> list[list[Batch]]:

@@ -22,7 +22,7 @@ from quorate.files.client import refusal
 from quorate.files.fuse import device, notifier, wire
 
 _NOTIFIERS_MAX: Final = 4
-"""Maximum number of notifiers. With only one, writing back a large mapping would delay locks on other files."""
+"""Maximum number of helper processes. With only one, writing back a large mapping would delay other files' locks."""
 _LOCKED_PAGE_SECONDS: Final = 1.5
 """Timeout after which a page that has not been dropped is assumed to be locked. A write-back takes less."""
 _ENDING_SECONDS: Final = 5
@@ -35,7 +35,7 @@ class _Notifier:
 
     def __init__(self, mounted: int, source: int) -> None:
         self.is_abandoned: Callable[[], bool] = bool
-        """Returns whether the request that it is serving has been abandoned."""
+        """A callback that tells whether the FUSE request for which this process works has been interrupted."""
         self._channel, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         self._channel.setblocking(False)
         with theirs, device.clone(mounted) as clone:
@@ -112,7 +112,9 @@ class KernelCache:
         return pid in self._busy
 
     def is_abandoned(self, pid: int) -> bool:
-        """Whether *pid* is a notifier serving an abandoned request. It would prevent unmounting."""
+        """Whether *pid* is a helper process working for an interrupted request. Left waiting, it would block
+        unmounting.
+        """
         return pid in self._busy and self._busy[pid].is_abandoned()
 
     def inode_named(self, pid: int, name: bytes) -> int | None:

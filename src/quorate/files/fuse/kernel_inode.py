@@ -16,7 +16,7 @@ class Invalidate(Flag):
 
     NOTHING = 0
     SIZE = auto()
-    """Force the size on the kernel, which ignores a GETATTR reply that races with another use of the file."""
+    """The file size. It needs a forced refresh, as the kernel ignores a GETATTR reply that races with other I/O."""
     ATTRIBUTES = auto()
     PAGES = auto()
 
@@ -26,7 +26,7 @@ class Reply(Enum):
 
     CACHED = auto()
     UNCACHED = auto()
-    """The pages may be stale, so the kernel has to ask again before it reads them."""
+    """Report attributes as uncacheable. The pages may be stale, so the kernel must ask again before reading them."""
     WRONG_MTIME = auto()
     """Report a false mtime, so that the kernel drops its pages."""
 

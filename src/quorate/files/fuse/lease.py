@@ -28,7 +28,7 @@ _RENEWALS_A_TERM: Final = 6
 
 
 class Locker(NamedTuple):
-    """A process or an open file that may have locks."""
+    """A lock owner: the kernel's id of a process or open file, and whether it uses `flock` rather than `fcntl`."""
 
     owner: int
     is_flock: bool
@@ -45,7 +45,7 @@ class Lease:
         self._has_begun = False
         self._replacing = asyncio.Lock()
         self._held: set[int] = set()
-        """The held inodes, including those with deferred holds."""
+        """The inodes that this mount holds open, including those not yet reported to the cluster."""
         self._removals = 0
         """Number of calls in flight that may unlink a file's last name."""
         self._lockers: dict[int, dict[Locker, int]] = {}
@@ -138,7 +138,7 @@ class Lease:
 
     @asynccontextmanager
     async def _holding_removed(self, operation: op.Operation[Result]) -> AsyncIterator[None]:
-        """Before an operation that may unlink an open file, send that file's deferred hold to the cluster."""
+        """Before an operation that may unlink an open file, make sure that the cluster knows the file is open."""
         match operation:
             case op.Unlink(directory, name) | op.Rename(new_directory=directory, new_name=name):
                 victims = self._cluster.cache.named(directory, name) if self._delegation.is_valid else {ANY}
@@ -163,7 +163,7 @@ class Lease:
         return file
 
     async def release(self, inode: int) -> None:
-        """Release the hold on a file."""
+        """Tell the cluster that a file is no longer open, so that it can be deleted once unlinked."""
         if inode in self._held:
             self._held.remove(inode)
             with suppress(OSError):  # then the hold has ended already

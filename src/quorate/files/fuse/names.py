@@ -42,7 +42,7 @@ async def lookup(job: Job) -> bytes:
 
 
 async def _find(job: Job, name: bytes) -> Attributes:
-    """Look up *name*, following a directory that is renamed during the lookup (`moves`).
+    """Look up *name*, following a directory that is renamed during the lookup (see the module `moves`).
 
     The service checks permissions too, as the kernel may have a stale mode.
     """

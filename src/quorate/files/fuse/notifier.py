@@ -18,10 +18,10 @@ from typing import Final
 NOTIFY: Final = b"n"
 """Command: write the following bytes to the device."""
 TOUCH: Final = b"t"
-"""Command: trigger a no-op SETATTR on a file. Followed by its inode, device, a user's pid and the mount point."""
+"""Command: trigger a no-op SETATTR. Followed by inode, device, the pid of a process using the file, and mount point."""
 DONE: Final = b"1"
 PREFIX: Final = b".quorate-inode-"
-"""Followed by an inode number, this name resolves to that file in any directory, but only for a notifier."""
+"""Prefix of a special name: with an inode number appended, it resolves to that file, for this helper only."""
 _MOUNT: Final = 0
 _DEVICE: Final = 1
 _MESSAGE_BYTES_MAX: Final = 256 << 10
@@ -31,7 +31,7 @@ _PAUSE_SECONDS: Final = 0.001
 
 
 def fail_requests(device: int, goes_on: Callable[[], bool]) -> None:
-    """Answer every request with ENOTCONN, as the kernel does once no device is open."""
+    """Answer every FUSE request with ENOTCONN while `goes_on()` is true, as the kernel does for a dead mount."""
     os.set_blocking(device, False)
     readable = select.poll()
     readable.register(device, select.POLLIN)

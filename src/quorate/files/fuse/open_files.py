@@ -36,11 +36,11 @@ _SERIAL_TIME: Final = 60 * SECOND
 
 
 class Snapshot(NamedTuple):
-    """Attributes that the cluster has just returned."""
+    """A file's attributes as fetched at `open`, with what is needed to tell whether they are still fresh."""
 
     file: Attributes
     changes: int
-    """`Lease.changes` before the attributes were requested."""
+    """The mount's change counter (`Lease.changes`) just before the attributes were requested."""
     uptime: int
 
 
@@ -63,7 +63,7 @@ class OpenFile:
     at_open: Snapshot | None = None
     """The attributes at `open`, reused for the `fstat` that usually follows."""
     owner: int | None = None
-    """The owner that this mount has set since the kernel last requested the attributes."""
+    """The new owner's uid, if this mount has changed it since the kernel last requested the attributes."""
     renewing: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Serializes size refreshes, so that one serves all waiters."""
     pages: CachedPages = field(default_factory=CachedPages)

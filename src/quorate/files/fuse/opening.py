@@ -17,7 +17,7 @@ from quorate.files.protocol import operations as op
 from quorate.files.protocol.results import Attributes
 
 TRIES: Final = 64
-"""Maximum number of attempts by the mount itself. Each failure means that another process made progress."""
+"""Maximum attempts to open or create a contended name. Each failure means that another process made progress."""
 
 
 def new_handle(job: Job, inode: int, flags: int) -> Handle:

@@ -38,7 +38,7 @@ class CachedPages:
         self._newer: list[range] = []
         """Byte ranges of in-flight writes that cached pages may lack."""
         self._write_backs: dict[object, list[tuple[int, bytes]]] = {}
-        """The pieces of the write-backs that are not yet buffered."""
+        """The (offset, data) pieces of each mmap write-back that has not reached the write buffer yet."""
 
     def note_read(self, offset: int, count: int, size: int) -> None:
         """Record a page cache read of *count* bytes that returned *size*.

@@ -26,7 +26,7 @@ _UNITS_MAX: Final = TRANSFER_BYTES // _UNIT
 """Maximum extent length in units. Extents do not cross its multiples, which aligns them with store blocks."""
 _AHEAD_BYTES_MAX: Final = 1 << 20
 STREAMS_MAX: Final = 4
-"""Maximum number of files that are read in large extents. With more, what is read ahead would be evicted unread."""
+"""Maximum number of files with large sequential read-ahead. With more, prefetched data would be evicted unread."""
 _STREAM_AFTER_BYTES: Final = 2 << 20
 _STREAM_AHEAD_BYTES: Final = 6 << 20
 _AWAITED_MAX: Final = 24
@@ -88,7 +88,7 @@ class Cache:
         self._run = range(0)
         """The byte range of the current sequential read."""
         self._streamed = 0
-        """Number of bytes read sequentially since the last `doubt`."""
+        """Number of bytes read sequentially since the cache was last marked as possibly stale."""
 
     def doubt(self) -> None:
         """Mark the cache as possibly stale, so that later reads revalidate it."""

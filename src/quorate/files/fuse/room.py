@@ -47,7 +47,9 @@ class Room:
         self._committing = 0
 
     async def take(self, owner: int, size: int, unwritten: int) -> bool:
-        """Charge a write to *owner*. Return whether it very likely fits after buffered writes costing *unwritten*."""
+        """Charge a write of *size* bytes to the user *owner*, and return whether it almost certainly fits. *unwritten*
+        is the quota cost of the writes that are still buffered.
+        """
         cost, share = cost_of(size), self._shares.get(owner)
         if share is None or monotonic() - share.asked_at > FRESH_SECONDS or self._left(share) < cost <= share.size:
             share = await self._ask(owner, unwritten + self._committing)

@@ -6,8 +6,9 @@ from typing import Final
 
 THREADS_MAX: Final = 1024
 LOOKUPS_MAX: Final = 8
-"""Number of file lookups after which a retry counts as finished, since one that opens nothing, like `stat`, has no
-visible end. One is not enough: the kernel looks up a changed name twice, and may follow symbolic links."""
+"""Number of lookups after which a thread's ESTALE retry counts as finished. A retry that opens nothing, like `stat`,
+has no visible end. One is too few: the kernel looks up a changed name twice, and may follow symlinks.
+"""
 
 
 class StaleRetries:
@@ -23,7 +24,7 @@ class StaleRetries:
             self.end(next(iter(self._left)))
 
     def count(self, thread: int) -> bool:
-        """Count a lookup or creation, and return whether it belongs to a retry."""
+        """Count a thread's lookup or creation, and return whether the thread is retrying after ESTALE."""
         left = self._left.pop(thread, 0)
         if left > 1:
             self._left[thread] = left - 1

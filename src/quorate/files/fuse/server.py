@@ -84,7 +84,7 @@ class Server:
         self._jobs: dict[int, Job] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._let_go: deque[int] = deque(maxlen=_LET_GO_MAX)
-        """Threads that got EINTR and are about to close their files, which should not take another Ctrl-C each.
+        """Threads that got EINTR and are about to close their files. A slow `close` of theirs is interrupted too.
 
         Any other request from such a thread removes it.
         """

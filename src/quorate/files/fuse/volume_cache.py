@@ -59,7 +59,7 @@ class VolumeCache:
         self._pending: set[Pending] = set()
 
     def clear(self) -> None:
-        """Forget everything, including what was assumed about the calls in flight."""
+        """Empty the cache, and keep the results of calls in flight from being cached."""
         self._inodes.clear()
         self.bytes_used = 0
         for pending in self._pending:
@@ -104,7 +104,7 @@ class VolumeCache:
 
     @contextmanager
     def sending(self, call: Call) -> Iterator[Pending]:
-        """Track a call. Every change has to be sent in such a block."""
+        """Register a call as in flight during the block, to detect races. Every change must be sent this way."""
         pending = Pending(call, {inode for step in (*call.after, call.operation) for inode in self._changed_by(step)})
         for other in self._pending:
             if ANY in pending.changes and pending.changes & other.changes:  # its names may get other inodes first

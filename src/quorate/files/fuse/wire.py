@@ -86,7 +86,7 @@ class Feature(IntEnum):
     MAX_PAGES = 1 << 22
     HANDLE_KILLPRIV_V2 = 1 << 28
     INIT_EXT = 1 << 30
-    """There is a second word of features."""
+    """The INIT message has a second 32-bit word of feature flags."""
     DIRECT_IO_ALLOW_MMAP = 1 << 36
 
 

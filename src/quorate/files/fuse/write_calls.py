@@ -34,7 +34,9 @@ class WriteCalls:
             self._tell()
 
     async def until_taken_in(self) -> None:
-        """Wait until all writes so far are answered, and then for the next write or `_WAKING_SECONDS`."""
+        """Wait until the kernel has presumably applied the file size from all writes so far. That is once they are
+        answered, and either the next write has begun or `_WAKING_SECONDS` have passed.
+        """
         begun = self.begun
         while self.answered < begun:
             await self._change()

@@ -21,7 +21,7 @@ class FilesAsRegisters:
     """Stores each test register as a file in the default volume's root."""
 
     async def perform(self, invoke: Invoke, operation: bytes) -> bytes:
-        """Make the calls for the operation, and translate the result."""
+        """Execute a register operation (`read`, `write`, `append` or `swap`) as file calls, and return its result."""
         verb, name, *words = operation.split(b" ")
         if verb == b"swap":
             return await self._swap(invoke, name, *words)
@@ -40,7 +40,7 @@ class FilesAsRegisters:
         raise ValueError(f"no single call does {operation!r}")
 
     async def forget(self, invoke: Invoke, keys: Sequence[bytes]) -> None:
-        """Remove the files."""
+        """Delete the files of the registers *keys*."""
         for name in keys:
             await invoke(encode_call(Call(op.Unlink(ROOT, name))))
 

@@ -58,14 +58,14 @@ def read_wanted(reader: Reader) -> NewAttributes:
 
 
 def read_time(reader: Reader) -> int:
-    """`nfstime3`, in nanoseconds."""
+    """Decode an `nfstime3` into nanoseconds since 1970."""
     seconds, nanoseconds = reader.word(), reader.word()
     need(nanoseconds < _SECOND, Status.INVAL)
     return seconds * _SECOND + nanoseconds
 
 
 def fattr(file: Attributes) -> bytes:
-    """`fattr3`: all attributes. Each volume is a file system of its own."""
+    """Encode a file's attributes as `fattr3`. The volume serves as the file system id."""
     kind_and_owner = (_TYPES[stat.S_IFMT(file.mode)], stat.S_IMODE(file.mode), file.links, file.uid, file.gid)
     fields = _pack_all_but_times(*kind_and_owner, file.size, file.used, *file.device, file.volume, file.inode)
     return fields + _time(file.atime) + _time(file.mtime) + _time(file.ctime)

@@ -26,19 +26,23 @@ _LISTING_BYTES: Final = 32 << 10
 
 
 async def get_attributes(request: Request) -> bytes:
-    """GETATTR."""
+    """Handle GETATTR: return a file's attributes."""
     return fattr(await request.run(operations.GetAttributes(request.inode)))
 
 
 async def set_attributes(request: Request) -> bytes:
-    """SETATTR."""
+    """Handle SETATTR: change a file's attributes, optionally only if its ctime is unchanged."""
     wanted = read_wanted(request.arguments)
     guard = request.arguments.optional(partial(read_time, request.arguments))
     return wcc(await request.run(wanted.set_on(request.inode, if_ctime=guard)))
 
 
 async def access(request: Request) -> bytes:
-    """ACCESS. The kernel relies on it for `open`; a write refused only at write-back would appear to succeed."""
+    """Handle ACCESS: return which of the requested rights the caller has.
+
+    A read-only export grants no write access. The kernel relies on this for `open`, and a write refused only at
+    write-back would appear to succeed.
+    """
     asked = request.arguments.word()
     rights = await request.run(operations.Access(request.inode))
     await request.export.learn_permission()
@@ -49,13 +53,13 @@ async def access(request: Request) -> bytes:
 
 
 async def read_link(request: Request) -> bytes:
-    """READLINK."""
+    """Handle READLINK: return the target of a symbolic link."""
     link = await request.run(operations.ReadLink(request.inode))
     return post_op(link.file) + opaque(link.data)
 
 
 async def read(request: Request) -> bytes:
-    """READ. A client that asks for more than FSINFO allows gets less."""
+    """Handle READ: return file data, up to the maximum size that FSINFO announces."""
     offset = min(request.arguments.hyper(), limits.FILE_BYTES_MAX)
     count = min(request.arguments.word(), READ_BYTES_MAX)
     got = await request.run(operations.Read(request.inode, offset, count, Opened.PERHAPS))
@@ -64,7 +68,7 @@ async def read(request: Request) -> bytes:
 
 
 async def write(request: Request) -> bytes:
-    """WRITE. The cluster has committed the data before the reply, however little stability the client asks for."""
+    """Handle WRITE. The data is always committed before the reply, even if the client asks for an unstable write."""
     arguments = request.arguments
     offset, count, _stability = arguments.hyper(), arguments.word(), arguments.word(at_most=_FILE_SYNC)
     data = arguments.opaque()
@@ -83,7 +87,7 @@ async def commit(request: Request) -> bytes:
 
 
 async def space(request: Request) -> bytes:
-    """FSSTAT."""
+    """Handle FSSTAT: return the volume's total and free bytes and files."""
     volume = await request.run(operations.GetSpace(request.inode))
     free_bytes, free_files = volume.bytes_free, volume.files_free
     figures = hypers(volume.bytes_max, free_bytes, free_bytes, volume.files_max, free_files, free_files)
@@ -102,7 +106,7 @@ async def capabilities(request: Request) -> bytes:
 
 
 async def path_limits(request: Request) -> bytes:
-    """PATHCONF."""
+    """Handle PATHCONF: return the limits on hard links and name length, and how names are treated."""
     file = await request.run(operations.GetAttributes(request.inode))
     refuses_long_names, restricts_chown, ignores_case, preserves_case = True, True, False, True
     flags = words(refuses_long_names, restricts_chown, ignores_case, preserves_case)

@@ -9,7 +9,7 @@ from quorate.address import Address
 
 _ALL_ADDRESSES: Final = {"0.0.0.0": "127.0.0.1", "::": "::1"}
 _OPTIONS: Final = "hard,actimeo=1,nosuid,nodev"
-"""Wait out cluster outages, and cache attributes for one second.
+"""NFS mount options: wait out cluster outages, and cache attributes for one second.
 
 Any client of the volume can create setuid programs and devices, so this machine must not honour them.
 """

@@ -25,14 +25,14 @@ _END_BYTES: Final = 8
 
 
 async def read_directory(request: Request) -> bytes:
-    """READDIR."""
+    """Handle READDIR: list a directory's entries from a cookie on."""
     cookie, room = _read_cookie(request.arguments), request.arguments.word()
     listing = await request.run(ReadDirectory(request.inode, cookie, _count(room // _ENTRY_BYTES_MIN)))
     return _fitted(listing, room, _entry)
 
 
 async def read_directory_plus(request: Request) -> bytes:
-    """READDIRPLUS. `dircount` is treated as a hint, since only `maxcount` reflects the client's buffer."""
+    """Handle READDIRPLUS: list entries with attributes and handles. Only `maxcount` is a hard limit, not `dircount`."""
     cookie, room_for_names, room = _read_cookie(request.arguments), request.arguments.word(), request.arguments.word()
     count = _count(min(room_for_names // _ENTRY_BYTES_MIN, room // _ENTRY_PLUS_BYTES_MIN))
     listing = await request.run(ReadDirectory(request.inode, cookie, count, with_attributes=True))

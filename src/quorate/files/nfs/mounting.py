@@ -16,7 +16,7 @@ _PATH_BYTES_MAX: Final = 1024
 
 
 async def mount(export: Export, call: rpc.Call) -> bytes:
-    """MNT, of the export or of a directory in it: libnfs' tools mount the directory of the file that they want."""
+    """Handle MNT: return the handle of the export or a subdirectory. libnfs tools mount their file's directory."""
     name, _, path = call.arguments.opaque(_PATH_BYTES_MAX).lstrip(b"/").partition(b"/")
     export.name.check(name)  # before the cluster is asked, so that a stranger learns nothing and costs it nothing
     file = await export.files.run(GetRoot(export.volume), call.caller)
@@ -30,11 +30,11 @@ async def mount(export: Export, call: rpc.Call) -> bytes:
 
 
 async def unmount(export: Export, call: rpc.Call) -> bytes:
-    """UMNT. The gateway keeps no list of mounts."""
+    """Handle UMNT as a no-op, since the gateway keeps no list of mounts."""
     call.arguments.opaque(_PATH_BYTES_MAX)
     return b""
 
 
 async def empty_list(export: Export, call: rpc.Call) -> bytes:
-    """DUMP and EXPORT. Anybody may call them, so they must not tell the export's name."""
+    """Answer DUMP and EXPORT with an empty list. Anyone may call them, and the export name is a secret."""
     return FALSE

@@ -19,13 +19,13 @@ _PRIVATE_FILE, _PRIVATE_DIRECTORY = 0o600, 0o700
 
 
 async def lookup(request: Request) -> bytes:
-    """LOOKUP."""
+    """Handle LOOKUP: return the handle and attributes of a name in a directory."""
     found = await request.run(operations.Lookup(request.inode, request.read_name()))
     return request.handle_of(found.file.inode) + post_op(found.file) + post_op(found.directory)
 
 
 async def create(request: Request) -> bytes:
-    """CREATE. An exclusive one has no attributes; the client sets them afterwards."""
+    """Handle CREATE: create a regular file. In exclusive mode, the client sets the attributes afterwards."""
     directory, name, how = request.inode, request.read_name(), request.arguments.word(at_most=_EXCLUSIVE)
     if how == _EXCLUSIVE:
         verifier = request.arguments.fixed(VERIFIER_BYTES)
@@ -43,20 +43,20 @@ async def create(request: Request) -> bytes:
 
 
 async def make_directory(request: Request) -> bytes:
-    """MKDIR."""
+    """Handle MKDIR: create a directory."""
     name, wanted = request.read_name(), read_wanted(request.arguments)
     creation = operations.MakeDirectory(request.inode, name, wanted.mode_or(_PRIVATE_DIRECTORY))
     return await _make(request, creation, wanted._replace(size=None))
 
 
 async def make_symlink(request: Request) -> bytes:
-    """SYMLINK."""
+    """Handle SYMLINK: create a symbolic link."""
     name, wanted, target = request.read_name(), read_wanted(request.arguments), request.read_name(TARGET_BYTES_MAX)
     return await _make(request, operations.MakeSymlink(request.inode, name, target), wanted._replace(size=None))
 
 
 async def make_special(request: Request) -> bytes:
-    """MKNOD."""
+    """Handle MKNOD: create a device, FIFO or socket."""
     arguments = request.arguments
     name, kind = request.read_name(), KINDS.get(arguments.word())
     if kind is None or kind not in (S_IFBLK, S_IFCHR, S_IFIFO, S_IFSOCK):
@@ -68,24 +68,24 @@ async def make_special(request: Request) -> bytes:
 
 
 async def remove(request: Request) -> bytes:
-    """REMOVE."""
+    """Handle REMOVE: unlink a file."""
     return wcc((await request.run(operations.Unlink(request.inode, request.read_name()))).directory)
 
 
 async def remove_directory(request: Request) -> bytes:
-    """RMDIR."""
+    """Handle RMDIR: remove an empty directory."""
     return wcc((await request.run(operations.RemoveDirectory(request.inode, request.read_name()))).directory)
 
 
 async def rename(request: Request) -> bytes:
-    """RENAME."""
+    """Handle RENAME: move a directory entry, replacing any existing target."""
     name, new_directory, new_name = request.read_name(), request.read_inode(), request.read_name()
     renamed = await request.run(operations.Rename(request.inode, name, new_directory, new_name))
     return wcc(renamed.source) + wcc(renamed.target)
 
 
 async def link(request: Request) -> bytes:
-    """LINK."""
+    """Handle LINK: create a hard link."""
     directory, name = request.read_inode(), request.read_name()
     named = await request.run(operations.Link(request.inode, directory, name))
     return post_op(named.file) + wcc(named.directory)

@@ -24,7 +24,7 @@ READ_BYTES_MAX: Final = 128 << 10
 """Maximum size of a read or a listing. Results above 256 KiB, including attributes, would have to be ordered."""
 _HANDLE_BYTES_MAX: Final = 64
 IS_HEAVY: Final = ContextVar("is_heavy", default=False)
-"""Whether the current call came on a connection classed as heavy (`gateways.weight`)."""
+"""Whether the current call's connection has heavy traffic (`gateways.weight`), and so uses the bulk client."""
 
 
 @dataclass
@@ -74,7 +74,7 @@ class Request:
         return self.arguments.opaque()[: at_most + 1]
 
     def handle_of(self, inode: int) -> bytes:
-        """`nfs_fh3` of another file, for the same mount."""
+        """Encode the file handle (`nfs_fh3`) of *inode*, for the same mount as this request."""
         return opaque(self.export.handles.seal(Handle(self._handle.mount, inode)))
 
     async def run(self, operation: Operation[R], *after: Operation[Result]) -> R:

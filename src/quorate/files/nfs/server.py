@@ -16,7 +16,7 @@ from quorate.gateways.weight import Weight
 
 CONNECTIONS_MAX: Final = 256
 IN_PROGRESS_BYTES_MAX: Final = 8 << 20
-"""Total across all connections. It is well below the client's queue limit (64 MiB) and the reply limit (16 MiB)."""
+"""Maximum bytes of calls in progress on all connections: well below the queue (64 MiB) and reply (16 MiB) limits."""
 
 Answer = Callable[[bytes], Awaitable[bytes]]
 

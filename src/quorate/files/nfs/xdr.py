@@ -10,7 +10,7 @@ T = TypeVar("T")
 
 TRUE: Final = b"\0\0\0\1"
 FALSE: Final = b"\0\0\0\0"
-"""Also encodes an absent optional value, and the end of a list."""
+"""XDR's boolean false. It also encodes an absent optional value, and the end of a list."""
 
 
 class Malformed(Exception):

@@ -1,4 +1,4 @@
-"""This machine's side of a copy.
+"""Local file system access for copies to and from a volume.
 
 Every name is used relative to an open directory, and no symbolic link is followed. So nothing outside the first
 directory is touched, whatever links a tree has or gets meanwhile, and a path may be longer than the kernel takes.

@@ -181,7 +181,7 @@ class Remote:
             return self._child(name, _find(self.connection, self.existing.inode, name))
 
     def children(self) -> Iterator[Self]:
-        """Yield the entries in creation order. Those that remain appear exactly once, and new ones never."""
+        """Yield the directory's entries in creation order, each once. Entries added during the listing are omitted."""
         cookie, last, is_complete = 0, None, False
         while not is_complete:
             with about(self.path):
@@ -206,7 +206,9 @@ class Remote:
             return self.connection.run(op.ReadLink(self.existing.inode)).data
 
     def make_new_directory(self, mode: int) -> Self:
-        """`mkdir`."""
+        """Create a directory at this path, and return the updated entry. Raises FileExistsError if the name is
+        taken.
+        """
         with about(self.path):
             return replace(self, file=self.connection.run(op.MakeDirectory(self.directory, self.name, mode)).file)
 
@@ -233,7 +235,7 @@ class Remote:
             self.connection.run(op.Rename(self.directory, name, self.directory, self.name), steps)
 
     def make_new_link(self, target: bytes) -> None:
-        """`symlink`."""
+        """Create a symbolic link to *target* at this path. Raises FileExistsError if the name is taken."""
         with about(self.path):
             self.connection.run(op.MakeSymlink(self.directory, self.name, target))
 
@@ -268,7 +270,7 @@ class Remote:
         return streams.Appender(self.connection, self.regular.inode)
 
     def move(self, to: Remote) -> None:
-        """`rename`."""
+        """Rename this entry to *to*, replacing any file there."""
         with about(self.path):
             self.connection.run(op.Rename(self.directory, self.name, to.directory, to.name))
 
@@ -285,7 +287,7 @@ class Remote:
             raise refusal(errno.EINVAL, self.path, "The root, `.` and `..` cannot be removed")
 
     def remove_tree(self, removed: Callable[[int], None] = lambda count: None) -> None:
-        """`rm -r`, which ends at the first refusal."""
+        """Remove this entry recursively, stopping at the first error. *removed* is called with each batch's count."""
         self.need_removable()
         doomed: list[Remote] = []
 

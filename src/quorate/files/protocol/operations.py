@@ -115,13 +115,13 @@ class SetQuotaLimit(Operation[results.Space], frozen=True):
 
 
 class GetAttributes(Query[results.Attributes], frozen=True):
-    """`stat`."""
+    """Get a file's attributes, like `stat`."""
 
     inode: Number
 
 
 class Access(Query[results.Rights], frozen=True):
-    """`access`, for all three rights at once."""
+    """Get the caller's read, write and execute permissions on a file, like `access`."""
 
     inode: Number
 
@@ -137,35 +137,35 @@ class SetAttributes(Operation[results.Change], frozen=True):
     atime: Time | Literal["now"] | None = None
     mtime: Time | Literal["now"] | None = None
     if_ctime: Time | None = None
-    """ECANCELED unless the file has this ctime."""
+    """If given, the operation fails with ECANCELED unless the file has this ctime."""
     opened: Opened = Opened.NO
 
 
 class GetXattr(Query[results.Data], frozen=True):
-    """`getxattr`."""
+    """Get the value of an extended attribute, like `getxattr`."""
 
     inode: Number
     name: bytes
 
 
 class ListXattrs(Query[results.Names], frozen=True):
-    """`listxattr`."""
+    """List the names of a file's extended attributes, like `listxattr`."""
 
     inode: Number
 
 
 class SetXattr(Operation[results.Change], frozen=True):
-    """`setxattr`, in the namespaces `user.` and `trusted.`."""
+    """Set an extended attribute in the `user.` or `trusted.` namespace, like `setxattr`."""
 
     inode: Number
     name: bytes
     value: bytes
     must_exist: bool | None = None
-    """True is XATTR_REPLACE, and False is XATTR_CREATE."""
+    """Whether the attribute must exist (True, XATTR_REPLACE) or must not (False, XATTR_CREATE). None allows both."""
 
 
 class RemoveXattr(Operation[results.Change], frozen=True):
-    """`removexattr`."""
+    """Remove an extended attribute, like `removexattr`."""
 
     inode: Number
     name: bytes
@@ -188,14 +188,14 @@ class ReadDirectory(Query[results.Listing], frozen=True):
     after: Number = 0
     count: Annotated[int, Meta(ge=1)] = limits.ENTRIES_MAX
     with_attributes: bool = False
-    """Ignored if the caller lacks search permission on the directory."""
+    """Whether to include each entry's attributes. Ignored if the caller may not search the directory."""
     opened: Opened = Opened.NO
     until: Number | None = None
     """The `last_cookie` of the first page. Newer entries are omitted, so that the listing terminates."""
 
 
 class ReadLink(Query[results.Data], frozen=True):
-    """`readlink`."""
+    """Get the target of a symbolic link, like `readlink`."""
 
     inode: Number
 
@@ -212,7 +212,7 @@ class Create(Operation[results.Named], frozen=True):
 
 
 class MakeDirectory(Operation[results.Named], frozen=True):
-    """`mkdir`."""
+    """Create a directory, like `mkdir`."""
 
     directory: Number
     name: bytes
@@ -220,7 +220,7 @@ class MakeDirectory(Operation[results.Named], frozen=True):
 
 
 class MakeSymlink(Operation[results.Named], frozen=True):
-    """`symlink`."""
+    """Create a symbolic link to *target*, like `symlink`."""
 
     directory: Number
     name: bytes
@@ -239,7 +239,7 @@ class MakeSpecial(Operation[results.Named], frozen=True):
 
 
 class Link(Operation[results.Named], frozen=True):
-    """`link`."""
+    """Create a hard link to *inode*, like `link`."""
 
     inode: Number
     directory: Number
@@ -247,14 +247,14 @@ class Link(Operation[results.Named], frozen=True):
 
 
 class Unlink(Operation[results.Named], frozen=True):
-    """`unlink`."""
+    """Remove a file's directory entry, like `unlink`."""
 
     directory: Number
     name: bytes
 
 
 class RemoveDirectory(Operation[results.Named], frozen=True):
-    """`rmdir`."""
+    """Remove an empty directory, like `rmdir`."""
 
     directory: Number
     name: bytes
@@ -269,7 +269,7 @@ class RenameFlag(IntEnum):
 
 
 class Rename(Operation[results.Renamed], frozen=True):
-    """`renameat2`."""
+    """Move or exchange directory entries atomically, like `renameat2`."""
 
     directory: Number
     name: bytes
@@ -329,7 +329,7 @@ class Reach(IntEnum):
 
 
 class Write(Operation[results.Written], frozen=True):
-    """`pwrite`, of all bytes or none."""
+    """Write to a file like `pwrite`, but atomically: there are no short writes."""
 
     inode: Number
     offset: Number | None
@@ -411,7 +411,7 @@ class LockRange(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     first: Number = 0
     last: Number = limits.FILE_BYTES_MAX
     is_flock: bool = False
-    """As in Linux, `flock` and `fcntl` locks never conflict with each other."""
+    """Whether this is a `flock` lock rather than an `fcntl` lock. As in Linux, the two never conflict."""
     pid: Id = 0
 
 
@@ -467,25 +467,25 @@ class Delegate(Operation[results.Delegation], frozen=True):
 
 
 class CheckDelegation(Query[results.Done], frozen=True):
-    """EAGAIN unless the lease has a delegation that is not recalled."""
+    """Fail with EAGAIN unless the lease has a delegation for the inode's volume that has not been recalled."""
 
     inode: Number
 
 
 class ReturnDelegation(Operation[results.Done], frozen=True):
-    """Give up the lease's delegation, if it has one. Hold the open files and return the locks first."""
+    """Give up the lease's delegation, if any. First send `Hold` for open files, and `ReturnLocks` for local locks."""
 
     inode: Number
 
 
 class DelegateLocks(Operation[results.Done], frozen=True):
-    """Let the volume's only holder grant a file's `fcntl` locks itself. EAGAIN if anybody else uses the file."""
+    """Let the volume's only delegation holder grant a file's `fcntl` locks locally. EAGAIN if others use the file."""
 
     inode: Number
 
 
 class ReturnLocks(Operation[results.Done], frozen=True):
-    """Undo `DelegateLocks`, if it is in force, and apply the requests that the holder has granted, in their order."""
+    """End local locking of a file (`DelegateLocks`), and apply the locally granted requests *locks* in order."""
 
     inode: Number
     locks: Annotated[tuple[LockRange, ...], Meta(max_length=limits.RETURNED_LOCKS_MAX)] = ()

@@ -25,7 +25,7 @@ class Attributes(Result, frozen=True):
     uid: int
     gid: int
     size: int
-    """For a directory, the number of its entries."""
+    """The size in bytes, or the number of entries for a directory."""
     used: int
     """The bytes that count against quotas."""
     device: tuple[int, int]
@@ -33,7 +33,7 @@ class Attributes(Result, frozen=True):
     """Access time. Not updated by reads."""
     mtime: int
     ctime: int
-    """Strictly increases with every change, so it serves as a version."""
+    """Time of the last change. It strictly increases, so it serves as a version."""
 
 
 class Change(Result, frozen=True):
@@ -195,7 +195,7 @@ class ClaimList(Result, frozen=True):
 
     claims: list[Claim]
     next: int | None
-    """The `first` of the next page, or None on the last."""
+    """The inode to pass as `ListClaims.first` for the next page, or None on the last page."""
 
 
 class Conflict(Result, frozen=True):
