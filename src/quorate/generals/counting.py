@@ -17,7 +17,7 @@ RECORDED_MESSAGES_MAX = 200_000
 """Message limit where each message is a separate object: SM, OM on graphs, and searches."""
 
 COUNTED_MAX = 10**18
-"""Largest message count that is computed exactly. Beyond it, "too many" is enough."""
+"""Largest message count that is computed exactly. Errors report larger ones as "more than 10^18"."""
 
 
 def oral_rounds(n: int, m: int) -> Iterator[int]:

@@ -11,7 +11,7 @@ from quorate.generals.problem import Problem
 
 @dataclass(frozen=True)
 class RelayedOrder:
-    """One colleague's report of the commander's order, and the vote that a lieutenant derives from it."""
+    """Another lieutenant's report of the commander's order, and the vote that its receiver derives from it."""
 
     colleague: int
     said: Utterance
@@ -22,7 +22,7 @@ class RelayedOrder:
 
     @property
     def tally(self) -> tuple[int, int]:
-        """The number of votes for and against `counts_as`."""
+        """The number of votes for and against `counts_as`, the order that this report is finally counted as."""
         votes = [obeyed(self.said), *self.others.values()]
         agreeing = votes.count(self.counts_as)
         return agreeing, len(votes) - agreeing

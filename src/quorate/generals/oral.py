@@ -68,7 +68,7 @@ class OralRun(Run):
     levels: tuple[bytes, ...] = field(repr=False)
     """The encoded messages, one byte string per round."""
     obtained: tuple[bytes, ...] = field(repr=False)
-    """Each receiver's result of step (3) for each path, laid out like `levels`."""
+    """The order that each receiver derives by majority (step 3) for each relay path, laid out like `levels`."""
     utterances: tuple[Utterance, ...] = field(repr=False)
 
     def owed(self) -> Iterator[OralMessage]:
@@ -107,7 +107,7 @@ class OralRun(Run):
         return place
 
     def votes(self, lieutenant: int) -> Mapping[int, Order]:
-        """v_1 ... v_(n-1) of step (3): what the lieutenant holds from each lieutenant, himself included."""
+        """Return the inputs of a lieutenant's final majority (step 3): one order per lieutenant, himself included."""
         votes = {lieutenant: obeyed(self.heard((), lieutenant))}
         if len(self.obtained) > 1:
             others = (other for other in self.problem.lieutenants if other != lieutenant)
@@ -150,7 +150,7 @@ def oral_bound(problem: Problem) -> str:
 
 
 def _send_rounds(problem: Problem, strategy: OralStrategy, book: Codebook) -> list[bytes]:
-    """Steps (1) and (2): round by round, everybody passes on what he was told, or lies."""
+    """Run the sending rounds of OM(m) (steps 1 and 2), and return each round's encoded messages."""
     levels: list[bytes] = []
     to_pass_on = bytes((book.code(problem.order),))
     for depth in range(min(problem.m, problem.n - 2) + 1):

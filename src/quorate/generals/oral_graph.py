@@ -23,7 +23,7 @@ GENERALS_MAX = 24
 
 @dataclass(frozen=True)
 class OralGraphRun(Run):
-    """A run of OM(m, p): every message, each hop of a path being one."""
+    """A run of OM(m, p), the oral message algorithm on a graph. Each hop along a route is recorded as a message."""
 
     p: int
     sent: tuple[OralMessage, ...] = field(repr=False)
@@ -130,11 +130,12 @@ class _RunState:
         return said
 
     def _regular_set(self, graph: Graph, path: Path, p: int) -> RegularSet:
-        """Step (0): a regular set among those who are left.
+        """Choose p neighbours of the current commander with disjoint paths to every other remaining general (step 0).
 
-        L82 notes that a p-regular graph without one of its generals is (p-1)-regular. Not always: K3,3 is
-        3-regular, but K3,3 without general 0 is not 2-regular, for the two who were on his side. The
-        recursion asks about his neighbours only, for whom no exception is known and none is proved absent.
+        L82 claims that removing a general from a p-regular graph leaves it (p-1)-regular. K3,3 is a counterexample:
+        without general 0, the other two on his side have no regular set of 2. The recursion needs such sets only for
+        the removed general's neighbours. No counterexample is known for them, but no proof either, so this may raise
+        GeneralsError.
         """
         key = (frozenset(path[:-1]), path[-1])
         if key not in self._regular_sets:

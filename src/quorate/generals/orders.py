@@ -19,7 +19,7 @@ RETREAT: Order = "retreat"
 
 @dataclass(frozen=True, slots=True)
 class Late:
-    """An order sent after its round had ended. By A3 the receiver has already noted its absence."""
+    """An order sent after its round ended. The receiver has already treated it as missing (assumption A3)."""
 
     order: Order
 

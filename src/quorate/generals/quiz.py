@@ -33,7 +33,7 @@ class Answer:
     order: Order
     votes: tuple[Order, ...]
     worlds: tuple[OralRun, ...]
-    """A run of OM(1) for each general who may be the traitor."""
+    """The runs of OM(1) that match the question, one for each general who could be the traitor."""
 
 
 def riddle(n: int, seed: int) -> Question:

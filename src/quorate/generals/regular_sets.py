@@ -27,7 +27,7 @@ _SOURCE: _Side = (-1, 1)
 
 @dataclass(frozen=True)
 class RegularSet:
-    """A regular set of neighbours with the paths that prove it."""
+    """A "regular set": neighbours of one general that have disjoint paths to every other general, with these paths."""
 
     members: tuple[int, ...]
     routes: Mapping[int, Mapping[int, Route]]
@@ -35,7 +35,7 @@ class RegularSet:
 
 
 def find_regular_set(graph: Graph, general: int, p: int) -> RegularSet | None:
-    """The first regular set of p neighbours in lexicographic order, or None."""
+    """Return the first p neighbours of *general* that have disjoint paths to every other general, or None."""
     rest = graph.without(general)
     neighbours = graph.neighbours(general)
     for tried, members in enumerate(combinations(neighbours, p)):

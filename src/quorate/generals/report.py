@@ -108,7 +108,9 @@ def search_document(result: SearchResult, *, with_trace: bool) -> Document:
 
 
 def worlds_document(worlds: Iterable[World], same_views: Mapping[int, tuple[int, int]]) -> Document:
-    """Convert the three worlds to JSON data. `same_views` has the two (from 1) that each general cannot tell apart."""
+    """Convert the three scenarios of the impossibility proof to JSON data. *same_views* maps each general to the two
+    scenarios, numbered from 1, that he cannot tell apart.
+    """
     listed = list(worlds)
     return {
         "worlds": [{"demand": demand(world), **run_document(world.run, with_trace=False)} for world in listed],

@@ -50,7 +50,7 @@ class Attempt:
 
 @dataclass(frozen=True)
 class SearchResult:
-    """A violation, or else the space searched without finding one."""
+    """The result of a search for traitor behaviour that breaks agreement: any violation found, and the coverage."""
 
     found: Attempt | None
     runs: int
@@ -81,7 +81,7 @@ def search_oral(
 
 
 def first_violation(attempts: Iterator[Attempt], runs_max: int, space: str, *, is_exhaustive: bool) -> SearchResult:
-    """Go through the attempts until one breaks IC1 or IC2."""
+    """Try up to *runs_max* attempts, stopping at the first that violates agreement (IC1) or validity (IC2)."""
     runs = 0
     for runs, attempt in enumerate(islice(attempts, runs_max), start=1):
         if not attempt.run.holds:
@@ -100,7 +100,7 @@ def traitor_sets(n: int, m: int, traitor_count: int, choice: Choice, seed: int) 
 
 
 def _is_distinct(problem: Problem) -> bool:
-    """Whether a problem is not redundant: a traitorous commander's nominal order does not affect his lies."""
+    """Whether a problem needs its own search. A traitorous commander's order is irrelevant, so only ATTACK is kept."""
     return problem.is_commander_loyal or problem.order == ATTACK
 
 
@@ -148,10 +148,10 @@ def _hill_climbing(spaces: Mapping[Problem, tuple[Slot, ...]], random: Random) -
 
 
 def climb(problem: Problem, slots: tuple[Slot, ...], random: Random) -> Iterator[OralRun]:
-    """Yield the runs of one hill climb over leanings: each traitor's chance of saying attack to each loyal lieutenant.
+    """Yield the runs of one hill-climbing search for a violation.
 
-    One leaning changes at a time, and stays changed unless it brings the loyal closer together. Leanings find
-    violations in fewer runs than single lies do: most single lies are outvoted, and nothing is learnt.
+    Each step changes one traitor's probability of saying attack to one loyal lieutenant, and is kept unless it lowers
+    the `discord` score. This needs fewer runs than changing single messages, which are mostly outvoted.
     """
     pairs = sorted({(path[-1], receiver) for path, receiver in slots})
     leanings = {pair: random.choice(LEANINGS) for pair in pairs}

@@ -20,7 +20,7 @@ from quorate.generals.signed import signed_messages
 from quorate.generals.signed_traitors import SIGNED_STRATEGIES, Letter, SignedStrategy, Vantage
 
 Showing = tuple[int, int]
-"""A round, and a loyal lieutenant to whom traitors may show orders in it."""
+"""A (round, loyal lieutenant) pair: one opportunity for the traitors to deliver signed orders."""
 
 Schedule = Mapping[Showing, tuple[Order, ...]]
 

@@ -74,7 +74,7 @@ def vector_sheet(vector: VectorRun) -> Sheet:
 
 
 def worlds_sheet(worlds: Sequence[World]) -> Sheet:
-    """Tabulate the three worlds. With only three generals, include the messages that the lieutenants receive."""
+    """Tabulate the three scenarios of the impossibility proof. For three generals, include the messages received."""
     shows_hearing = worlds[0].run.problem.n == 3
     rows = []
     for place, world in enumerate(worlds, start=1):
@@ -205,7 +205,7 @@ def _addressee(message: OralMessage) -> str:
 
 
 def _heard_by_both(run: OralRun) -> tuple[str, ...]:
-    """Return the commander's order and the other lieutenant's report of it (L82 figures 1 and 2)."""
+    """Format what each lieutenant received: the commander's order and the other's report (L82 figures 1 and 2)."""
     heard = views(run)
     return tuple(
         ", ".join(spoken(said) if len(path) == 1 else f'"he said {spoken(said)}"' for path, said in heard[lieutenant])

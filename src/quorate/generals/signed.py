@@ -39,7 +39,7 @@ class SignedMessage(NamedTuple):
 
 @dataclass(frozen=True)
 class SignedRun(Run):
-    """A run of SM(m): every message, and the set V of every loyal lieutenant."""
+    """A run of SM(m): every message, and the set of orders (V) that each loyal lieutenant has accepted."""
 
     messages: tuple[SignedMessage, ...] = field(repr=False)
     orders_held: Mapping[int, tuple[Order, ...]]
@@ -83,8 +83,9 @@ def signed_messages(
 
 
 def signed_depth(problem: Problem, graph: Graph | None) -> int:
-    """Return the depth that SM needs: m on a complete graph, otherwise m+d-1 for loyal diameter d (Theorem 4), or n-2
-    if no d exists (its corollary)."""
+    """Return the number of relay rounds that SM needs: m on a complete graph, or m+d-1 if the loyal generals' subgraph
+    has diameter d (Theorem 4). If that subgraph is disconnected, return n-2 (its corollary).
+    """
     if graph is None:
         return problem.m
     diameter = _loyal_diameter(problem, graph)
@@ -213,10 +214,10 @@ class _RunState:
         self.messages.append(SignedMessage(round_, sender, receiver, signed_order, fate, reason))
 
     def _accept(self, round_: int, lieutenant: int, signed_order: SignedOrder) -> Fate:
-        """Step (2): a new order is added to V and, while there is time, signed and sent on.
+        """Add a new order to a lieutenant's set V, and sign and relay it unless this is the last round (step 2).
 
-        (2A) is (2B) with k = 0. A second order that comes from the commander himself is such a (2B)
-        case too: without it two lieutenants could end with different sets.
+        The paper's case (2A) is handled as (2B) with k = 0. So is a second order directly from the commander, as two
+        lieutenants could otherwise end with different sets.
         """
         held = self.held[lieutenant]
         if signed_order.order in held:

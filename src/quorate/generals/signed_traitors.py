@@ -44,7 +44,9 @@ class Vantage:
         return self.keyring.sign(SignedOrder(order), self.problem.commander)
 
     def news(self, round_: int) -> Iterator[SignedOrder]:
-        """Yield one extendable chain for each order that this traitor first received in that round."""
+        """Yield the signed orders that were new to this traitor in *round_* and that he has not signed, one per
+        order.
+        """
         known = {each.order for earlier in range(1, round_) for each in self.heard.get(earlier, ())}
         for signed_order in self.heard.get(round_, ()):
             if signed_order.order not in known and self.traitor not in signed_order.signers:
@@ -52,7 +54,7 @@ class Vantage:
                 yield signed_order
 
     def relays(self) -> Iterator[Letter]:
-        """What a loyal lieutenant would send in this round: each new order, signed on, to the others."""
+        """Yield the messages that a loyal lieutenant would send now: each new order, with his signature added."""
         for signed_order in self.news(self.round - 1):
             yield from self.to_others(self.keyring.sign(signed_order, self.traitor))
 
@@ -96,9 +98,10 @@ def path_dependent(vantage: Vantage) -> Iterator[Letter]:
 
 
 def _steer(vantage: Vantage, wanted: Callable[[int, tuple[int, ...]], Order | None]) -> Iterator[Letter]:
-    """A commander gives each receiver the wanted order; a lieutenant withholds all but the wanted one.
+    """Yield a traitor's messages so that each receiver gets only the order `wanted(receiver, signers)`.
 
-    A traitor cannot invent an order under a loyal commander's signature, so withholding is all he has.
+    A commander issues that order. A lieutenant cannot forge a loyal commander's signature, so he only withholds the
+    other orders.
     """
     if vantage.is_commander:
         if vantage.round == 1:
@@ -178,7 +181,7 @@ def altered(vantage: Vantage) -> Iterator[Letter]:
 
 
 def repeated_signer(vantage: Vantage) -> Iterator[Letter]:
-    """Holds an order back for a round and signs twice, so that the chain is as long as it should be."""
+    """Delays an order by one round, and signs it twice so that the chain's length matches the round."""
     if vantage.is_commander:
         chains = [vantage.issue(vantage.problem.order)] if vantage.round == 2 else []
     else:

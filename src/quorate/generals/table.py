@@ -21,7 +21,7 @@ SIGNED_RUNS_PER_CELL = 300
 
 @dataclass(frozen=True)
 class Cell:
-    """OM(m) and SM(m) with n generals: searched with m traitors, and SM(m) with one more too."""
+    """One table entry for n generals: searches for violations of OM(m) and SM(m) by m traitors, and of SM(m) by m+1."""
 
     n: int
     m: int

@@ -36,7 +36,7 @@ COPY_IN_WORLD: Mapping[str, Mapping[str, int]] = {
     "B": {"C": 0, "A": 1},
     "A": {"B": 0, "C": 0},
 }
-"""Maps each traitor camp to the ring copy played by each loyal camp."""
+"""For each traitorous camp: which copy (0 or 1) in the proof's six-camp ring each loyal camp corresponds to."""
 
 
 @dataclass(frozen=True)
@@ -59,7 +59,9 @@ def camps(n: int) -> dict[int, str]:
 
 
 def three_worlds(n: int, m: int, choice: Choice = majority) -> tuple[World, World, World]:
-    """OM(m) in the three worlds. With n <= 3m at least one of them is broken, by at most m traitors."""
+    """Run OM(m) in the three scenarios of the impossibility proof. If n <= 3m, at least one violates IC1 or IC2, with
+    at most m traitors.
+    """
     require_affordable_oral(n, m, RECORDED_MESSAGES_MAX)
     return _world(n, m, choice, "C"), _world(n, m, choice, "B"), _world(n, m, choice, "A")
 
@@ -90,7 +92,10 @@ def ring_strategy(camp_of: Mapping[int, str], traitorous_camp: str) -> OralStrat
 
 
 def _order_in_ring(camp_of: Mapping[int, str], path: Path, receiver: int, copy: int) -> Order:
-    """Return the order of the commander copy that is reached by walking *path* back from this copy of the receiver."""
+    """Return the order that arrives along *path* in the proof's six-camp ring, at copy *copy* of *receiver*.
+
+    The path is traced back to one of the two commanders: copy 0 orders attack, and copy 1 retreat.
+    """
     nearer = receiver
     for sender in reversed(path):
         if {camp_of[sender], camp_of[nearer]} == {"A", "C"}:

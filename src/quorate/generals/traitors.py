@@ -57,7 +57,7 @@ def path_dependent(problem: Problem, occasion: Occasion) -> Utterance:
 
 
 def colluding(problem: Problem, occasion: Occasion) -> Utterance:
-    """Traitors agree on two camps of loyal lieutenants and keep each camp's story straight.
+    """The traitors split the loyal lieutenants into two halves, and consistently tell each half a different order.
 
     One half hears the order from every traitor on every path, the other half hears the lie; among
     themselves the traitors pass on what they were told.

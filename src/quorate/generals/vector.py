@@ -24,7 +24,7 @@ class VectorRun:
 
     @property
     def plans(self) -> dict[int, Order]:
-        """The choice function applied to each loyal general's vector."""
+        """Each loyal general's final decision: the choice function applied to his vector of orders."""
         return {general: self.problem.choice(vector) for general, vector in self.vectors.items()}
 
     @property
