@@ -47,7 +47,10 @@ class Relay:
         self._connections: set[asyncio.Task[None]] = set()
 
     async def stand_between(self, configuration: ClusterConfiguration, folders: Sequence[FilePath]) -> None:
-        """Let the nodes with these folders reach the replicas through the relay. Call it before they start."""
+        """Open relay ports, and point the `cluster.toml` in each of *folders* at them.
+
+        Call this before the nodes start.
+        """
         for node, folder in enumerate(folders):
             members = [
                 member if replica == node else await self._stand_in_for(member, (node, replica))

@@ -35,7 +35,7 @@ class LiarTools:
         conspiracy.clients[authenticator.client_id] = authenticator
 
     def some_replicas(self) -> tuple[int, ...]:
-        """A few replicas that are chosen at random, at least one."""
+        """Return a random, non-empty subset of the replica ids."""
         return tuple(self.random.sample(self.replicas, self.random.randint(1, len(self.replicas))))
 
 

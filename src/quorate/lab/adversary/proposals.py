@@ -13,7 +13,7 @@ from quorate.messages.protocol import Batch, NewView, PrePrepare
 
 
 def batch_of(frame: bytes) -> Batch | None:
-    """The batch that travels with a PRE-PREPARE. None: there is none, or it is broken."""
+    """Decode the batch attached to a PRE-PREPARE frame, or return None if it is missing or malformed."""
     attachments = attachments_of(frame)
     try:
         return decode_batch(attachments[0]) if attachments else None
@@ -33,7 +33,7 @@ def digest_of(batch: Batch) -> bytes:
 
 
 def proposal(tools: Tools, message: PrePrepare, batch: Batch) -> tuple[PrePrepare, bytes]:
-    """A PRE-PREPARE for another batch with the same view and sequence number, and its frame."""
+    """Build a PRE-PREPARE for *batch* with the view and sequence number of *message*. Return it and its frame."""
     other = PrePrepare(message.view, message.sequence_number, digest_of(batch), tools.replica_id)
     return other, tools.authenticator.seal(other, (encode_batch(batch),))
 
@@ -49,7 +49,7 @@ class BatchForger(Strategy):
         return (effect,) if batch is None else self.forge(effect, effect.message, batch)
 
     def forge(self, effect: Broadcast, message: PrePrepare, batch: Batch) -> Sequence[Effect]:
-        """The proposal that is sent instead of the honest one."""
+        """Return the effects to perform instead of broadcasting the correct PRE-PREPARE."""
         raise NotImplementedError
 
 

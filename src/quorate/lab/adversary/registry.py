@@ -128,11 +128,14 @@ PROCESSES: Final[dict[str, Callable[[MakeProcess, Tools], Process]]] = {
     "amnesia": Amnesia,
     "twins": Twins,
 }
-"""The strategies that replace the process inside a traitor. A traitor has at most one of them."""
+"""Strategies that replace the wrapped replica instead of rewriting its messages. At most one applies per replica."""
 REPLICA_STRATEGIES: Final = tuple(sorted([*STRATEGIES, *PROCESSES]))
 RECOVERY_STRATEGIES: Final = ("past-view-changes", "recover-often", "replay-signed", "steal-sessions", "withhold-nulls")
-"""Strategies that target proactive recovery. Only profiles with takeovers draw them, so that older seeds keep their
-simulations."""
+"""Strategies that target proactive recovery.
+
+Only simulator profiles that compromise replicas during a run choose them, so that existing seeds reproduce the same
+runs.
+"""
 CLIENT_STRATEGIES: Final[dict[str, type[LiarStrategy]]] = {
     "backups-only": BackupsOnly,
     "big-mac": BigMac,
@@ -150,7 +153,10 @@ CLIENT_STRATEGIES: Final[dict[str, type[LiarStrategy]]] = {
 }
 READ_STRATEGIES: Final = ("stale-answers",)
 READ_STRATEGIES_OF_CLIENTS: Final = ("false-reads",)
-"""Client strategies that target reads. `sim.reads` adds them separately, so that older seeds keep their simulations."""
+"""Client strategies that target reads.
+
+`sim.reads` adds them separately, so that existing seeds reproduce the same runs.
+"""
 STRATEGIES_OF_PLOTS: Final = ("crowd", "read-flood")
 """Client strategies used only by scripted scenarios."""
 IMPROVISED: Final = ("improvise",)
@@ -159,7 +165,7 @@ DRAWN_STRATEGIES: Final = tuple(name for name in REPLICA_STRATEGIES if name not 
 DRAWN_STRATEGIES_OF_CLIENTS: Final = tuple(
     sorted({*CLIENT_STRATEGIES} - {*READ_STRATEGIES_OF_CLIENTS, *STRATEGIES_OF_PLOTS})
 )
-"""The strategies of clients that profiles draw from."""
+"""The client strategies from which simulator profiles choose at random."""
 
 
 def make_traitor(names: Sequence[str], tools: Tools, make: MakeProcess) -> Process:

@@ -43,7 +43,7 @@ class Process(Protocol):
 
 
 MakeProcess = Callable[[], Process]
-"""Starts an honest replica with the traitor's keys and an empty disk."""
+"""A factory that creates a correct replica with the Byzantine replica's keys and an empty disk."""
 
 
 class Rivals(NamedTuple):
@@ -63,7 +63,7 @@ class Conspiracy:
         self.stolen: dict[int, Authenticator] = {}
         """Session keys of replicas that are honest again. They were stolen while these replicas were traitors."""
         self.signed: list[tuple[Message, bytes]] = []
-        """Signed messages of all replicas, also old ones."""
+        """Signed messages seen from any replica, with their frames, kept for replay."""
         self.view_changes: dict[int, dict[int, tuple[ViewChange, bytes]]] = {}
         """VIEW-CHANGEs that traitors have signed in advance, by view and sender."""
         self.clients: dict[bytes, ClientAuthenticator] = {}
@@ -74,7 +74,7 @@ class Conspiracy:
         """Frames of requests that a traitor has seen, for lying clients and for replays."""
 
     def lose(self, replica: int) -> None:
-        """Give up control of a replica, keeping only its old session keys."""
+        """Record that the attacker no longer controls *replica*, and keep its old session keys as stolen."""
         self.stolen[replica] = self.authenticators.pop(replica)
 
     def remember_signed(self, message: Message, frame: bytes) -> None:
@@ -84,13 +84,13 @@ class Conspiracy:
             del self.signed[SIGNED_MAX // 2]
 
     def remember_view_change(self, message: ViewChange, frame: bytes) -> None:
-        """Keep a VIEW-CHANGE for later. Only those for the next views are kept."""
+        """Store a VIEW-CHANGE that was signed in advance. Only the highest `VIEWS_MAX` views are kept."""
         self.view_changes.setdefault(message.view, {})[message.replica] = (message, frame)
         while len(self.view_changes) > VIEWS_MAX:
             del self.view_changes[min(self.view_changes)]
 
     def remember_request(self, frame: bytes) -> None:
-        """Keep the frame of a request. A few hundred are enough."""
+        """Store a request's frame for replay. Only the latest 256 are kept."""
         self.requests.append(frame)
         del self.requests[:-256]
 

@@ -16,7 +16,7 @@ from quorate.messages.members import Membership, Transition, encode_members
 from quorate.messages.protocol import NewConfiguration
 
 EPOCHS: Final = (0, 0, 1 << 62)
-"""Recovery epochs that traitors claim: a possibly stale one, and an unreachable one."""
+"""Recovery epochs that Byzantine signers claim: 0, which may be stale, and one too high to be reached."""
 
 
 class Forger:

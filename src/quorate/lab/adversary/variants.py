@@ -25,7 +25,7 @@ from quorate.messages.protocol import NewView, PrePrepare, ViewChange
 NAMES_OF_MEMBERS: Final = ("replica", "client")
 """Sender fields. They are never mutated, because the message would fail authentication."""
 SUBJECT: Final = ("view", "sequence_number", "epoch")
-"""Fields that identify a message's subject, and are equal in all its variants."""
+"""Fields that say which protocol step a message belongs to. A valid variant must keep them unchanged."""
 OF_THE_NULL_REQUEST: Final = {**asdict(NULL_BATCH), "digest": NULL_DIGEST}
 ELEMENTS_MAX: Final = 4
 """Maximum number of a list's elements considered for mutation."""
@@ -118,7 +118,7 @@ class Variants:
         return [*inside, *beside]
 
     def _own(self, message: Any, put: Callable[[Any], Any]) -> Iterator[Place]:
-        """Yield the mutable parts of a message that the traitor seals. The whole may be replaced by a peer's, too."""
+        """Yield the mutation sites of a message that this replica authenticates, including the message as a whole."""
         names = {name: getattr(message, name) for name in NAMES_OF_MEMBERS if hasattr(message, name)}
         yield Place(type(message).__name__, inspect.AnyType(), message, lambda new: put(replace(new, **names)))
         yield from self._fields(message, put)

@@ -8,7 +8,7 @@ from quorate.messages.protocol import Checkpoint, CheckpointClaim, ViewChange
 
 
 class ViewChanger(Strategy):
-    """A strategy that can build empty VIEW-CHANGEs. It tracks the peers' latest checkpoint, which these must name."""
+    """Base class for strategies that build empty VIEW-CHANGEs. It tracks the latest checkpoint to name in them."""
 
     def __init__(self, tools: Tools) -> None:
         super().__init__(tools)

@@ -1,4 +1,5 @@
-"""The laboratory: clusters of real processes whose replicas can be turned into traitors, attacked and judged.
+"""The laboratory: clusters of real processes for running attacks and checking the outcome.
 
-Only `quorate up --lab` and `quorate attack` start such replicas; an ordinary one cannot be turned.
+Lab replicas can be made Byzantine at run time. Only `quorate up --lab` and `quorate attack` start them; ordinary
+replicas have no such switch.
 """

@@ -16,7 +16,7 @@ def now() -> int:
 
 
 class Callers:
-    """Runs the callers, and knows when each of them was answered last."""
+    """Runs a workload's client tasks (callers), and tracks each one's latest completed request."""
 
     def __init__(self) -> None:
         self.served: dict[Hashable, int] = {}
@@ -40,7 +40,7 @@ class Callers:
         return True
 
     async def stop(self, seconds: float) -> None:
-        """Stop the callers after their current request. One that times out has an unknown outcome."""
+        """Stop the client tasks after their current request. Cancel those still waiting after *seconds*."""
         self.is_over = True
         if not self._tasks:
             return

@@ -46,7 +46,7 @@ class Trigger(Enum):
 
 
 class Row(NamedTuple):
-    """How the strategies of one row of the attack catalogue are run."""
+    """The attacker's role, expected outcome and trigger for one row of the attack catalogue."""
 
     role: Role
     expect: str
@@ -129,7 +129,7 @@ ROWS: Final[dict[str, Row]] = {
     "C10": Row(Role.PRIMARY, "executed, as an error: what a client may write is its own affair"),
     "C11": Row(Role.PRIMARY, "no harm: a replica's key is no client's, a client's is no replica's"),
 }
-"""The rows of the attack catalogue (protocol facts, section 7)."""
+"""Role, expected outcome and trigger by catalogue row id. P is for primaries, B for backups and C for clients."""
 _LASTS: Final = "nothing is executed while it lasts; then as before, without anybody's help"
 _PERTURBATIONS: Final = (
     ("pause", "N1", Role.PRIMARY, "SIGSTOP to the primary, SIGCONT at the end", _VIEW),

@@ -1,9 +1,9 @@
 """The control protocol of a lab replica, over an owner-only Unix socket in its folder.
 
-Whoever may open the socket may also read `private.key` beside it, so the socket gives nobody more power. It exists only
-while the replica runs, and no message of the protocol knows of it.
+Anyone who can open the socket can also read `private.key` beside it, so the socket grants no extra rights. It exists
+only while the replica runs, and is separate from the PBFT protocol.
 
-A connection carries one command and its answer. The end of the stream ends each of them.
+A connection carries one command and its answer. Each is terminated by end of stream.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ Command = Lie | Behave | Jump | Cut | Tell | Watch
 
 
 class Event(Struct, frozen=True, array_like=True):
-    """A protocol trace event, with its turn's start time in microseconds on the machine's monotonic clock."""
+    """A protocol trace event. `time` is when the replica began the processing step, in monotonic microseconds."""
 
     time: int
     name: str
@@ -104,7 +104,7 @@ class LabStatus(Struct, frozen=True):
     deaf_to: frozenset[int] = frozenset()
     clock_offset: int = 0
     seen: tuple[bytes, ...] = ()
-    """Run file lines answering a Watch."""
+    """Trace lines in the run file format, returned for a `Watch` command."""
     seen_until: int = 0
     """Total number of trace lines produced so far."""
     operations: int = 0
@@ -124,7 +124,7 @@ class Refused(Struct, frozen=True):
 
 
 class NotRunning(QuorateError):
-    """No replica of a laboratory answers in this folder."""
+    """No lab replica answers on the folder's control socket."""
 
 
 class NoAnswer(NotRunning):

@@ -64,8 +64,7 @@ class AttackRun:
         self._run = f"attack-{secrets.token_hex(4)}"
 
     async def run(self, wanted: Sequence[int] = (), announce: Callable[[], None] = lambda: None) -> Verdict:
-        """Attack with these replicas, or with the one that suits the attack, and judge. Calls *announce* once it is
-        clear that the attack is possible. Raises ConfigurationError if more than f replicas would be faulty."""
+        """Run the attack from the replicas in *wanted*, or from a suitable default one, and return the verdict."""
         eye = AsyncClient(self._laboratory.callers[0], self._configuration)
         try:
             before = await self._look(eye)
@@ -109,7 +108,7 @@ class AttackRun:
         return replicas
 
     def _refuse_too_many(self, look: Snapshot, replicas: Sequence[int]) -> None:
-        """Refuse attacks by more than f replicas. They can break anything, so that would prove nothing."""
+        """Raise ConfigurationError if more than f replicas would be faulty, since PBFT then guarantees nothing."""
         count, faults = self._quorums.replica_count, self._quorums.faults
         faulty = {replica for replica in range(count) if replica not in look.told or look.told[replica].has_lied}
         if len(faulty | set(replicas)) > faults:

@@ -22,7 +22,7 @@ class Dialect(Protocol):
         """Execute one register operation, and return its result in the format of `sim.register`."""
 
     def encode(self, operation: bytes) -> bytes:
-        """The service's operation for a write or an append, for a client that does not wait for the result."""
+        """Encode a register write or append as a service operation, for a client that ignores the result."""
 
     async def forget(self, invoke: Invoke, keys: Sequence[bytes]) -> None:
         """Remove registers that nobody needs any more, if the service can."""

@@ -19,7 +19,7 @@ HOUR_US: Final = 3_600_000_000
 
 
 class Cutter(Protocol):
-    """Cuts links. Each direction of a link is cut by itself."""
+    """Interface for cutting network links, each direction separately."""
 
     async def cut(self, lost: Sequence[Path]) -> None:
         """Drop all frames on these paths."""
@@ -107,7 +107,7 @@ class FaultInjector:
         os.kill(self._paused[replica], signal.SIGSTOP)
 
     async def resume(self, replica: int) -> None:
-        """Let the process go on with SIGCONT, if it was stopped."""
+        """Resume a paused replica with SIGCONT."""
         pid = self._paused.pop(replica, None)
         if pid is not None:
             with suppress(ProcessLookupError):

@@ -42,7 +42,7 @@ def availability(completed: Sequence[int], begin: int, end: int, over: int, disr
 
 
 def gaps_of(completed: Sequence[int], begin: int, over: int) -> list[tuple[int, int]]:
-    """The times without a completed operation between *begin* and *over*."""
+    """Return the (start, end) intervals between consecutive completions, from *begin* to *over*."""
     moments = [begin, *(moment for moment in completed if begin < moment < over), over]
     return list(pairwise(moments))
 

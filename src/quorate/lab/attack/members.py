@@ -3,7 +3,7 @@
     DIR/lab/caller.key    a second client for the callers: what is done to one client must not affect the other
     DIR/lab/liar.key      the lying client
 
-A cluster is made as a laboratory, or it is none. So nobody lets traitors loose on real data.
+Only a new cluster can be made a laboratory, so attacks never run against real data.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _REMEDY: Final = "make one with `quorate up --lab --dir` and a new folder"
 
 
 class Laboratory(NamedTuple):
-    """The folder of a laboratory, read and checked."""
+    """A lab cluster's loaded folder, with the keys of its workload clients and its Byzantine client."""
 
     cluster: ClusterFolder
     callers: tuple[KeyPair, ...]
@@ -72,7 +72,7 @@ def make_laboratory(cluster: ClusterFolder) -> ClusterFolder:
 
 
 def load_laboratory(directory: Path) -> Laboratory:
-    """The laboratory in *directory*."""
+    """Load the lab cluster in *directory*. Raises ConfigurationError if there is none."""
     if not directory.exists():
         raise ConfigurationError(f"{directory} does not exist; start a laboratory: quorate up --lab --dir {directory}")
     if (directory / KEY_FILE).exists():

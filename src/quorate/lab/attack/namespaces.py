@@ -1,7 +1,7 @@
-"""A network of namespaces for one laboratory: a bridge in one, and each replica in its own, so that routes can be cut.
+"""Network namespaces for a lab cluster: one per replica, joined by a bridge, so that routes can be cut.
 
-Nothing of it is in the machine's own network: all is made inside a namespace that this process entered, and is gone
-with the last process in it. That needs root, or a system that lets users make namespaces of their own.
+The host's network is untouched. Everything is created inside a namespace that this process has entered, and disappears
+with its last process. This needs root, or unprivileged user namespaces.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def why_not() -> str | None:
 
 
 def address_of(replica: int) -> str:
-    """Where a replica listens."""
+    """Return a replica's IP address on the bridge."""
     return f"{_NETWORK}{replica + 1}"
 
 

@@ -59,7 +59,10 @@ class LabFittings(Fittings):
         self._folder = folder
 
     def may_recover(self) -> bool:
-        """Whether the replica may recover. One that has lied counts as faulty from then on, so it may not."""
+        """Whether the replica may start a recovery.
+
+        It may not once it has been Byzantine, since it counts as faulty.
+        """
         return not self.turncoat.has_lied
 
     def core_of(self, assembly: Assembly) -> SwitchableCore:

@@ -24,7 +24,7 @@ RECORDED: Final = frozenset(
         *("entered-view", "view-change", "state-fetched", "state-diverged"),
     }
 )
-"""Trace events that are recorded for the judge."""
+"""Trace events that are recorded for the safety check after an attack."""
 ORDINARY: Final = frozenset({"pre-prepared", "prepared", "committed", "executed", "decided", "checkpoint", "stable"})
 """Routine trace events. Like refusals, they are logged only while somebody is watching."""
 
@@ -55,18 +55,18 @@ class SwitchableCore:
             self.witness.hears(opened)
         try:
             self._process.receive(opened, now, wall)
-        except Exception as error:  # noqa: BLE001 - it goes on unless this is a traitor
+        except Exception as error:  # noqa: BLE001 - re-raised unless the replica has been Byzantine
             self._fall_silent(error)
 
     def take(self, frame: bytes, peer: int | None, key: bytes, now: int, wall: int) -> bool:
-        """Decline the fast path: strategies must see each message in `receive`."""
+        """Return False to decline the fast path for raw frames: strategies must see each message in `receive`."""
         return False
 
     def settle(self, now: int, wall: int) -> list[Effect]:
         """Return the effects to perform now."""
         try:
             effects = self._process.settle(now, wall)
-        except Exception as error:  # noqa: BLE001 - it goes on unless this is a traitor
+        except Exception as error:  # noqa: BLE001 - re-raised unless the replica has been Byzantine
             self._fall_silent(error)
             return []
         if self.witness.is_watched:
@@ -90,7 +90,7 @@ class SwitchableCore:
         self._replica.stood_still(delay)
 
     def worked(self, took: int) -> None:
-        """Record the duration of the last turn."""
+        """Tell the core how long its last processing step took."""
         self._replica.worked(took)
 
     def next_deadline(self) -> int | None:
@@ -144,7 +144,7 @@ class SwitchableCore:
             self._refusals[kind] += 1
 
     def _fall_silent(self, error: Exception) -> None:
-        """Go silent after an exception in the core, which lying may cause. Re-raise it if the replica never lied."""
+        """Stop the core after an exception, which a Byzantine strategy may cause. Re-raise if none was ever active."""
         if not self.has_lied:
             raise error
         self.failure = f"{type(error).__name__}: {error}"

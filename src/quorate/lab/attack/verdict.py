@@ -84,8 +84,7 @@ class Snapshot(Struct, frozen=True):
 
 
 def broken_rules(correct: Collection[int], told: Mapping[int, LabStatus], faults: int) -> list[str]:
-    """Run the simulator's judge on the correct replicas' events, and return the violations. Events are merged by time,
-    but each replica's keep their order whatever its clock did."""
+    """Check the correct replicas' trace events with the simulator's safety checker, and return the violations."""
     judge = Judge(set(correct), set(), faults)
     steps = (_steps((replica,), told) for replica in sorted(correct))
     for replica, event in merge(*steps, key=lambda step: step[1].time):
@@ -100,7 +99,7 @@ def _steps(correct: Collection[int], told: Mapping[int, LabStatus]) -> list[tupl
 
 
 def absent(correct: Collection[int], look: Snapshot) -> list[str]:
-    """The correct replicas that do not answer any more."""
+    """Return a problem description for each correct replica that no longer answers."""
     gone = [replica for replica in sorted(correct) if replica not in look.told]
     return [f"replica {replica} is correct and does not run any more" for replica in gone]
 

@@ -44,8 +44,11 @@ FOLLOWED: Final = 3
 """Number of requests per batch that are traced from request to reply."""
 FOLLOWED_MAX: Final = 200
 BURST: Final = 4
-"""Number of batches sampled at the requested stride per poll. The stride then quadruples with each sample, because the
-watcher takes a second or two to notice that an idle cluster has become busy."""
+"""Number of batches per poll that are sampled at the requested interval (stride).
+
+After that, the interval quadruples with each sample, because the lab page takes a second or two to notice that an idle
+cluster has become busy.
+"""
 PATIENCE: Final = 5_000_000
 """Time without a poll after which the watcher is presumed gone, in microseconds."""
 GRACE: Final = 2_000_000
@@ -61,7 +64,7 @@ RequestKey = tuple[bytes, int, int]
 
 
 class KeyNames(Names):
-    """Labels clients by key prefix. The watcher, which sees all replicas, numbers them."""
+    """Labels clients by key prefix. The lab page's server, which polls all replicas, assigns their numbers."""
 
     def request(self, client: bytes, session: int, timestamp: int) -> str:
         """Return a `client.session.timestamp` label."""
@@ -155,7 +158,7 @@ class TraceSampler:
             self._large.append((message, payload))
 
     def does(self, effects: Iterable[Effect]) -> None:
-        """Record the sampled effects of a turn."""
+        """Record the outgoing messages and trace events among *effects* that are sampled."""
         for effect in effects:
             if isinstance(effect, SendReply):
                 self._answers(effect)
@@ -165,7 +168,7 @@ class TraceSampler:
                 self._sends(effect)
 
     def _is_looked_at(self, message: Message) -> bool:
-        """Whether this message is sampled. View change messages have no sequence number, and always are."""
+        """Whether *message* is sampled. VIEW-CHANGE and NEW-VIEW have no sequence number, and are always sampled."""
         return type(message) in LOOKED_AT and getattr(message, "sequence_number", 0) % self._stride == 0
 
     def _sends(self, effect: Broadcast | Send) -> None:
@@ -224,7 +227,10 @@ class TraceSampler:
         return found
 
     def _find_large(self, digest: bytes) -> Request | None:
-        """The large request with this digest. Digests of much data cost time, so they are computed only here."""
+        """Return the recent large request with this digest, or None.
+
+        Hashing is costly, so it is deferred until here.
+        """
         return next((message for message, payload in reversed(self._large) if request_digest(payload) == digest), None)
 
     def _put(self, kind: str, line: Line, at: int | None = None) -> None:
@@ -246,7 +252,7 @@ class TracedReception(Reception):
         self._witness = witness
 
     def open(self, link: Link, frame: bytes) -> Opened | None:
-        """The message in *frame*; None: it was refused."""
+        """Authenticate and decode *frame*. Return None if it is rejected, and record that while being watched."""
         opened = super().open(link, frame)
         if opened is None and link.peer.replica_id is not None and self._witness.is_watched:
             self._witness.refuses(frame, link.peer.replica_id, self._authenticator)

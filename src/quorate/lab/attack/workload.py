@@ -1,5 +1,4 @@
-"""Callers that read, write, append, and compare and set registers through the real client, and write down what they
-see."""
+"""The attack workload: concurrent register operations through the real client, with a recorded history."""
 
 from __future__ import annotations
 
@@ -62,7 +61,10 @@ class Workload:
         return await self._callers.all_served_since(moment, seconds, range(len(self._clients)))
 
     async def stop(self, seconds: float) -> None:
-        """Stop the callers after their current request. One that times out has an unknown outcome."""
+        """Stop the client tasks after their current request.
+
+        Requests pending after *seconds* get an unknown outcome.
+        """
         await self._callers.stop(seconds)
 
     async def read_all(self, seconds: float) -> dict[str, str]:

@@ -23,7 +23,7 @@ class Chunk(msgspec.Struct, frozen=True):
     seconds: float
     """Time budget, after which no new seed is started."""
     is_sample: bool = False
-    """Whether to measure branch coverage and count the judge's checks (`observation`)."""
+    """Whether to measure branch coverage and count invariant checks (see `observation`)."""
 
 
 def run_chunk(chunk: bytes) -> bytes:

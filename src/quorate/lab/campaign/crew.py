@@ -1,6 +1,6 @@
 """Worker pools for a campaign: a remote Dask cluster, a temporary local one, or plain processes.
 
-All of them are a `concurrent.futures.Executor` that is given one chunk a worker at a time.
+Each pool is a `concurrent.futures.Executor`. A worker runs one range of seeds at a time.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ def _interrupts_held_back() -> Iterator[None]:
 
 @contextmanager
 def _of_local_cluster(jobs: int) -> Iterator[WorkerPool]:
-    """Worker processes on this machine that only this machine can reach, without a dashboard."""
+    """Run a local Dask cluster of *jobs* workers during the block, on loopback and without a dashboard."""
     import dask
     from distributed import Client, LocalCluster
 

@@ -1,5 +1,4 @@
-"""Instrumented runs: branch coverage of the core, and counts of the judge's checks. Both are slow, so only a sample of
-a campaign's seeds is instrumented."""
+"""Instrumented runs: branch coverage of the core, and counts of invariant checks."""
 
 from __future__ import annotations
 
@@ -61,7 +60,7 @@ def _name(file: Path) -> str:
 
 
 def run_observed(seed: int, campaign: Campaign, checks: Counts) -> SeedReport:
-    """Run a seed, and count the judge's checks in *checks*."""
+    """Run a seed, and add the number of invariant checks of each kind to *checks*."""
     plan = campaign.plan(seed)
     world = world_of(plan)
     count_looks(world.judge, checks)
@@ -72,7 +71,7 @@ def run_observed(seed: int, campaign: Campaign, checks: Counts) -> SeedReport:
 
 
 def count_looks(judge: Judge, looks: Counts) -> None:
-    """Count calls to a judge's public methods. Trace events are counted by type."""
+    """Instrument the invariant checker *judge* to count its checks in *looks*, by method or trace event type."""
 
     def counted(name: str, method: Callable[..., Any]) -> Callable[..., Any]:
         def call(*arguments: Any, **named: Any) -> Any:

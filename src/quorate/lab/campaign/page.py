@@ -1,4 +1,4 @@
-"""Small parts of an HTML page that needs no other files. Text is escaped, unless it is marked as HTML."""
+"""Helpers that build a self-contained HTML page. Text is escaped unless it is `Html`."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def element(name: str, *parts: object, css: str = "") -> Html:
 
 
 def table(columns: Sequence[Column], rows: Sequence[Sequence[object]], css: str = "wide") -> Html:
-    """A table. A wide one can be scrolled by itself."""
+    """Return an HTML table. With the CSS class `wide`, it scrolls horizontally."""
     sides = ["number" if column.is_number else "" for column in columns]
     head = joined(*(element("th", column.title, css=name) for column, name in zip(columns, sides, strict=True)))
     body = [

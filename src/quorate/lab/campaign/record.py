@@ -30,7 +30,7 @@ def _is_torn(line: bytes) -> bool:
 
 
 class Record:
-    """A results file that only this process has open."""
+    """A campaign's results file, locked for this process."""
 
     def __init__(self, path: Path) -> None:
         self.path: Final = path

@@ -1,4 +1,4 @@
-"""The report of a campaign: one HTML file that loads nothing."""
+"""The campaign report, as one self-contained HTML file."""
 
 from __future__ import annotations
 
@@ -171,7 +171,7 @@ def _strategies(tally: Tally, strategies: Mapping[str, str]) -> Html:
 
 
 def noticed_of(met: StrategyStats, innocent: Counts) -> str:
-    """Describe the most frequent refusals that a strategy caused, omitting those that also occur without liars."""
+    """Describe the most frequent rejection reasons under a strategy, except those also seen without Byzantine nodes."""
     reasons = [(count, reason) for reason, count in met.noticed.items() if reason not in innocent]
     reasons.sort(key=lambda entry: (-entry[0], entry[1]))
     return "; ".join(f"{reason} ({count / met.alone:.0%})" for count, reason in reasons[:_NOTICED_MAX])

@@ -66,7 +66,7 @@ class Runner:
                 notice(self._take_back(self._running.pop(future), future))
 
     def _hand_out(self) -> bool:
-        """Give every idle worker a range of seeds. Returns whether there are more."""
+        """Give every idle worker a range of seeds. Return whether seeds remain to be dispatched."""
         size = self._crew.size()
         while not self._stop.is_set() and self._pending and len(self._running) < size:
             left = CHUNK_SECONDS if self._until is None else min(CHUNK_SECONDS, self._until - self._clock())

@@ -40,7 +40,7 @@ class Selection(Struct, frozen=True):
     service: str = ""
     """The service that is replicated, as `quorate sim --service` takes it."""
     without: tuple[str, ...] = ()
-    """Switches that are off, as `quorate sim --without` takes them."""
+    """Features to turn off, as in `quorate sim --without`."""
     rules: RulesName = "python"
     """The core that replicas run, as in `quorate sim --rules`."""
 

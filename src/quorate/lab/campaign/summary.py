@@ -14,7 +14,7 @@ FORMAT: Final = 1
 RAISED: Final = "no defect of the simulator"
 """The rule name reported when a seed's run raises an exception."""
 _TEXT_MAX: Final = 4000
-"""How many characters of a verdict are kept. The command that repeats the seed shows all of it."""
+"""Maximum number of characters kept of a violation's text. Replaying the seed shows all of it."""
 
 Counts = dict[str, int]
 """Event counts by name."""
@@ -29,7 +29,7 @@ def add_counts(counts: Counts, others: Counts) -> None:
 
 
 class Failure(Struct, frozen=True):
-    """A seed that broke a rule."""
+    """A seed whose simulation violated an invariant."""
 
     seed: int
     profile: str

@@ -1,12 +1,11 @@
-"""A workload for replicated classes that checks every answer against a local model.
+"""A workload for replicated classes that checks every result against a local model.
 
-Only one caller uses an object, and makes one call after the other. So the class itself, executed here with the same
-calls, says what the replicas have to answer. After a call whose outcome nobody learnt the caller turns to a new object,
-because that call may still be executed. At the end each object is asked once more: everything that was acknowledged
-has to be there, once.
+Each object has one caller, which makes its calls sequentially. A local instance given the same calls therefore predicts
+the replicas' results. After a call with an unknown outcome, which may still execute, the caller moves to a new object.
+A final call on each object checks that every acknowledged call took effect exactly once.
 
-Answers that depend on the time, on chance, on the caller, on a timer or on other objects cannot be foreseen. An object
-is not judged any more after one.
+Results that depend on time, randomness, the caller, a timer or other objects cannot be predicted. After such a result,
+the object is no longer checked.
 """
 
 from __future__ import annotations
@@ -155,7 +154,7 @@ class ClassCallers(BaseWorkload):
             self._compare(expected, operation, answer, {expected.answer(operation)})
 
     async def _ask(self, caller: str, name: str, operation: bytes) -> bytes | None:
-        """Make a call and write down its answer. None: the outcome stays unknown."""
+        """Make a call, and record it in the history. Return its result, or None if the outcome is unknown."""
         client, seconds = self._clients[caller]
         record = OperationRecord(name, _describe(operation), now())
         try:

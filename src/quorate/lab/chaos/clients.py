@@ -1,4 +1,4 @@
-"""Clients that outlast a restore, which cuts off every connection to the old incarnation."""
+"""A client proxy that can reconnect after a restore, which invalidates all existing connections."""
 
 from __future__ import annotations
 

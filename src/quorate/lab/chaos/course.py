@@ -49,7 +49,10 @@ class Work(Protocol):
         """Wait until each of *callers* completes a request made after *moment*. Return False on timeout."""
 
     async def stop(self, seconds: float) -> None:
-        """Stop the callers after their current request. One that times out has an unknown outcome."""
+        """Stop the client tasks after their current request.
+
+        Requests pending after *seconds* get an unknown outcome.
+        """
 
     async def read_all(self) -> None:
         """Read the final value of everything that the workload used."""
@@ -88,7 +91,7 @@ class CombinedWorkload:
             work.start()
 
     async def all_served_since(self, moment: int, seconds: float, callers: Collection[str]) -> bool:
-        """Wait until each of these callers was served."""
+        """Wait until each of *callers* completes a request made after *moment*. Return False on timeout."""
         groups = [[caller for caller in work.patient if caller in callers] for work in self._works]
         waiting = zip(self._works, groups, strict=True)
         return all(await asyncio.gather(*(work.all_served_since(moment, seconds, group) for work, group in waiting)))
@@ -193,7 +196,7 @@ class ChaosRun:
     # ----------------------------------------------------------------------------------------- the verdict
 
     def judge(self, seed: int, seconds: float) -> Verdict:
-        """The verdict on the run."""
+        """Return the violations and statistics of the finished run."""
         driver, records = self._driver, self.records
         outage, gap = longest_gaps(records, self._begin, self._over, driver.outages)
         reports = self._watch.reports()

@@ -1,4 +1,4 @@
-"""File damage: bit rot, truncation and deletion. A pure function chooses it."""
+"""Choosing and applying file damage: bit rot, truncation and deletion."""
 
 from __future__ import annotations
 

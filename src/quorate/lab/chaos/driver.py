@@ -58,8 +58,10 @@ class Driver:
         self._changed = asyncio.Event()
 
     async def carry_out(self, plan: Sequence[Step | Change], seconds: float, restores: Sequence[Restore] = ()) -> None:
-        """Start steps for *seconds*, then wait for all to finish. Every restore runs, even if late. Stops early if a
-        replica does not recover."""
+        """Inject the plan's faults for *seconds*, then wait for all of them to end.
+
+        Every restore runs, even if late.
+        """
         start, remaining = now(), deque(plan)
         for restore in restores:
             await self._take_steps(remaining, start + int(restore.due * 1_000_000))
@@ -68,7 +70,7 @@ class Driver:
         await self._take_steps(remaining, start + int(seconds * 1_000_000))
 
     async def _take_steps(self, remaining: deque[Step | Change], end: int) -> None:
-        """Begin steps until the time *end*, and wait until they are over."""
+        """Start faults and reconfigurations from *remaining* until the time *end*, and wait for them to finish."""
         async with asyncio.TaskGroup() as steps:
             while remaining and not self.stuck:
                 step = remaining.popleft()
@@ -200,7 +202,10 @@ class Driver:
         self._machines.resume(replica)
 
     async def _partition(self, step: Step, replica: int) -> None:
-        """Cut all of a step's links, once, when called for its first replica."""
+        """Apply a step's partition for its duration.
+
+        This runs once per target replica; only the first changes routes.
+        """
         if replica == step.replicas[0]:
             await self._route(lambda: self._cuts.update({step: step.fault}))
         await asyncio.sleep(step.seconds)

@@ -22,8 +22,10 @@ def can_have_happened(records: Sequence[OperationRecord]) -> bool:
 
 
 def likely_calls(records: Sequence[OperationRecord]) -> list[Call]:
-    """Return the answered calls and those whose effect was seen. If these are linearizable, the whole history is: the
-    others never took effect."""
+    """Return the completed calls, and the calls with an unknown outcome whose effect was observed.
+
+    If these are linearizable, so is the whole history: the remaining calls can be assumed to have had no effect.
+    """
     seen = _seen(records)
     return [_call(record, seen) for record in records if record.result is not None or mark_of(record) in seen]
 
@@ -67,8 +69,11 @@ def _seen(records: Sequence[OperationRecord]) -> dict[str, OperationRecord]:
 
 
 def _call(record: OperationRecord, seen: dict[str, OperationRecord]) -> Call:
-    """Convert an operation for the checker. If its outcome is unknown but its value was observed, it returns with that
-    observation, which also gives an append's result."""
+    """Convert an operation to a `Call` for the linearizability checker.
+
+    If its outcome is unknown but another operation observed its value, it gets that operation's return time. An append
+    also gets its result from that observation.
+    """
     witness = seen.get(mark_of(record))
     if record.result is not None or witness is None:
         return record.call

@@ -55,8 +55,10 @@ def final_values(records: Sequence[OperationRecord]) -> dict[str, str]:
 def longest_gaps(
     records: Sequence[OperationRecord], since: int, until: int, outages: Sequence[tuple[int, int]]
 ) -> tuple[int, int]:
-    """Return the longest gaps between replies, in microseconds: with and without an overlapping outage of all
-    replicas."""
+    """Return the longest gap between replies that overlaps a whole-cluster outage, and the longest that does not.
+
+    Both are in microseconds.
+    """
     answered = sorted(record.returned for record in records if record.returned is not None)
     during, otherwise = [0], [0]
     for first, last in gaps_of(answered, since, until):

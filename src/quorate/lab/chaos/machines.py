@@ -1,4 +1,4 @@
-"""The driver's interface to the cluster's processes."""
+"""The interface through which the fault injector controls the cluster's processes."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class Machines(Protocol):
         """Stop the process with SIGSTOP, if it runs."""
 
     def resume(self, replica: int) -> None:
-        """Let the process go on with SIGCONT, if it runs."""
+        """Resume a replica with SIGCONT, unless its process has exited."""
 
     async def restart_gateway(self, gateway: int, seconds: float) -> None:
         """Kill a gateway, and restart it after *seconds*."""

@@ -22,7 +22,7 @@ SETTINGS: Final = new_settings(
 refreshes, recoveries and over-budget requests are frequent, so that a run sees many."""
 GATEWAYS: Final = ("gateway-0", "gateway-1")
 CLIENTS: Final = ("client", "client-1")
-"""The folders of the clients that use the library. Every cluster has the first one."""
+"""Folder names of the clients that use the Python library directly. `client` exists in every cluster."""
 
 
 def make_members(

@@ -1,7 +1,7 @@
 """The fault schedule of a chaos run. It is a pure function of a seed, so that a run can be repeated.
 
-Faults are dealt like cards from a shuffled pack, so that none is missing for long. The driver decides when a step
-begins, since a replica needs its time to recover, and some replicas must not be hit now (`victims`).
+Fault kinds are drawn without replacement from a shuffled deck, so that each occurs regularly. `driver` decides when a
+step begins, since replicas need time to recover, and at most f may be faulty at once (see `victims`).
 
 Ids shift when members change. So a plan names a replica by its machine: `replica-N` runs on machine N.
 """
@@ -155,7 +155,7 @@ class Restore(Struct, frozen=True):
     """A scheduled restore: all replicas stop under load, and restart from a backup of their folders."""
 
     due: float
-    """Seconds after the start. Unlike steps, restores follow the clock, so a slow machine has as many of them."""
+    """Start time, in seconds into the run. It is real time, so a slow machine runs as many restores as a fast one."""
     kills: bool
     """Whether the replicas are stopped with SIGKILL rather than SIGTERM."""
     chance: int
@@ -189,7 +189,7 @@ def draw_plan(seed: int, quorums: Quorums, seconds: float, kinds: Sequence[Chang
 
 
 def draw_restores(seed: int, seconds: float) -> list[Restore]:
-    """The restores of a run of this length."""
+    """Generate the restore schedule for a run of *seconds*."""
     random, restores = Random(f"restores {seed}"), []
     kills, due = _deal(random, (False, True)), random.uniform(*_FIRST_RESTORE_SECONDS)
     while due <= seconds:

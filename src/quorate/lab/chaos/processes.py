@@ -1,5 +1,4 @@
-"""The processes of a cluster that chaos hits. They are started, killed, paused and stopped here, and end with this
-process."""
+"""Starts, kills, pauses and stops the processes of a chaos run. They exit when this process does."""
 
 from __future__ import annotations
 
@@ -70,8 +69,11 @@ class LocalMachines:
         classes: WorkingCopy | None = None,
         seed: int = 0,
     ) -> None:
-        """The first *in_python* replicas run without the compiled parts. If there is a *relay*, it cuts the links, and
-        no namespaces are used. All processes run in the folder of *classes*."""
+        """Create the manager without starting any process.
+
+        The first *in_python* replicas run without the native extension. If there is a *relay*, it cuts links in place
+        of network namespaces. If *classes* is given, its folder is the working directory of all processes.
+        """
         self._cluster = cluster
         self._gateway_addresses = gateways
         self._logs = logs
@@ -100,7 +102,7 @@ class LocalMachines:
         return cast(Sequence[AsyncClient], self._clients)
 
     async def start_all(self, members: Sequence[int] = ()) -> None:
-        """Start the replicas, by default the first ones, and the gateways, and connect the clients."""
+        """Start the replicas in *members* (by default the initial ones) and the gateways, and connect the clients."""
         for replica in members or range(self._cluster.configuration.replica_count):
             await self.start(replica)
         for gateway in range(self.gateway_count):
@@ -202,7 +204,7 @@ class LocalMachines:
 
     @contextmanager
     def _log(self, name: str) -> Iterator[int]:
-        """The file to which a process appends its log."""
+        """Open the log file of process *name* for appending, and yield its descriptor."""
         descriptor = os.open(self._logs / f"{name}.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
         try:
             yield descriptor
@@ -253,7 +255,7 @@ class LocalMachines:
         _send(self._replicas[replica], signal.SIGSTOP)
 
     def resume(self, replica: int) -> None:
-        """Let the process go on with SIGCONT, if it runs."""
+        """Resume a replica with SIGCONT, unless its process has exited."""
         _send(self._replicas[replica], signal.SIGCONT)
 
     # ---------------------------------------------------------------------------------------------- their links

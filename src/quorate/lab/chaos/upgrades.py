@@ -14,15 +14,14 @@ _MARKER: Final = re.compile(rb"^([ \t]+)(?=# chaos: add fields)", re.MULTILINE)
 
 
 def upgradable_module(service: str) -> Path | None:
-    """The file of a service that is a module of replicated classes in the current folder."""
+    """Return the service's source file if it is a module of replicated classes in the current folder, else None."""
     search_current_folder()
     module = source_of(service)
     return module if module and module.suffix == ".py" and root_of(module) == Path.cwd() else None
 
 
 def version_source(source: bytes, version: int) -> bytes:
-    """A later version with the same methods. Each version has one more field wherever a comment asks for it. Line
-    numbers stay as they are, because the answer to a call that raises has its traceback."""
+    """Return *source* with *version* extra fields at each `# chaos: add fields` comment, and the same methods."""
     fields = b"".join(b"added_%d: int = %d; " % (number, number) for number in range(1, version + 1))
     return _MARKER.sub(rb"\1" + fields, source) + b"\n# version %d\n" % version
 

@@ -1,4 +1,4 @@
-"""The verdict on a run, as data."""
+"""The result of a chaos run."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Verdict(Struct, frozen=True, kw_only=True):
     longest_outage_seconds: float = 0.0
     """The longest time without any answer after all replicas had been killed."""
     longest_gap_seconds: float = 0.0
-    """The longest time without any answer while not all replicas had been killed."""
+    """The longest time without a reply, excluding whole-cluster outages."""
     slowest_recoveries: dict[str, float] = {}
     """For each fault the longest time from its end until the replica was up to date again, in seconds."""
     views: int = 0

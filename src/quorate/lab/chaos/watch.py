@@ -22,7 +22,10 @@ _TOLD: Final = (
 _ANSWER_SECONDS: Final = 2.0
 _POLL_SECONDS: Final = 0.1
 _LAG_POLLS: Final = 5
-"""Maximum lag of a recovered replica, in polls. A fixed goal would also be reached by one that never catches up."""
+"""Number of status polls by which a replica may trail the others and still count as recovered.
+
+The target moves, because even a replica that never catches up would reach a fixed sequence number.
+"""
 
 Report = Mapping[str, object]
 

@@ -1,4 +1,4 @@
-"""Callers that read, write, append, add, compare and set, and transfer, and write down what they see."""
+"""The chaos workload: reads, writes, appends, additions, compare-and-sets and transfers, with a recorded history."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ OPERATIONS_PER_AGE: Final = 250
 """Approximate number of operations before callers move to new keys, since short histories are quick to check. The old
 keys must keep their values until the end."""
 BURST_SHARE: Final = 0.2
-"""Probability that a caller submits a burst of operations. They share a request, which the work budget may cut."""
+"""Probability that a caller submits a burst of operations.
+
+A burst shares one request, and so may exceed the execution budget of a request.
+"""
 _BURST_OPERATIONS: Final = (4, 48)
 _THINK_SECONDS: Final = 0.1
 _READERS: Final = 16
@@ -67,7 +70,7 @@ class Caller(Protocol):
     """Translates the operations of a workload for a service, and has them executed."""
 
     async def execute(self, operation: str) -> Answer:
-        """Have one operation executed. Raises RequestFailed, after which it may have been executed or not."""
+        """Execute one operation. If this raises RequestFailed, the outcome is unknown."""
 
     async def close(self) -> None:
         """Close the connection."""
@@ -82,7 +85,7 @@ class DialectCaller:
         self._seconds = seconds
 
     async def execute(self, operation: str) -> Answer:
-        """Have an operation on a register executed."""
+        """Execute one register operation."""
         return Answer((await self._dialect.perform(self._invoke, operation.encode())).decode())
 
     async def close(self) -> None:
@@ -103,7 +106,10 @@ class BaseWorkload:
         return await self._callers.all_served_since(moment, seconds, callers)
 
     async def stop(self, seconds: float) -> None:
-        """Stop the callers after their current request. One that times out has an unknown outcome."""
+        """Stop the client tasks after their current request.
+
+        Requests pending after *seconds* get an unknown outcome.
+        """
         await self._callers.stop(seconds)
 
 
@@ -153,7 +159,7 @@ class Workload(BaseWorkload):
         self._callers.run(self._call(caller) for caller in self._named)
 
     async def read_all(self) -> None:
-        """Read every key that was ever used once more, by the first caller. These reads are part of the history."""
+        """Read the final value of every key used, through the first caller. These reads are part of the history."""
         keys = sorted({record.key for record in self._records})
         caller = next(iter(self._named))
         waiting = iter(keys)

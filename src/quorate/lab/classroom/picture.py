@@ -132,7 +132,7 @@ class Picture:
         return line(since, y, until, y, INK if is_up else QUIET, 2 if is_up else 1, "" if is_up else "2 8")
 
     def _draw_views(self) -> Iterator[str]:
-        """A bar where the first replica enters a view."""
+        """Draw a vertical line at the time when the first replica enters each view."""
         told: set[str] = set()
         for note in self._notes:
             view = _value(note, "view")

@@ -10,8 +10,8 @@
 
     crash 0
 
-Commands stand in blocks, with empty lines between them. Below `----` stands what was seen when the block was played.
-That is for readers and for tests: whoever plays the script sees it anew.
+Blank lines separate blocks of commands. The text below `----` is the block's expected output, for readers and tests. It
+is ignored when the script runs.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from quorate.lab.classroom.stage import Stage
 SEEN: Final = "----"
 """Separator between a block's commands and their output."""
 SCENE: Final = "scene"
-"""The command with which the lesson begins."""
+"""The script command that ends the set-up. Events before it are not shown."""
 
 
 class Step(NamedTuple):
@@ -49,7 +49,7 @@ class Played(NamedTuple):
     step: Step
     seen: list[Seen]
     broken: list[str]
-    """The rules that have just been broken."""
+    """Descriptions of the invariant violations that this step caused."""
 
 
 def blocks_of(text: str) -> list[list[Step]]:

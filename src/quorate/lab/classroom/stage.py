@@ -37,7 +37,7 @@ SETTINGS: Final = Settings(
 TEXTBOOK: Final = {"tentative_execution": False, "read_only_path": False}
 """Settings for textbook PBFT: no tentative execution, f + 1 matching replies suffice, and reads are ordered."""
 CONSEQUENCES: Final = ("equal executions",)
-"""Secondary rules. Their violations follow from others, so they are shown only if there is no other."""
+"""Invariants whose violation follows from another violation. They are shown only if no other is reported."""
 SHOWN: Final = ("view-change", "entered-view", "stable", "state-transfer", "state-fetched", "executed")
 """The trace events shown in a lesson."""
 
@@ -95,7 +95,7 @@ class Stage:
         self.seen: list[Seen] = []
         """All events since the simulation began."""
         self.scene = 0
-        """Where the lesson begins in `seen`."""
+        """Index in `seen` of the first event after the lesson's set-up."""
         self.down: frozenset[int] = frozenset()
         """The replicas that are down when the lesson begins."""
         self.traitors: set[int] = set()
@@ -250,7 +250,7 @@ def _requests(body: bytes) -> tuple[bytes, ...]:
 
 
 def message_of(frame: bytes) -> Message | None:
-    """The message in a frame. None: there is none."""
+    """Decode a frame's message, or return None if it is malformed."""
     try:
         return decode(decode_envelope(frame).payload)
     except MalformedMessage:
@@ -258,6 +258,6 @@ def message_of(frame: bytes) -> Message | None:
 
 
 def kind_of(frame: bytes) -> str:
-    """The type of the message in a frame, as the paper calls it. Empty: there is none."""
+    """Return the PBFT paper's name for a frame's message type, or an empty string if the frame is malformed."""
     message = message_of(frame)
     return "" if message is None else PAPER_NAMES[type(message)]

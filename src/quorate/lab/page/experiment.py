@@ -1,7 +1,7 @@
 """Experiments of the lab page: a small simulated cluster, and the faults that a visitor injects.
 
-It runs from the beginning each time. Since chance follows from the seed, everything before a new intervention stays as
-it was. All of an experiment fits into a link, and whoever opens that link sees the same messages.
+An experiment is rerun from the start after each change. Runs are deterministic, so events before a newly added fault
+stay the same. The whole experiment is encoded in a URL, which reproduces the same messages.
 """
 
 from __future__ import annotations
@@ -33,9 +33,12 @@ BEAT: Final = 16 * MILLISECOND
 FEW: Final = 3
 """Number of requests per client in the `quiet` variant."""
 STEP: Final = 10 * MILLISECOND
-"""Virtual time simulated between two reports of the judge's violations."""
+"""Virtual time between two writes of new invariant violations to the run file."""
 SERIOUS: Final = ("agreement", "equal executions", "linearizability", "exactly once", "equal checkpoints")
-"""The violations shown to visitors. With more than f traitors the judge also finds others, which harm nobody yet."""
+"""The invariants whose violations the page shows.
+
+With more than f Byzantine replicas, other invariants also fail before any harm is visible.
+"""
 SETTINGS: Final = Settings(
     checkpoint_interval=8,
     view_change_timeout_ms=120,
@@ -112,7 +115,7 @@ def _check(deed: Injection, experiment: Experiment) -> None:
 
 
 def plan_of(experiment: Experiment) -> Plan:
-    """The plan of the simulated world."""
+    """Convert an experiment to a simulation plan."""
     count, reads = experiment.replicas, experiment.variant == "reads"
     authentication = "signature" if experiment.variant == "signed" else "mac"
     requests = FEW if experiment.variant == "quiet" else 10**6
@@ -202,7 +205,7 @@ def run_experiment(experiment: Experiment, write: Callable[[bytes], object]) -> 
 
 
 def record(world: Stage, end: int, write: Callable[[bytes], object]) -> None:
-    """Run a world until *end*, and write its run file line by line."""
+    """Run a simulation until the virtual time *end*, and write its run file line by line."""
     recorder = Recorder(world, write)
     world.begin()
     for until in range(0, end, STEP):

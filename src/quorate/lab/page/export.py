@@ -1,7 +1,7 @@
-"""Writes the tour as static files, with every answer that it would ask the server for.
+"""Exports the lab page's guided tour as static files, including every server response that it needs.
 
-Browsers load neither modules nor data from a disk. So both stand inside the pages: the modules in an import map, and
-the answers as JSON.
+Browsers load neither modules nor data from `file:` URLs, so both are inlined: the modules in an import map, and the
+responses as JSON.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """Descriptions of the Byzantine strategies for the lab page: what each does, why it fails, and how it shows.
 
-Each sentence goes on after the liar's name. The exact description is in docs/internals/adversary.md.
+The page prints each `does` text after the Byzantine node's name. The exact description is in
+docs/internals/adversary.md.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ class Lie(NamedTuple):
     known: str
     """How the attack is detected, or why it is harmless, with at most f Byzantine replicas."""
     signs: str
-    """Names of the detectors for it in `static/evidence-*.js`, the most conclusive first."""
+    """Space-separated names of the attack's detectors in `static/evidence-*.js`, the most conclusive first."""
 
 
 LEADS: Final[dict[str, Lie]] = {
@@ -308,7 +309,7 @@ NEED_OTHERS: Final = frozenset(
         "two-faced",
     )
 )
-"""Attacks whose `known` text promises progress, which requires at most f faults of any kind."""
+"""Attacks whose explanation (`Lie.known`) promises progress, and so holds only with at most f faults of any kind."""
 
 
 def describe_lies() -> list[dict[str, object]]:

@@ -52,13 +52,13 @@ class Observations(NamedTuple):
     """Changes of the replicas' faults and views."""
     lines: list[Line]
     until: int
-    """Time of the last episode: the cursor for finding the next."""
+    """Time of the last episode included. Pass it to `LiveCluster.since` to get the next batch."""
     settled: int
     """Time up to which the replicas' reports are complete."""
 
 
 class LiveCluster:
-    """Watches the laboratory in a folder, from a thread of its own."""
+    """Polls the lab cluster in *directory* from a background thread, and serves its events to the lab page."""
 
     def __init__(self, directory: Path, has_values: bool) -> None:
         self.name = directory.name
@@ -83,7 +83,7 @@ class LiveCluster:
         self._clients: dict[str, int] = {}
         self._stride = 1
         self._numbers = RunningMaximum(EVENTS_MAX)
-        """The sequence number that honest replicas have executed."""
+        """History of the highest sequence number executed by a correct replica."""
         self._stepped_at = 0
         """When a correct replica last reported an execution or a view change."""
         self._measured = (0.0, 0, 0)
@@ -93,7 +93,7 @@ class LiveCluster:
         self._visitor = Visitor(laboratory)
         self._proofs = Proofs(laboratory.cluster.replicas(), laboratory.configuration)
         self._views = RunningMaximum(VIEWS_MAX)
-        """The view that honest replicas have entered."""
+        """History of the highest view entered by a correct replica."""
         self._settled_views: Line | None = None
 
     def _notice_new_start(self) -> None:
@@ -267,7 +267,7 @@ class LiveCluster:
     # -------------------------------------------------------------------------------------------------- episodes
 
     def _on_live(self, body: bytes) -> Answer:
-        """Serve the newest episode after the requested time. A newly opened page sends none, and starts from now."""
+        """Serve the newest sequence number or view change after the time in *body*, or after now if that is null."""
         after = decode_moment(body)
         self._wanted_at = now()
         with self._lock:
@@ -275,7 +275,7 @@ class LiveCluster:
         return Answer(LINES, iter([b"".join(map(encode_line, lines))]))
 
     def _episode(self, after: int) -> list[Line]:
-        """Return the newest episode after *after* as a run file with times from 0."""
+        """Return the run file lines of the newest sequence number or view change after *after*, with times from 0."""
         episodes = self._episodes().next_after(after)
         events = self._lines_of(episodes)
         start = events[0]["t"] if events else now()
@@ -290,19 +290,23 @@ class LiveCluster:
         return [self._header(events) | more | {"proofs": self._proofs.now()}, *shown, end]
 
     def _is_coming(self) -> bool:
-        """Whether a recent episode has not been fully reported yet.
+        """Whether the replicas have yet to finish reporting a recent execution or view change.
 
-        The page waits for it, since a picture of the present would say that nothing is new."""
+        The page then waits, since showing the current state would suggest that nothing has happened.
+        """
         settled = max(0, self._settled() - MARGIN)
         is_recent = max(self._visitor.answered_at, self._stepped_at) > settled
         is_new_view = self._views.at() > self._views.at(settled)
         return (is_recent or is_new_view) and not all(place.has(*SILENT) for place in self._places)
 
     def _present(self) -> Line | None:
-        """The faults and views of the replicas, and whether a visitor's request waits. None: it is not known yet.
+        """Return the replicas' current faults and views, and whether a request from the page is pending.
+
+        Return None if the views are not known yet.
 
         Replicas answer at different times. Their views are taken only when all have answered since the last change,
-        or a backup might be shown in a view that its primary has not begun."""
+        or a backup might be shown in a view that its primary has not begun.
+        """
         holding = [change for place in self._places for change in place.history.holding()]
         views = [change for change in holding if change["k"] == "view"]
         heard = min((place.heard_at for place in self._places if not place.has(*SILENT)), default=now())
@@ -315,7 +319,7 @@ class LiveCluster:
         return self._settled_views and self._settled_views | others
 
     def since(self, after: int) -> Observations:
-        """All episodes after a moment, for a recording."""
+        """Return all sampled sequence numbers and view changes after the time *after*, for a recording."""
         self._wanted_at = now()
         with self._lock:
             episodes = self._episodes().all_after(after)
@@ -338,8 +342,10 @@ class LiveCluster:
         return sorted(changes, key=lambda change: change["t"])
 
     def _changes_for(self, events: list[Line]) -> list[Line]:
-        """Return the fault and view changes for an episode. Those made while its request was queued move to its
-        start."""
+        """Return the fault and view changes to show with *events*.
+
+        Changes up to the first event other than a REQUEST get the time of the very first event.
+        """
         start, begin = events[0]["t"], _begin_of(events)
         return [{**change, "t": start} if change["t"] <= begin else change for change in self._changes()]
 
@@ -358,7 +364,10 @@ class LiveCluster:
         return lines
 
     def _with_numbers(self, lines: Sequence[Line]) -> list[Line]:
-        """Copy these lines, adding the last executed number to those of a view change and to faults during one."""
+        """Copy *lines*, adding the last executed sequence number as `before` to the view change lines.
+
+        If there is a view change, the lines that start or end a fault get the field too.
+        """
         has_change = any(map(is_of_view_change, lines))
         return [
             {**line, "before": self._numbers.at(line["t"])}
@@ -395,14 +404,14 @@ class LiveCluster:
 
 
 def silence_of(folder: Path, error: QuorateError) -> str:
-    """Classify a silent replica as paused, killed or unobserved: one run by `quorate replica` has no socket."""
+    """Return why a replica does not answer: `pause`, `kill`, or `unobserved` if it runs without a control socket."""
     if isinstance(error, NoAnswer):
         return "pause"
     return "unobserved" if is_held(folder) else "kill"
 
 
 def decode_moment(body: bytes) -> int | None:
-    """The time in this JSON, if it has one."""
+    """Parse a JSON timestamp or null. Raises ConfigurationError for anything else."""
     try:
         moment: int | None = _decode_moment(body)
     except msgspec.DecodeError as error:

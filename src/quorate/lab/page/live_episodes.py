@@ -1,4 +1,4 @@
-"""Groups the events reported by live replicas into episodes."""
+"""Groups the events reported by live replicas into episodes: one per sequence number or view change."""
 
 from __future__ import annotations
 
@@ -24,13 +24,16 @@ class Episode(NamedTuple):
     """The events of one sequence number in one view, or of one attempted view change."""
 
     moment: int
-    """Sort key, as episodes overlap: when a correct replica first committed the number or entered the view. For a view
-    that has not begun, when the last one requested it."""
+    """The time by which episodes are sorted, since they may overlap.
+
+    It is when the first correct replica committed the sequence number or entered the view. For a view that has not
+    begun, it is the time of the latest VIEW-CHANGE from a correct replica.
+    """
     events: list[Line]
     is_complete: bool
     """Whether replicas have had time to report the whole episode."""
     is_urgent: bool = False
-    """Whether the episode is a view change joined by all honest replicas, which is shown first."""
+    """Whether this is a view change that completed, or that f + 1 correct replicas joined. These are shown first."""
 
 
 class Episodes:
@@ -56,7 +59,7 @@ class Episodes:
         return [] if is_to_wait else changes
 
     def all_after(self, after: int) -> list[Episode]:
-        """All episodes in their order, up to the first one that is not complete."""
+        """Return the episodes after the time *after* in order, stopping before the first that is not fully reported."""
         episodes = sorted([*self._view_changes(after), *self._numbers(after)], key=lambda episode: episode.moment)
         return list(takewhile(lambda episode: episode.is_complete, episodes))
 
@@ -169,7 +172,7 @@ def _opens_session(request: str) -> bool:
 
 
 def _slot_of(event: Line) -> tuple[int | None, int | None]:
-    """The view and the sequence number of a message or a step."""
+    """Return the (view, sequence number) of a message or trace event. Either may be None."""
     return event.get("v", event.get("view")), event.get("n", event.get("sequence_number"))
 
 

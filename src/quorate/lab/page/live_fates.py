@@ -67,8 +67,10 @@ class _Fates:
         return [other for other in range(len(self._places)) if other != message["by"]] if to is None else [to]
 
     def _of_unobserved(self, got: Line) -> Iterator[Line]:
-        """Yield the line for a message from an unobserved replica, as its receiver reported it. Its send time is
-        unknown."""
+        """Yield the line for a received message if its sender has no control socket, and so reports nothing.
+
+        The line is built from the receiver's report, and the real send time is unknown.
+        """
         author, by, t = got.get("as", -1), got["by"], got["t"]
         if "refused" in got or author not in range(len(self._places)) or author == by:
             return
@@ -96,16 +98,19 @@ class _Fates:
         return next((each for each in self._refusals[sender, receiver, key] if sent <= each["t"] < again), None)
 
     def _has_told(self, replica: int, moment: int) -> bool:
-        """Whether a replica would have reported a message sent at *moment*: it has answered polls ever since, for long
-        enough."""
+        """Whether *replica* would have reported receiving a message sent at *moment*.
+
+        That requires it to have answered every poll since then, for at least `SETTLED` microseconds.
+        """
         place = self._places[replica]
         return place.heard_at > moment + SETTLED and not place.history.had(SILENT, moment)
 
     def _arrival(self, message: Line, receiver: int) -> list[int] | None:
-        """When a message arrived: a list of one time, an empty list if it was lost, or None if nobody knows.
+        """Return when *message* reached *receiver*: `[time]`, `[]` if it was lost, or None if that is unknown.
 
-        Copies of a message look alike. If a cut or a death may have lost this copy, only an arrival before the next
-        sending counts as its own."""
+        Retransmissions are indistinguishable. If a partition or crash may have lost this copy, only an arrival before
+        the next retransmission is attributed to it.
+        """
         sender, t = message["by"], message["t"]
         arrivals = self._arrivals[receiver, key_of(message)]
         history = self._places[receiver].history

@@ -1,7 +1,7 @@
-"""The history of each live replica's faults and views, which spans episodes.
+"""The history of each live replica's faults and views.
 
-Both are told as *changes*: the lines `do`, `over` and `view` of a run file. The page and a recording begin each episode
-with the changes that still hold, so neither has to have seen what came before.
+Both are recorded as *changes*: the run file lines `do`, `over` and `view`. The page and recordings start each episode
+(one sequence number or view change) with the changes still in effect, so they need no earlier data.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ Holding = dict[tuple[int, str], Line]
 
 @dataclass
 class FaultInterval:
-    """A fault of a replica. It began after `since` and ended before `until`: replicas are asked only now and then."""
+    """The period of a replica's fault. `since` and `until` are outer bounds, because replicas are only polled."""
 
     what: str
     since: int
@@ -177,7 +177,10 @@ class WatchedReplica:
         """Periods in which the replica skipped sequence numbers: (start, end, stride)."""
 
     def note_strides(self, since: int, events: Sequence[Line]) -> None:
-        """Record the sampling strides used since the previous answer. In a burst the replica widens its own."""
+        """Record the sampling intervals that the replica used since its previous answer.
+
+        During a burst of batches, the replica increases the interval by itself.
+        """
         executed = [event["t"] for event in events if event.get("e") == "executed"]
         for times, begin in enumerate([since, *executed[BURST - 1 :]]):
             if (stride := self.stride * 4**times) > 1:
@@ -210,8 +213,10 @@ def holding_at(changes: Iterable[Line], moment: float) -> Holding:
 
 
 def with_changes(events: Sequence[Line], changes: Sequence[Line], start: int, known: Holding) -> list[Line]:
-    """Merge events and changes from *start* on in time order, after lines that bring the reader's *known* up to
-    date."""
+    """Merge *events* with the fault and view *changes* after *start*, in time order.
+
+    The result begins with lines that update *known*, the faults and views already reported, to those at *start*.
+    """
     holding = holding_at(changes, start)
     same = {key for key in known if key in holding and {**known[key], "t": 0} == {**holding[key], "t": 0}}
     ended = [

@@ -12,7 +12,10 @@ from quorate.proofs.store import EvidenceStore
 
 
 class Proofs:
-    """Reads evidence from the replicas' folders. Some may be a Byzantine replica's, so each file is verified, once."""
+    """Reads evidence of misbehaviour from the replicas' folders.
+
+    A folder may belong to a Byzantine replica, so each file is verified when it is first seen.
+    """
 
     def __init__(self, folders: Iterable[Path], configuration: ClusterConfiguration) -> None:
         self._stores = [EvidenceStore(folder, configuration) for folder in folders]

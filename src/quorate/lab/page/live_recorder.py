@@ -18,9 +18,10 @@ HELD_BACK: Final = 2_000_000
 
 
 class LiveRecorder:
-    """Writes all episodes that the replicas report. What happens in between is left out.
+    """Writes the sampled sequence numbers and the view changes of a live cluster to a run file.
 
-    A file holds one incarnation: the next one gives the same sequence numbers to other requests."""
+    A file holds one incarnation: the next one gives the same sequence numbers to other requests.
+    """
 
     def __init__(self, path: Path, cluster: LiveCluster) -> None:
         try:
@@ -47,7 +48,7 @@ class LiveRecorder:
         self._thread.start()
 
     def end(self) -> None:
-        """Write all that has happened until now and the last line, and close the file."""
+        """Stop recording: write the remaining events and the end marker, and close the file."""
         self._is_over.set()
         if self._thread.is_alive():
             self._thread.join()
@@ -79,7 +80,7 @@ class LiveRecorder:
             self._append(max(due))
 
     def _append(self, until: float) -> None:
-        """Write the lines and the changes up to a moment."""
+        """Write the buffered events, and the fault and view changes, up to the time *until*."""
         due = [key for key, line in self._waiting.items() if line["t"] <= until]
         lines = sorted(map(self._waiting.pop, due), key=lambda line: line["t"])
         changes = [change for change in self._changes if change["t"] <= until]

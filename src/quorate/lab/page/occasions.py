@@ -1,6 +1,6 @@
-"""For each Byzantine strategy, a hint on when it shows, and an experiment that triggers it.
+"""For each Byzantine strategy, a hint on when its effect is visible, and an experiment that triggers it.
 
-A lie may show elsewhere too, so a hint names one occasion and rules out no other.
+A hint names one such situation; there may be others.
 """
 
 from __future__ import annotations

@@ -75,7 +75,10 @@ def generals(body: bytes) -> Answer:
 
 
 def routes_of(source: dict[str, str], more: dict[str, Route]) -> dict[str, Route]:
-    """Return the page's routes. *source* describes what it shows besides experiments, and *more* serves that."""
+    """Return the page's HTTP routes, including the extra routes in *more*.
+
+    *source* tells the page whether it shows a simulation, a run file or a live cluster.
+    """
     about = {"lies": describe_lies(), "ordinary": sorted(ORDINARY), "source": source}
     own = {"/experiment": experiment, "/tour": tour, "/generals": generals}
     return {"/about": lambda body: as_json(about), **own, **more}

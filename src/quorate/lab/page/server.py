@@ -1,6 +1,6 @@
-"""The server of the lab page. It listens on this machine only, and answers whoever knows its token.
+"""The HTTP server of the lab page. It listens on loopback, and requires a token for all data.
 
-It is the standard library's: a handful of people at most look at one laboratory, and so nothing has to be installed.
+It uses the standard library's server, which suffices for a few viewers and needs no extra dependency.
 What keeps others out:
 
 - It binds the loopback interface, and there is no option for more.
@@ -64,7 +64,7 @@ def as_json(value: object) -> Answer:
 
 
 Route = Callable[[bytes], Answer]
-"""Answers a request, from its body. It raises QuorateError if the request is wrong."""
+"""A handler that maps a request body to a response. It raises QuorateError for an invalid request."""
 
 
 class PageServer(ThreadingHTTPServer):
@@ -104,7 +104,7 @@ class PageServer(ThreadingHTTPServer):
 
 
 def static_files() -> Iterator[tuple[str, bytes]]:
-    """The files of the page, by their paths. Nothing else is ever read for a request."""
+    """Yield (URL path, content) for each static file of the page. No other static file is served."""
     rules = Path(__file__).parents[4] / "docs/internals/protocol.md"
     if rules.is_file():  # in a copy of the repository; a wheel has it beside the page
         yield "/protocol.md", rules.read_bytes()

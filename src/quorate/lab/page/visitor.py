@@ -11,7 +11,7 @@ from quorate.lab.attack.dialects import dialect_of
 from quorate.lab.attack.members import Laboratory
 
 OPERATION: Final = b"write lab-page hello"
-"""The visitor's operation. It writes a dedicated key, since a read is not ordered and would show nothing."""
+"""The operation that the page sends. It is a write, because reads bypass ordering and would show no protocol run."""
 PATIENCE_SECONDS: Final = 30.0
 """Request timeout, long enough for a view change."""
 
@@ -28,7 +28,7 @@ class Visitor:
         """When a request was last answered."""
 
     async def ask(self) -> None:
-        """Have one request executed. Raises QuorateError if the service has no such request, or nobody answers."""
+        """Execute `OPERATION` on the cluster. Raises QuorateError if the service does not support it, or on timeout."""
         configuration = self._laboratory.configuration
         operation = dialect_of(configuration.service).encode(OPERATION)
         if self._client is None:

@@ -38,7 +38,7 @@ def encode_line(line: Line) -> bytes:
 
 
 def header(source: str, replicas: int, checkpoint_interval: int, has_values: bool, **more: object) -> Line:
-    """The first line: what kind of run this is, and the sizes that a reader needs."""
+    """Return a run file's header line: format version, source of the run, quorum sizes and checkpoint interval."""
     quorums = quorums_of(replicas)
     return {
         "k": "run",
@@ -64,7 +64,7 @@ class Names:
             self.number(client)
 
     def number(self, client: bytes) -> int:
-        """The number of a client."""
+        """Return a client's node number, assigning the next free one if the client is new."""
         if client not in self._numbers:
             self._numbers[client] = self._next
             self._next += 1
@@ -144,7 +144,7 @@ def describe_message(message: Message, attachments: Sequence[bytes], names: Name
 
 
 def _describe_batch(attachments: Sequence[bytes], names: Names) -> Line:
-    """Describe the requests and time of a PRE-PREPARE's batch, with None if it is malformed."""
+    """Return the run file fields for a PRE-PREPARE's batch: its time, and its requests as `r` (None if malformed)."""
     try:
         batch = decode_batch(attachments[0])
         requests = [_request_in(frame, names) for frame in batch.requests]

@@ -1,4 +1,4 @@
-"""Records a simulated world as a run file."""
+"""Records a simulation as a run file."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ class Recorder:
         return not (world.replicas[node] if node < replicas else world.clients[node - replicas]).is_correct
 
     def note(self, time: int, node: int | None, text: str, kind: NoteKind | None = None) -> None:
-        """Write a note about a node, and the takeover or recovery that it signals."""
+        """Write a note about a node. If it marks a compromise or a recovery, also write a line for that."""
         if node is None:
             return
         self._say("say", who=node, text=text[:TEXT_MAX])
@@ -104,13 +104,13 @@ class Recorder:
         self._say("step", by=node, **describe_step(effect.event, effect.details, self._names))
 
     def judge(self) -> None:
-        """Write the judge's new violations."""
+        """Write the invariant violations found since the last call."""
         for verdict in self._world.judge.verdicts[self._judged :]:
             self._say("verdict", rule=verdict.rule, text=verdict.text)
         self._judged = len(self._world.judge.verdicts)
 
     def end(self) -> None:
-        """Write the last line."""
+        """Write any remaining violations, and the end marker."""
         self.judge()
         self._say("end")
 

@@ -22,8 +22,10 @@ ASK_AGAIN_EVERY: Final = 200_000
 def frame_of(
     authenticator: ClientAuthenticator, index: int, change: AccessChange, key: bytes, is_repeated: bool
 ) -> bytes:
-    """Build the request for a plan's *index*-th access change, for client *key*. A retransmission is signed, as by any
-    client (REQ-3)."""
+    """Build the administrator's request frame for the plan's *index*-th access change, which concerns client *key*.
+
+    A retransmission is signed, like that of any client (REQ-3).
+    """
     grant = Grant(key, f"client-{change.client}")
     operation = RevokeClient(key) if change.is_revoked else AddClient(grant)
     timestamp = FIRST_TIMESTAMP + index * BETWEEN_CHANGES

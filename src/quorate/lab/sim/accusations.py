@@ -1,7 +1,8 @@
-"""The judge's check that evidence accuses only traitors (PROOF-4).
+"""Checks that evidence of misbehaviour never accuses a correct replica (PROOF-4).
 
-One witness for each configuration sees all that correct replicas send and receive, and forgets no view. So it finds
-whatever any replica could, and what a traitor could put together against a correct replica.
+One `Witness` per configuration sees every signed message that correct replicas send or receive, in all views. It
+therefore finds all evidence that any replica could, including any that a Byzantine replica could assemble against a
+correct one.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ class Accusations:
         self.evidence.extend(self._witnesses[configuration.number].see(message, frame))
 
     def check(self, judge: Judge, traitors: Collection[str]) -> None:
-        """Report evidence against any key outside *traitors*, the replicas that were ever Byzantine."""
+        """Report a violation if evidence accuses a key outside *traitors*, the replicas that were ever Byzantine."""
         for evidence in self.evidence:
             if evidence.key not in traitors:
                 charge = evidence.charge

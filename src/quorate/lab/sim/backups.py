@@ -41,7 +41,7 @@ class _Snapshot(NamedTuple):
     """Each replica's configuration and disk, by public key."""
 
     def logs(self) -> dict[bytes, Log]:
-        """The logs of the members, without damaged ones."""
+        """Return each member's vote log by public key, omitting corrupt logs."""
         logs = {}
         for key, (configuration, disk) in self.folders.items():
             if key in configuration.member_keys():
@@ -51,7 +51,10 @@ class _Snapshot(NamedTuple):
 
 
 class Backups:
-    """Snapshots the disks at one random `Judge.on_milestone` per kind and configuration, to check backups of them."""
+    """Takes random snapshots of the disks during a run, and checks the backups that could be made from them.
+
+    It keeps one snapshot per configuration and kind of event: reply, view change or reconfiguration.
+    """
 
     def __init__(
         self,
@@ -80,7 +83,10 @@ class Backups:
             self._snapshots[key] = _Snapshot(now, len(self._judge.acknowledged), folders)
 
     def check(self) -> int:
-        """Back up each snapshot from all folders, then from ever fewer. Return the number of complete backups."""
+        """Check a backup of each snapshot, dropping one replica's folder at a time until the backup is incomplete.
+
+        Return the number of complete backups.
+        """
         complete = 0
         for snapshot in self._snapshots.values():
             logs = snapshot.logs()
@@ -90,7 +96,7 @@ class Backups:
         return complete
 
     def restore(self, new_service: Callable[[], Service]) -> bool:
-        """Check a restore from a random folder of a random snapshot. Return whether any had an intact state."""
+        """Check a restore from one random disk snapshot. Return False if no snapshot has an intact state."""
         for snapshot in self._random.sample(list(self._snapshots.values()), len(self._snapshots)):
             logs, disks = snapshot.logs(), {key: disk for key, (_, disk) in snapshot.folders.items()}
             notes = [bytes(disk.results) for disk in disks.values() if disk.results is not None]

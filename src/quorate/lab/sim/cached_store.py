@@ -14,7 +14,7 @@ from quorate.services.store import StoreService
 _DEADLINE: Final = b"deadline"
 _EVENTS: Final = b"events"
 _DELAY: Final = 5_000
-"""Microseconds from `later` to its tick."""
+"""Delay from the operation `later` to the tick that it schedules, in microseconds."""
 
 
 class CachedStore(StoreService):
@@ -44,15 +44,15 @@ class CachedStore(StoreService):
         return before or b""
 
     def only_reads_in(self, operation: bytes, state_format: int) -> bool:
-        """Whether it is `get`."""
+        """Whether the operation is read-only. Only `get` is."""
         return operation.startswith(b"get ")
 
     def runs_on_full_disk(self, operation: bytes) -> bool:
-        """Whether it is `delete`."""
+        """Whether the operation is allowed on a full disk. Only `delete` is."""
         return operation.startswith(b"delete ")
 
     def next_deadline(self) -> int | None:
-        """The time that `later` has set."""
+        """Return the deadline set by the operation `later`, or None."""
         return None if (deadline := self.store.get(_DEADLINE)) is None else int(deadline)
 
     def tick(self, context: Context) -> None:
@@ -65,15 +65,15 @@ class CachedStore(StoreService):
         self._record(b"skipped %d" % context.sequence_number)
 
     def time_set_back(self, microseconds: int) -> None:
-        """Record the reset."""
+        """Record in the state that the agreed time was set back."""
         self._record(b"set back %d" % microseconds)
 
     def promised_disk_bytes(self) -> int:
-        """More than any simulated disk has, so that replicas report their capacity."""
+        """Return a size larger than any simulated disk, so that replicas report their disk capacity."""
         return 1 << 50
 
     def fit_to_disks(self, capacity: int) -> None:
-        """Record the capacity."""
+        """Record the agreed disk capacity in the state."""
         self._record(b"capacity %d" % capacity)
 
     def revert(self) -> None:

@@ -11,7 +11,10 @@ from quorate.messages.rows import RowChanges, apply_rows
 
 
 class ChangeReports:
-    """Compares `read_tracker` and `record_changes` with what really changes. It makes no calls of its own."""
+    """Checks a service's `read_tracker` and `record_changes` hooks against its actual state changes.
+
+    It only observes, and makes no extra calls to the service.
+    """
 
     def __init__(self, hooks: Hooks, accuse: Callable[[str, str], None]) -> None:
         self._hooks = hooks
@@ -24,7 +27,10 @@ class ChangeReports:
             hooks.record_changes(self._changes)
 
     def query(self, operation: bytes, run: Callable[[], bytes | None]) -> bytes | None:
-        """Run a query as a watch would (RO-9). Its answer may change only after one of its dependencies has."""
+        """Run a query with dependency tracking, as a watch would (RO-9), and return its result.
+
+        Report a violation if the result changed although none of its dependencies did.
+        """
         if (tracker := self._hooks.read_tracker) is None:
             return run()
         self._answers = {key: one for key, one in self._answers.items() if tracker.changed.isdisjoint(one[1])}

@@ -37,7 +37,7 @@ def with_changes(plan: Plan, random: Random, strategies: tuple[str, ...]) -> Pla
 
 
 def _in_one_process(strategies: tuple[str, ...]) -> tuple[str, ...]:
-    """Drop the strategies that replace the process: a traitor carries its state into the next configuration."""
+    """Remove the strategies that replace the replica's core, since a core must survive a reconfiguration."""
     return tuple(name for name in strategies if name not in PROCESSES) or ("mute",)
 
 
@@ -65,10 +65,13 @@ def _with_lies(change: MemberChange, plan: Plan, random: Random, strategies: tup
 
 
 def _with_isolation(plan: Plan, random: Random) -> Plan:
-    """Add faults that rarely coincide by chance: one replica is isolated, and the traitors show it the transition. They
-    vote until the border, or there would be no quorum. The second traitor requests a recovery, which the victim misses.
+    """Rewrite the plan so that Byzantine replicas reveal a reconfiguration to an isolated replica.
 
-    Nothing else delays the change. Nor does another follow, whose newcomers would bring the transition along."""
+    These faults rarely coincide by chance. The Byzantine replicas vote up to the old configuration's last sequence
+    number, or there would be no quorum. The second of them requests a recovery, which the isolated replica misses. No
+    other fault delays the change. No further change follows, since its new members would tell the isolated replica
+    about this one.
+    """
     victim, *liars = random.sample(range(plan.replicas), 1 + quorums_of(plan.replicas).faults)
     change = replace(plan.changes[0], at=50_000, signs_for="nobody", confidant=victim)
     begin, safety = 0, 1_500_000
@@ -106,7 +109,11 @@ def losing_votes(plan: Plan) -> set[int]:
 
 
 def within_bounds(change: MemberChange, count: int, faulty: Collection[int]) -> tuple[int, list[int]]:
-    """Return the number of joiners and the ids leaving a group of *count*. If f falls, enough *faulty* ones leave."""
+    """Limit *change* so that a group of *count* replicas stays within the allowed sizes.
+
+    Return the number of replicas that join, and the ids that leave. If f decreases, those include enough of the
+    *faulty* replicas.
+    """
     drawn = sorted({place % count for place in change.leaving})[: count + change.joining - GROUP_MIN]
     joining = min(change.joining, max(0, GROUP_MAX - count) + len(drawn))
     excess = sorted(faulty)[quorums_of(count + joining - len(drawn)).faults :]

@@ -1,12 +1,13 @@
 """Simulations with membership and settings changes. The first client is the administrator.
 
-A node keeps its address, while its id is its place in the configuration that it is in. Newcomers have the addresses
-behind the clients'. Each frame does what a handshake does: the side that is further hands its chain to the other. The
-frame arrives all the same, as a traitor could pass it on.
+A node keeps its address, while its replica id is its index in its current configuration. New replicas get addresses
+after the clients'. Each frame also acts as a handshake: the node with the later configuration gives the other its
+configuration chain. The frame is delivered regardless, since a Byzantine replica could forward it.
 
-Beside the plan's faults, the border draws its own: replicas die just before or after they write the new configuration
-down, and the primary pauses. Traitors withhold their NEW-CONFIGURATIONs, hand out true and false chains, and lie in
-their handshakes with replicas that have left. The attacker owns the network, so no partition stops these lies.
+Each reconfiguration adds random faults to those of the plan: replicas crash just before or after persisting the new
+configuration, and the primary pauses. Byzantine replicas withhold their NEW-CONFIGURATIONs, distribute genuine and
+forged chains, and lie in handshakes with removed replicas. The attacker controls the network, so partitions do not stop
+these attacks.
 """
 
 from __future__ import annotations
@@ -86,7 +87,7 @@ class ChangingWorld(World):
         self._ended_by: dict[int, MemberChange] = {}
         """The change that ends each configuration, by its number."""
         self._forgers: dict[int, Forger] = {}
-        """The traitors' forger of transitions, by configuration number."""
+        """The Byzantine replicas' builder of genuine and forged configuration transitions, by configuration number."""
         self._heirs: dict[int, tuple[str, ...]] = {}
         """Strategies of the newcomers that turn Byzantine once they vote, by address."""
         for node in self.replicas:
@@ -105,7 +106,7 @@ class ChangingWorld(World):
     # Addresses and ids
 
     def configuration_of(self, address: int) -> ClusterConfiguration:
-        """The `cluster.toml` of a node."""
+        """Return the current configuration of the node at *address*."""
         return self.configurations[address]
 
     def id_at(self, address: int) -> int:
@@ -346,12 +347,18 @@ class ChangingWorld(World):
         return {self._keys[at].public_key.hex() for at in (*self._liars, *self._heirs, *losing_votes(self.plan))}
 
     def _working(self, wish: DesiredChange) -> list[str]:
-        """Return the keys of the live replicas. Faulty leavers count as down, so they leave first, before f falls."""
+        """Return the keys of the replicas to treat as working when planning a membership change.
+
+        Faulty replicas that are to leave are omitted, so that they are removed first, before f decreases.
+        """
         down = self._faulty_keys().intersection(wish.leaving)
         return [member.public_key for member in self.latest.replicas if member.public_key not in down]
 
     def _wish(self, change: MemberChange) -> DesiredChange:
-        """Start a change's newcomers, and return the change to request. As many are Byzantine as each step allows."""
+        """Start the replicas that *change* adds, and return the membership change to request.
+
+        If *change* has strategies, as many new replicas become Byzantine as every intermediate configuration tolerates.
+        """
         latest, faulty = self.latest, self._faulty_keys()
         keys = [member.public_key for member in latest.replicas]
         count, leaving = within_bounds(change, len(keys), [at for at, key in enumerate(keys) if key in faulty])

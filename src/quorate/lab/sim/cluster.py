@@ -1,4 +1,4 @@
-"""The keys and the configuration of a simulated cluster. All worlds use the same ones, so they are made once."""
+"""Builds a simulated cluster's configuration and keys. All simulations share the same keys, which are cached."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class Cluster(NamedTuple):
     client_keys: tuple[KeyPair, ...]
 
     def authenticator(self, replica: int) -> ReplicaAuthenticator:
-        """The authenticator of a replica whose process starts. Session keys of an earlier process are gone."""
+        """Create a fresh authenticator for a starting replica, without the session keys of any earlier process."""
         return ReplicaAuthenticator(replica, self.replica_keys[replica], self.configuration)
 
 
@@ -47,5 +47,5 @@ def cluster_of(plan: Plan) -> Cluster:
 
 @cache
 def key_pair(role: str, at: int) -> KeyPair:
-    """The key pair of a member. Everybody can compute it, so it protects nothing outside of a simulation."""
+    """Return the deterministic key pair for a role and index. Anyone can derive it, so use it only in simulations."""
     return KnownKeyPair(f"simulated {role} {at}".encode().ljust(32))

@@ -13,11 +13,11 @@ from quorate.config import Settings
 from quorate.lab.sim.plan import Plan, time_to_heal
 
 SHARE: Final = 0.65
-"""Fraction of seeds that use the default settings, unless the profile needs its own. Over half of all seeds do."""
+"""Probability that a seed uses the default settings, if its profile allows them. Overall, over half of seeds do."""
 BUSY_SHARE: Final = 0.2
 """Fraction of the runs with default settings that have enough requests to pass several checkpoints."""
 FACTOR_MAX: Final = 20
-"""Maximum factor by which a run is stretched for the default timeouts. Idle replicas cost CPU time too."""
+"""Maximum factor by which a run is lengthened to suit the default timeouts. Even idle replicas cost CPU time."""
 
 Timed = TypeVar("Timed", bound=Struct)
 

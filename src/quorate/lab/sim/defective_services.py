@@ -1,7 +1,7 @@
 """Test services with typical bugs. The group must stay live and consistent despite them (GUARD-1 to GUARD-3).
 
-Every operation is `VERB KEY` and adds one to the number under KEY first. What comes after that is the defect, so a
-replica that undoes or repeats the operation ends with another state than the others.
+Each operation of `RaisingService` is `VERB KEY`. It increments the counter at KEY before triggering the bug, so a
+replica that undoes or repeats the operation diverges from the others.
 """
 
 from __future__ import annotations
@@ -33,16 +33,16 @@ class RaisingService(TableService):
 
     shape = Shape(bits=2, levels=2)
     may_raise = True
-    """The judge accepts that this service raises."""
+    """Tells the simulator's checker that exceptions from this service are not violations."""
     has_transient_faults = True
-    """Whether it runs out of memory and refuses checkpoints. Neither changes a result."""
+    """Whether the service sometimes raises MemoryError or fails a checkpoint. Neither affects results."""
 
     def __init__(self) -> None:
         self._tries = 0
         self._refuses_checkpoint = False
 
     def sample_operation(self, random: Random) -> bytes:
-        """One operation for a simulated client."""
+        """Generate a random operation for a simulated client."""
         return f"{random.choice(_VERBS)} k{random.randrange(3)}".encode()
 
     def execute(self, operation: bytes, context: Context) -> bytes:
@@ -76,7 +76,7 @@ class RaisingService(TableService):
         self._nest()
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
-        """Fail once after each operation `checkpoint`."""
+        """Take a checkpoint, but raise on the first attempt after each `checkpoint` operation."""
         if self._refuses_checkpoint:
             self._refuses_checkpoint = False
             raise Defect("no checkpoint at the first try")
@@ -95,12 +95,12 @@ class RaisingService(TableService):
 
 
 class PilingService(TableService):
-    """Holds values that are larger than any frame."""
+    """A test service whose values grow larger than the maximum frame size."""
 
     shape = Shape(bits=2, levels=2)
 
     def sample_operation(self, random: Random) -> bytes:
-        """One operation for a simulated client."""
+        """Generate a random operation for a simulated client."""
         verb = random.choice(("pile", "size"))
         return f"{verb} k{random.randrange(2)} ".encode() + (PIECE if verb == "pile" else b"")
 
@@ -109,7 +109,7 @@ class PilingService(TableService):
         return operation.startswith(b"size ")
 
     def execute(self, operation: bytes, context: Context) -> bytes:
-        """Make a value larger, or begin a new one if it is large enough. Returns its size."""
+        """Return the size of a key's value. `pile` first appends to it, or restarts it once it reaches `PILE_MAX`."""
         verb, key, piece = operation.split(b" ", 2)
         value: bytes = self.table.get(key) or b""
         if verb == b"pile":

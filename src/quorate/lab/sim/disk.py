@@ -165,7 +165,7 @@ class Disk:
         return self.store.rot(at)
 
     def snapshot(self) -> Disk:
-        """A copy of what a power cut would leave now, for a backup."""
+        """Return a copy of the disk with only its durable contents, as after a power failure."""
         disk = copy(self)
         disk._table, disk.results = self._table.copy(), copy(self.results)
         disk.store = SimulatedEngine()
@@ -224,7 +224,7 @@ def _frame(stored: Stored) -> bytes:
 
 
 def _intact(log: bytes) -> list[tuple[Stored, bytes]]:
-    """The frames up to the first one that is not complete."""
+    """Decode a log up to its first torn or corrupt frame. Return each frame's payload and raw bytes."""
     found, at = [], 0
     while len(log) - at >= _HEADER.size:
         size, checksum = _HEADER.unpack_from(log, at)

@@ -32,7 +32,10 @@ def with_emergencies(plan: Plan, random: Random) -> Plan:
 
 
 def schedule_emergencies(world: Environment, cluster: Cluster, judge: Judge) -> None:
-    """Tell the judge what to expect, and send each request for a reset once. It may get lost."""
+    """Schedule the plan's time resets, and tell the checker to expect them and the skipped batches.
+
+    Each reset request is sent only once, and so may be lost.
+    """
     plan = world.plan
     judge.skipped, judge.may_reset_time = plan.skipped, bool(plan.time_resets)
     for index, at in enumerate(plan.time_resets):

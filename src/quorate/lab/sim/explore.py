@@ -33,7 +33,7 @@ class Campaign(NamedTuple):
     strategies: tuple[str, ...] = ()
     """Strategies of every Byzantine replica. If empty, the seed chooses."""
     service: str = ""
-    """The replicated service. Empty: registers, whose histories the judge understands."""
+    """Name of the replicated service. Empty selects the register service, for which the checker has a model."""
     without: tuple[str, ...] = ()
     """Optimisations to disable (`sim.switches`). The seed chooses the others."""
     reads: bool | None = None
@@ -62,7 +62,7 @@ class Campaign(NamedTuple):
             sampler_of(self.service)
 
     def plan(self, seed: int) -> Plan:
-        """The plan of a seed."""
+        """Generate the simulation plan for *seed*."""
         plan = draw_plan(seed, self.profile, self.replicas, self.strategies, self.service, self.reads, self.defaults)
         return replace(without(plan, self.without), rules=self.rules)
 
@@ -93,7 +93,7 @@ class SeedReport(NamedTuple):
 
     @property
     def verdict(self) -> Verdict | None:
-        """The first rule that was broken, if any."""
+        """The first invariant violation, or None."""
         return self.outcome.verdicts[0] if self.outcome.verdicts else None
 
     @property

@@ -6,7 +6,7 @@ from quorate.net.handshake import NONCE_BYTES, Handshake, HandshakeRefused, Iden
 
 
 def dial(dialer: Identity, listener: Identity) -> bool:
-    """Whether the listener proves to the dialer that it is a member of the same configuration."""
+    """Run a handshake. Return whether the listener proved that it is a member of the dialer's configuration."""
     ours = Handshake(dialer, Role.DIALER, bytes(NONCE_BYTES), listener.public_key)
     theirs = Handshake(listener, Role.LISTENER, bytes(NONCE_BYTES))
     try:

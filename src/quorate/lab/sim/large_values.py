@@ -14,8 +14,10 @@ SHARE: Final = 0.3
 
 
 def enlarged(plan: Plan, service: str, random: Random) -> Plan:
-    """Set the plan's service. With registers, maybe also make clients use large values, and choose the settings for
-    transmitting them."""
+    """Return the plan with *service* set. For the register service, sometimes also enable large values.
+
+    The settings for digest replies and separate request transmission are then chosen at random.
+    """
     if random.random() >= SHARE or service:
         return replace(plan, service=service)
     share = random.choice((0.05, 0.2, 0.6))

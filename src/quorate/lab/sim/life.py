@@ -115,5 +115,5 @@ class SequenceTracer:
 
 
 def _request_of(message: Message) -> RequestName | None:
-    """The request that a client sends, or that a replica answers."""
+    """Return the (client, session, timestamp) of a REQUEST or REPLY, or None for other messages."""
     return (message.client, message.session, message.timestamp) if isinstance(message, Request | Reply) else None

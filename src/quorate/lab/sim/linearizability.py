@@ -44,7 +44,7 @@ class _Event:
         self.following: _Event = self
 
     def append(self, last: _Event) -> _Event:
-        """Put *last* at the end of the list with this head."""
+        """Append *last* to the list whose head is this node, and return *last*."""
         last.preceding, last.following = self.preceding, self
         self.preceding.following = last
         self.preceding = last

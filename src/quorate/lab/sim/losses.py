@@ -1,4 +1,4 @@
-"""Messages that are lost by their type, for example all PREPAREs to one replica, while everything else arrives."""
+"""Drops messages by type, such as all PREPAREs to one replica, while delivering all others."""
 
 from __future__ import annotations
 

@@ -105,7 +105,7 @@ class Network:
 
 @cache
 def heavy_tail(median: int, sigma: float) -> tuple[int, ...]:
-    """Equally likely delays with a log-normal distribution, the shortest first."""
+    """Return `QUANTILES` evenly spaced quantiles of a log-normal delay distribution, in ascending order."""
     normal = NormalDist()
     return tuple(round(median * exp(sigma * normal.inv_cdf((at + 0.5) / QUANTILES))) for at in range(QUANTILES))
 
@@ -116,11 +116,11 @@ def two_way_cut(one: list[int], other: list[int]) -> tuple[tuple[int, int], ...]
 
 
 def one_way_cut(senders: list[int], receivers: list[int]) -> tuple[tuple[int, int], ...]:
-    """The links from one group to another: the other direction goes on."""
+    """Return the directed links from *senders* to *receivers*, for a one-way partition."""
     return tuple((sender, receiver) for sender in senders for receiver in receivers if sender != receiver)
 
 
 def star_cut(centre: int, replicas: int) -> tuple[tuple[int, int], ...]:
-    """All links between replicas, except those of one replica in the centre. Only that one reaches everybody (N3)."""
+    """Return the links to cut for a star partition, in which replicas can reach only *centre* (N3)."""
     points = [replica for replica in range(replicas) if replica != centre]
     return tuple((a, b) for a in points for b in points if a != b)

@@ -56,7 +56,7 @@ class Environment(Protocol):
         """Schedule *action* at virtual time *time*."""
 
     def peers_of(self, replica: int) -> Sequence[int]:
-        """The other replicas."""
+        """Return the ids of all replicas except *replica*."""
 
     def transmit(self, sender: int, receiver: int, frame: bytes) -> None:
         """Give a frame to the network."""
@@ -81,7 +81,7 @@ class Environment(Protocol):
 
 
 LOOK_EVERY: Final = 16
-"""Number of turns between checks of a correct replica's invariants."""
+"""Number of event loop iterations between checks of a correct replica's invariants."""
 
 MakeBehaviour = Callable[["ReplicaNode", Iterable[Record], bool], Behaviour]
 """Factory for a replica's program. Takes the node, its records on disk, and whether its votes are lost."""
@@ -116,9 +116,9 @@ class ReplicaNode:
     """One replica: an address, keys, a disk, clocks, and a process that runs or is down."""
 
     cpu_wait: Callable[[], int] | None = None
-    """How long the process waits for the CPU after a turn."""
+    """Under CPU starvation, a function that returns how long the process stalls after each event loop iteration."""
     has_lied = False
-    """Whether this node has ever run or restarted as a traitor. A traitor persists nothing, so it forgets its votes."""
+    """Whether this node has ever run as a Byzantine replica. Those persist nothing, so it may have forgotten votes."""
 
     def __init__(
         self,
@@ -187,8 +187,10 @@ class ReplicaNode:
             self.behaviour.greet(peer)
 
     def _open_store(self, records: list[Record]) -> None:
-        """Open the service's store, ignoring a full disk. A real process with no room for its first checkpoint exits,
-        so simulating that would only prolong the crash."""
+        """Open the service's store, even if the disk is full.
+
+        A real process with no room for its first checkpoint exits, so simulating that would only prolong its downtime.
+        """
         if self.service.tree is not None:
             is_full, self.disk.is_full = self.disk.is_full, False
             open_on(self.service.tree, self.disk.store, records, Random(f"{self.address} {self.incarnation}"))
@@ -213,7 +215,10 @@ class ReplicaNode:
         return contents.records
 
     def replay(self, window: int) -> Replay:
-        """Return the checker for results replayed at startup (DISK-7). Code never changes here, so alarms are bugs."""
+        """Return the checker that compares results replayed at startup with the original ones (DISK-7).
+
+        The service's code never changes in a simulation, so a mismatch raises InvariantViolation.
+        """
 
         def alarm(sequence_number: int) -> str:
             raise InvariantViolation(f"DISK-7: the replay of batch {sequence_number} has other results")
@@ -267,7 +272,7 @@ class ReplicaNode:
         self.wake()
 
     def wake(self) -> None:
-        """Schedule a turn, even if no message has arrived."""
+        """Schedule an event loop iteration, even if no message has arrived."""
         if self._turn_at is None and self._held is None:
             self._plan_turn()
 
@@ -300,7 +305,7 @@ class ReplicaNode:
         self._paused_until = max(self._paused_until, until)
 
     def arrive(self, frame: bytes, link: Link) -> None:
-        """Queue a delivered frame for the next turn."""
+        """Queue a delivered frame for the next event loop iteration."""
         if self.behaviour is not None:
             self._inbox.append((frame, link))
             if self._turn_at is None and self._held is None:
@@ -311,8 +316,7 @@ class ReplicaNode:
         self._world.schedule(self._turn_at, self._take_turn)
 
     def _take_turn(self) -> None:
-        """Do what the real event loop does in one turn: handle everything that has arrived, settle once, and carry out
-        the effects."""
+        """Run one event loop iteration: handle all queued frames, call `settle` once, and perform its effects."""
         if self._turn_at != self._world.now:
             return
         self._turn_at = None
@@ -341,7 +345,7 @@ class ReplicaNode:
             if honest is not None:
                 self._world.rules.see_turn(honest, effects)
             self._look_inside()
-        except Exception as error:  # noqa: BLE001 - whatever stops a replica is the judge's business
+        except Exception as error:  # noqa: BLE001 - the checker reports any failure of a correct replica
             self._stop(error)
             return
         self._perform(effects, 0)
@@ -394,7 +398,7 @@ class ReplicaNode:
             self._world.schedule(time, self._ring)
 
     def _ring(self) -> None:
-        """Handle the timer: schedule a turn, unless the deadline was postponed."""
+        """Handle a timer expiry: schedule an event loop iteration, unless the deadline was postponed."""
         if self._alarm != self._world.now:
             return
         self._alarm = None

@@ -1,4 +1,4 @@
-"""A service wrapper that reports a correct replica's executions to the judge."""
+"""A service wrapper that reports a correct replica's executions to the invariant checker (`Judge`)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from quorate.services.store import tree_of
 
 
 class PendingExecution(NamedTuple):
-    """An execution not yet reported to the judge."""
+    """An executed operation that has not been reported to the invariant checker yet."""
 
     place: int
     """Index of the operation in its batch."""
@@ -34,7 +34,7 @@ class PendingExecution(NamedTuple):
 
 
 class ObservedService(ServiceWrapper):
-    """Wraps a service to write its checkpoints to disk and report its executions to the judge.
+    """Wraps a service to write its checkpoints to disk, and report its executions to the invariant checker.
 
     An execution is reported only when a message about it leaves the process, because until then a crash undoes it.
     Executions on corrupt state are not reported: the replica counts among the f faulty ones until it is repaired.
@@ -69,12 +69,12 @@ class ObservedService(ServiceWrapper):
         )
 
     def tell(self, sequence_number: int) -> None:
-        """Report executions up to this batch to the judge."""
+        """Report the executions up to *sequence_number* to the invariant checker."""
         while self._unseen and self._unseen[0].context.sequence_number <= sequence_number:
             self._tell(self._unseen.pop(0))
 
     def tell_oldest(self, committed: int) -> None:
-        """Report the oldest unreported batch to the judge, unless it is tentative. Called when a reply is sent."""
+        """Report the oldest unreported batch to the checker, unless it is tentative. Called when a reply is sent."""
         if self._unseen and self._unseen[0].context.sequence_number <= committed:
             self.tell(self._unseen[0].context.sequence_number)
 
@@ -91,7 +91,7 @@ class ObservedService(ServiceWrapper):
     def rot(self, kind: RotKind, place: float) -> bool:
         """Silently corrupt the service's state, unless it is already corrupt. Return whether anything changed."""
         if self.tree is not None:
-            # It may report its own damage. Its results and checkpoints are judged as before: it checks what it reads.
+            # Let the replica report the damage. A store verifies its reads, so results and checkpoints stay checked.
             self._judge.distrust(self._replica)
             return rot_node(self._disk.store, self.tree.root, place)
         if not self.is_sound or not isinstance(self.inner, RegisterService):
@@ -109,8 +109,11 @@ class ObservedService(ServiceWrapper):
 
     @property
     def is_sound(self) -> bool:
-        """Whether the state is intact: never corrupted, or refetched or overwritten since, so that a later checkpoint
-        matches the other replicas'."""
+        """Whether the service's state is intact.
+
+        A corrupted state counts as intact again once it is refetched, or overwritten so that a later checkpoint matches
+        the other replicas'.
+        """
         if self.tree is not None:
             return self.tree.damage is None and is_whole_on(self._disk.store, self.tree.root)
         if not self._is_damaged:
@@ -121,7 +124,7 @@ class ObservedService(ServiceWrapper):
     # The service
 
     def execute(self, operation: bytes, context: Context) -> bytes:
-        """Execute one operation, and note it."""
+        """Execute one operation, and record it for the invariant checker."""
         headroom = self._headroom[0]
         try:
             result = self.inner.execute(operation, context)
@@ -209,7 +212,10 @@ class ObservedService(ServiceWrapper):
         return self.inner.next_deadline()
 
     def revert(self) -> None:
-        """Roll back to the newest checkpoint. Later operations either rerun at the same position or never committed."""
+        """Roll back to the newest checkpoint, and drop the unreported executions after it.
+
+        Those operations will either be executed again at the same position, or were never committed.
+        """
         self.inner.revert()
         self._reports.forget_answers()
         self._unseen = [seen for seen in self._unseen if seen.context.sequence_number <= self._newest]

@@ -130,7 +130,7 @@ class Pause(Struct, frozen=True, tag=True):
 
 
 class ShortOfCpu(Struct, frozen=True, tag=True):
-    """CPU starvation: a replica stalls for up to *longest* after each turn, then reads its whole backlog at once."""
+    """CPU starvation: a replica stalls for up to *longest* after each event loop iteration, while messages queue up."""
 
     at: int
     until: int
@@ -303,7 +303,7 @@ class AccessChange(Struct, frozen=True):
 
 
 class MemberChange(Struct, frozen=True):
-    """Replicas join and leave, and settings change. `lab.sim.changes` keeps the group within its bounds."""
+    """A planned membership or settings change. `lab.sim.changes` keeps the group within the allowed sizes."""
 
     at: int
     joining: int = 0
@@ -311,13 +311,13 @@ class MemberChange(Struct, frozen=True):
     """Ids of the leaving replicas at the time of the change, modulo n."""
     settings: dict[str, bool | int | str] = {}
     strategies: tuple[str, ...] = ()
-    """Strategies of Byzantine newcomers, of which there are as many as the new f allows. If empty, all are correct."""
+    """Strategies of joining replicas that are Byzantine, up to the new group's f. If empty, all are correct."""
     signs_for: Literal["all", "one", "nobody"] = "all"
-    """Who gets the NEW-CONFIGURATIONs of traitors."""
+    """The peers to which Byzantine replicas send their NEW-CONFIGURATION messages."""
     confidant: int | None = None
     """The node to which traitors reveal the configuration transition as soon as they can assemble it."""
     begins_in_view_0: bool = False
-    """Whether the first primary is the first replica that stays, and not a random one."""
+    """Whether the new configuration's first primary is the first remaining replica, rather than a random one."""
 
 
 class Plan(Struct, frozen=True):
@@ -351,11 +351,14 @@ class Plan(Struct, frozen=True):
     changes: tuple[MemberChange, ...] = ()
     """Membership changes, which the first client submits in order as administrator."""
     rooms: tuple[int, ...] = ()
-    """Free bytes on every disk, for equal successive parts of `safety`. The last value stays. Empty: not measured."""
+    """Free bytes on every disk, one value for each equal part of the fault phase.
+
+    The last value applies until the run ends. If empty, replicas do not measure free space.
+    """
     skipped: tuple[int, ...] = ()
     """The batches that all replicas skip, as after `quorate skip`."""
     time_resets: tuple[int, ...] = ()
-    """When the first client, who is an administrator then, runs `quorate reset-time`."""
+    """Times at which the first client, as administrator, runs `quorate reset-time`."""
 
 
 def time_to_heal(settings: Settings, replicas: int) -> int:

@@ -155,8 +155,10 @@ def draw_slow_clients(cast: PlotParameters) -> Plan:
 
 
 def draw_shared_key(cast: PlotParameters) -> Plan:
-    """Plan a run in which short-lived processes evict the sessions of others with the same key. Those idle, or miss
-    their replies, until their sessions have closed (SESS-3)."""
+    """Plan a run in which short-lived client processes evict the sessions of long-lived ones with the same key.
+
+    The long-lived processes stay idle, or miss their replies, until their sessions have been closed (SESS-3).
+    """
     random, safety = cast.random, 8 * SECOND
     settings = replace(cast.settings(400, random.choice((4, 16))), sessions_per_client=1)
     busy = ClientPlan(30, think=100 * MILLISECOND, verb="append", shares_key=True)

@@ -1,7 +1,7 @@
 """Fault profiles, and plan generation. A plan depends only on (seed, profile, number of replicas).
 
-Every profile stays within what the protocol promises: traitors and replicas without their votes are f together, and
-everything but the traitors heals.
+Every profile stays within the fault model: at most f replicas are Byzantine or have lost their votes, and all faults
+except Byzantine behaviour eventually end.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ class Profile(NamedTuple):
     access: bool = False
     """Whether a client that is already sending gets added, and Byzantine clients get revoked."""
     takeovers: bool = False
-    """Whether an attacker moves from replica to replica. Session keys are refreshed then."""
+    """Whether an attacker compromises one replica after another. This also enables session key refresh."""
     changes: bool = False
     """Whether members and settings change."""
     rot: bool = False
@@ -258,8 +258,11 @@ def draw_plan(
     reads: bool | None = None,
     defaults: bool | None = None,
 ) -> Plan:
-    """The plan of a seed. With *strategies*, every traitor of the plan lies in exactly these ways. *reads* says whether
-    the read-only path is on, and *defaults* whether all settings are the default ones; None leaves that to the seed."""
+    """Generate the simulation plan for *seed*.
+
+    If *strategies* is given, every Byzantine replica uses exactly those. *reads* enables the read-only path, and
+    *defaults* selects the default settings. For either, None lets the seed choose.
+    """
     world = f"{seed} {profile} {replicas}"
     random, apart = Random(world), Random(f"{world} settings")
     chosen = profile

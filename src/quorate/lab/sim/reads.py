@@ -11,7 +11,7 @@ from quorate.lab.adversary.registry import READ_STRATEGIES, READ_STRATEGIES_OF_C
 from quorate.lab.sim.plan import Plan
 
 SHARE: Final = 0.5
-"""Fraction of seeds with the read-only path enabled, and of their Byzantine nodes that also attack reads."""
+"""Probability that a seed enables the read-only path, and also that a Byzantine node then attacks reads."""
 
 
 def with_reads(plan: Plan, random: Random, is_on: bool | None, may_lie: bool) -> Plan:

@@ -1,4 +1,4 @@
-"""Registers by name: the smallest service whose histories can be judged for linearizability.
+"""A service of named registers: the smallest whose histories can be checked for linearizability.
 
 An operation is text, so that traces read well: `read KEY`, `write KEY VALUE`, `append KEY VALUE`,
 `add KEY NUMBER` and `swap KEY OLD NEW`. Appending and adding are there because a request that is executed twice, or not
@@ -21,9 +21,9 @@ DONE: Final = b"ok"
 REFUSED: Final = b"no"
 NO_NUMBER: Final = b"? no number"
 SHAPE: Final = Shape(bits=2, levels=2)
-"""Sixteen partitions are enough, since a simulated world has few registers."""
+"""Shape of the state tree: 16 partitions, which is enough for a simulation's few registers."""
 OPERATION_WORK: Final = UNITS_PER_WORK_MS + 1
-"""Work charged per operation, so that a request is cut after `operation_work_ms` operations."""
+"""Work charged per operation, chosen so that `operation_work_ms` operations exhaust a request's budget."""
 
 Value = bytes
 Rule = Callable[[Value, list[bytes]], tuple[Value, bytes]]
@@ -47,7 +47,7 @@ _RULES: Final[dict[bytes, tuple[int, Rule]]] = {
 
 
 def key_of(operation: bytes) -> bytes:
-    """The register that an operation is about. Empty: it names none."""
+    """Return the name of the register that an operation accesses, or empty bytes if it names none."""
     words = operation.split(b" ")
     return words[1] if len(words) > 1 else b""
 
@@ -80,7 +80,7 @@ class RegisterService(TableService):
         return result
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
-        """The result of a read. None: the operation has to be ordered."""
+        """Return the result of a read, or None for any other operation, which must be ordered."""
         return self.value(key_of(operation)) if operation.startswith(b"read ") else None
 
     def only_reads(self, operation: bytes) -> bool:

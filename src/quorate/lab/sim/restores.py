@@ -27,8 +27,9 @@ def check_restore(
 ) -> bool:
     """Restore the stable checkpoint of a copied *disk*, and execute the rest of the agreed history on it.
 
-    That goes beyond the batches of a backup, to states whose digests the replicas have computed. Returns False if the
-    stored state is damaged, so that a backup would refuse it."""
+    This executes more batches than a backup would hold, to reach states whose digests can be compared with the
+    replicas'. Returns False if the stored state is damaged, so that a backup would refuse it.
+    """
     service = new_service()
     if (state := _stored_state(log, disk, service)) is None:
         return False

@@ -41,7 +41,7 @@ def damage(service: RegisterService, kind: RotKind, place: float) -> bool:
 
 
 def _damage_digest(table: Table[Any], place: float) -> bool:
-    """Damage the digest of a leaf. Empty leaves have digests too, if a leaf beside them is not empty."""
+    """Corrupt one leaf's digest, and return whether there was any. An empty leaf has one if a sibling is non-empty."""
     first = int(place * SHAPE.leaves)
     return any(table.damage_digest(SHAPE.path_of(leaf % SHAPE.leaves)) for leaf in range(first, first + SHAPE.leaves))
 
@@ -52,7 +52,7 @@ class CorruptReplicas:
     def __init__(self) -> None:
         self.replicas: set[int] = set()
         self.repaired: set[int] = set()
-        """Replicas that have refetched their state, but not yet traced it."""
+        """Replicas that have refetched their state, but not yet emitted the `state-fetched` event."""
         self.found: set[int] = set()
         """Replicas that have reported their corruption."""
         self.fetching: set[int] = set()

@@ -30,8 +30,10 @@ RULES_HELP: Final = (
 )
 
 STATE_EVERY: Final = 251
-"""Number of turns between comparisons of a replica's whole state. Each makes the native core hand its state to Python
-and drop its caches, so frequent comparisons would hide bugs."""
+"""Number of event loop iterations between comparisons of a replica's whole state.
+
+A comparison makes the native core hand its state to Python and drop its caches, so frequent ones would hide bugs.
+"""
 SHOWN_MAX: Final = 400
 """How many characters of a differing value are shown."""
 
@@ -59,11 +61,11 @@ class Rules:
         return Replica(*life, entropy=entropy, predecessor=predecessor)
 
     def see_turn(self, replica: Replica, effects: Sequence[Effect]) -> None:
-        """Hook called with a replica's effects after each turn."""
+        """Hook called with a replica's effects after each event loop iteration."""
 
 
 class Observed(Rules):
-    """A core factory that reports the outcome of every turn."""
+    """A factory of replica cores that passes the outcome of each event loop iteration to *report*."""
 
     def __init__(self, is_compiled: bool, report: Callable[[object], None]) -> None:
         super().__init__(lambda replica: is_compiled)

@@ -1,4 +1,4 @@
-"""Generates test operations for a service, with its own sampler or that of its description."""
+"""Generates random operations with the `sample_operation` of a service or of its registered description."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorate.services.loading import load_service
 from quorate.services.registry import describe
 
 Sampler = Callable[[Random], bytes]
-"""Draws one operation."""
+"""A function that generates one random operation."""
 
 METHOD: Final = "sample_operation"
 

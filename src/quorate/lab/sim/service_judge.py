@@ -39,7 +39,10 @@ class ServiceJudge(Judge):
         self._name = name
         self._make = make
         self._calls_hooks = calls_hooks
-        """Whether hooks such as `fit_to_disks` may change the state. Then only the restore can repeat the history."""
+        """Whether hooks such as `fit_to_disks` may change the state.
+
+        If so, replaying only the operations cannot reproduce the history, and that check is left to the restore.
+        """
         self._asked_times: Counter[tuple[bytes, bytes]] = Counter()
         self._executed_times: Counter[tuple[bytes, bytes]] = Counter()
         self._answered: list[Answered] = []
@@ -62,7 +65,7 @@ class ServiceJudge(Judge):
         """Ignore a request with an unknown outcome: it may or may not have been executed."""
 
     def check_histories(self) -> None:
-        """Check the agreed order as a whole."""
+        """Check the whole history: deterministic replay, the results that clients accepted, and real-time order."""
         for promise in self.promised():
             self.accuse("reply without execution", promise)
         if not self._calls_hooks:
@@ -80,7 +83,7 @@ class ServiceJudge(Judge):
                 self.accuse("exactly once", f"{execution.operation!r} is executed at {number} once more than asked for")
 
     def _is_executed(self, attempt: Attempt) -> bool:
-        """Whether a request was executed, by its session and timestamp: its operations may have been sent before."""
+        """Whether a request was executed. It is identified by session and timestamp, since operations may repeat."""
         return (attempt.public_key, *attempt.request) in self._executed_requests
 
     def _differs(self, replica: int, place: str, execution: Execution, known: Execution) -> None:
@@ -178,7 +181,7 @@ def _run(service: Service, execution: Execution, context: Context) -> bytes | No
 
 
 def _matches(answered: Answered, executions: list[Execution]) -> bool:
-    """Whether a client's results match the executions. None, an oversized result, matches anything."""
+    """Whether a client's results match the executions. A result of None was too large to send, and always matches."""
     return all(
         operation == execution.operation and result in (None, execution.result)
         for operation, result, execution in zip(answered.attempt.operations, answered.results, executions, strict=True)

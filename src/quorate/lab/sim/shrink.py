@@ -1,4 +1,4 @@
-"""Make a failing plan smaller, as long as it breaks the same rule."""
+"""Minimizes a failing simulation plan, while it still violates the same invariant."""
 
 from __future__ import annotations
 
@@ -17,8 +17,10 @@ RUNS_MAX: Final = 300
 
 
 def shrink(plan: Plan, rule: str, runs: int = RUNS_MAX) -> Plan:
-    """The smallest plan that was found to break *rule* as *plan* does, with fewer faults, lies, clients and
-    requests."""
+    """Return the smallest plan found that still violates *rule*, trying at most *runs* simulations.
+
+    It removes faults, Byzantine strategies, clients and requests.
+    """
     progress = True
     while progress:
         progress = False

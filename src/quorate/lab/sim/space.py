@@ -13,7 +13,7 @@ from quorate.lab.sim.plan import Plan
 MEASUREMENTS_PER_ROOM: Final = 4
 _AMPLE: Final = 1 << 30
 _ROOMS: Final = (-1, 20, 80, 400, 8000, _AMPLE, 1 << 40)
-"""Amounts of free space to choose from. The small ones last a few operations on registers, classes or files."""
+"""Amounts of free disk space to choose from, in bytes. A few operations exhaust the small ones."""
 
 
 def draw_rooms(random: Random) -> tuple[int, ...]:

@@ -1,4 +1,4 @@
-"""The part of a simulated disk that holds a store: a dictionary whose writes take time, and are lost in a crash."""
+"""Simulated storage for store-backed services. Writes take time, and unfinished ones are lost in a crash."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ class _Writing:
 
 
 def open_on(tree: Tree, engine: MemoryEngine, records: list[Record], random: Random) -> None:
-    """Open the stable checkpoint among the records, as a replica does when it starts."""
+    """Open *tree* at the stable checkpoint in *records*, as at startup, and give its writes random delays."""
     stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
     roots = {one.sequence_number: one.service_digest for one in records if isinstance(one, CheckpointRecord)}
     tree.open(engine, stable, roots.get(stable, EMPTY))

@@ -15,7 +15,7 @@ from quorate.lab.sim.plan import Plan
 EARLY_SHARE: Final = 0.7
 """Fraction of runs with early proposals. The others follow the paper, as older clusters do."""
 SMALL_BUDGET_SHARE: Final = 0.5
-"""The share of worlds with a small work budget, among those that draw their settings."""
+"""Fraction of the runs with random settings that get a small execution budget per request."""
 
 OFF: Final[Mapping[str, Mapping[str, Any]]] = {
     "tentative-execution": {"tentative_execution": False},
@@ -50,7 +50,10 @@ def with_early_proposals(plan: Plan, random: Random) -> Plan:
 
 
 def with_small_budgets(plan: Plan, random: Random) -> Plan:
-    """The plan with a work budget that cuts requests (EXEC-3). Each of its changes of settings draws a new one."""
+    """Return the plan with an execution budget so small that requests exceed it (EXEC-3).
+
+    Each of the plan's reconfigurations sets a new random budget.
+    """
     changes = tuple(
         replace(change, settings=change.settings | {"operation_work_ms": random.choice((1, 2, OPERATION_WORK_MS))})
         for change in plan.changes

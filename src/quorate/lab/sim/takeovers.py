@@ -16,8 +16,11 @@ LOOK_EVERY: Final = 10_000
 
 
 class MovingAdversary:
-    """Carries out the takeovers of a plan, one after the other. It keeps what it has learnt, but it does not learn
-    private keys (docs/internals/recovery.md: nothing heals a copied private key)."""
+    """Compromises replicas one after another, as listed in `Plan.takeovers`.
+
+    The attacker keeps what it learns, such as session keys, but never obtains private keys: recovery cannot repair a
+    copied private key (docs/internals/recovery.md).
+    """
 
     def __init__(
         self,

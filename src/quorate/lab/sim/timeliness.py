@@ -1,5 +1,6 @@
-"""Checks that the agreed time keeps up with the clocks. A primary may propose old times for about one timeout; then
-its view has to end. Only worlds in which clocks are right and no replica starts again are judged."""
+"""Checks that the agreed time keeps up with the clocks. A primary may propose stale times for about one timeout before
+a view change must replace it. The check applies only to runs with correct clocks and no replica restarts.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +22,10 @@ class Timeliness:
         is_disturbed = any(isinstance(fault, ClockJump | Crash | BitRot) for fault in plan.faults)
         self._is_judged = not (plan.clocks or plan.takeovers or is_disturbed)
         self._timeouts_max = plan.replicas
-        """Number of timeouts tolerated. A primary can omit different backups each time, so each sees only some
-        proposals."""
+        """Number of view-change timeouts for which a stale agreed time is tolerated.
+
+        A primary can omit different backups from each proposal, so each backup sees only some of the stale times.
+        """
         self._view = 0
         self._timeouts = 0
         self._next: int | None = None

@@ -29,7 +29,7 @@ class MemoryMedium:
         """Sectors with their offsets, in the order in which they were written."""
 
     def write_at(self, offset: int, sectors: bytes | memoryview) -> None:
-        """Write sectors, after the file has grown for them."""
+        """Queue sectors for the next sync, extending the file if needed."""
         self.data += bytes(max(0, offset + len(sectors) + SECTOR - len(self.data)))
         self.unsynced += [(offset + at, bytes(sectors[at : at + SECTOR])) for at in range(0, len(sectors), SECTOR)]
 
@@ -54,7 +54,10 @@ class VoteFile:
             self._catch_up()
 
     def restart(self, whole: Sequence[Record], torn: Sequence[Record]) -> list[Record]:
-        """Simulate a power failure that keeps the commit *whole* and tears *torn*. Return the records read back."""
+        """Simulate a power failure after writing the records *whole*, and during the write of *torn*.
+
+        Return the records that are read back after the restart.
+        """
         self._catch_up()
         self._kept.commit(whole, self._segments)
         self._platter.sync()

@@ -1,5 +1,7 @@
-"""Checks what correct replicas say, also after a crash: no second vote, no vote in a view that they have left, and no
-vote that is not on their disk yet (decisions: durable votes)."""
+"""Checks the votes of correct replicas, including across crashes.
+
+A replica must not cast conflicting votes, vote in a view that it has left, or send a vote before it is durable.
+"""
 
 from __future__ import annotations
 
@@ -28,8 +30,10 @@ class Votes:
         """Replicas that have written to disk. Empty in diskless runs, where votes need not be durable."""
 
     def see_persisted(self, replica: int, record: Record) -> None:
-        """Track a persisted record. After a recovery, a replica has forgotten the views that it left, and its earlier
-        messages about them no longer count."""
+        """Track a record that a replica has persisted.
+
+        A completed recovery clears the views that the replica is known to have left, since it has forgotten them.
+        """
         if record == RecoveryRecord(True) and self._written.get((replica, record.key())) != record:
             self._left.pop(replica, None)
         self._written[replica, record.key()] = record

@@ -67,7 +67,7 @@ class Operations:
         return tuple(self._next_operation().encode() for _ in range(count))
 
     def only_reads(self, operation: bytes) -> bool:
-        """Whether it is a read."""
+        """Whether the operation is a read."""
         return operation.startswith(b"read ")
 
     def learn(self, operations: tuple[bytes, ...], results: tuple[bytes | None, ...]) -> None:
@@ -188,8 +188,11 @@ class ClientNode:
         self._settle()
 
     def stop(self) -> None:
-        """Stop making requests. A Byzantine client also abandons its current one, which might never be answered and
-        would keep lagging replicas behind."""
+        """Stop making requests.
+
+        A Byzantine client also abandons its current request. That might never be answered, and would keep lagging
+        replicas from catching up.
+        """
         self.is_sated = True
         if not self.is_correct and self.attempt is not None:
             self.die()
@@ -244,7 +247,7 @@ class ClientNode:
         self.ask(self._operations.next_request())
 
     def ask(self, operations: tuple[bytes, ...]) -> None:
-        """Make this request. There must be no other one in progress."""
+        """Submit a request with *operations*. Does nothing if the client is down or has a request in progress."""
         session = self._session
         if session is None or self.attempt is not None:
             return
@@ -313,7 +316,7 @@ class ClientNode:
                 self._world.transmit(self.address, receiver, sent.frame)
 
     def _drop_postponed(self) -> None:
-        """Drop the operations that a full reply postponed (EXEC-3), as if never requested."""
+        """Forget the operations that replicas left unexecuted because the request reached a limit (EXEC-3)."""
         if self.attempt is not None:
             results, ordered = self._known
             places = sorted(results)

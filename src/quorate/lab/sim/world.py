@@ -125,7 +125,7 @@ Event = tuple[int, int, Callable[[], None] | None, int, int, bytes]
 
 
 class World:
-    """One simulation run: the event queue, network, nodes and judge."""
+    """One simulation run: the event queue, network, nodes and invariant checker."""
 
     waits_for_quorum = True
     """Whether the replicas' view-change timers wait for a quorum (TIMER-12, TIMER-13)."""
@@ -178,11 +178,11 @@ class World:
         heappush(self._heap, (time, self._serial, action, 0, 0, b""))
 
     def configuration_of(self, address: int) -> ClusterConfiguration:
-        """The `cluster.toml` of a node."""
+        """Return the current configuration of the node at *address*."""
         return self._cluster.configuration
 
     def peers_of(self, replica: int) -> list[int]:
-        """The other replicas."""
+        """Return the ids of all replicas except *replica*."""
         return self._peers[replica]
 
     def transmit(self, sender: int, receiver: int, frame: bytes) -> None:
@@ -254,8 +254,11 @@ class World:
         return self._outcome()
 
     def close(self) -> None:
-        """Release the replicas. Their services may refer to this world, and the garbage collector cannot see a cycle
-        through the native core."""
+        """Drop the references to the replica cores, so that they can be freed.
+
+        Their services may refer back to this simulation, and the garbage collector cannot see a cycle through the
+        native core.
+        """
         for node in self.replicas:
             node.behaviour = None
 
@@ -488,7 +491,7 @@ class World:
                 self.schedule(fault.at, lambda: self._rot_memory(self.replicas[fault.replica], fault))
 
     def _between(self, fault: Lasting, begin: Callable[[], None], end: Callable[[], None]) -> None:
-        """Schedule the start and end of a fault. Neither runs once the world has healed."""
+        """Schedule the start and end of a fault. Neither runs after the fault phase has ended."""
 
         def guarded(action: Callable[[], None], verb: str) -> Callable[[], None]:
             def act() -> None:

@@ -23,13 +23,14 @@ from quorate.messages.protocol import (
 )
 
 VOTES: Final = (Prepare, Commit, Decided, Checkpoint)
-"""Messages that are counted by digest."""
+"""Message types that count towards a quorum for one digest."""
 CLIENT: Final = -1
 
 
 class Label(NamedTuple):
-    """The identity of a message in the model. A NEW-VIEW is identified by its choice, since different VIEW-CHANGEs with
-    the same choice have the same effect on a replica."""
+    """The identity of a message in the model. A NEW-VIEW is identified by its checkpoint and reproposals, since sets of
+    VIEW-CHANGEs that lead to the same ones have the same effect on a replica.
+    """
 
     kind: type[Message]
     view: int
@@ -63,8 +64,10 @@ class Alphabet:
         return known
 
     def bits(self, opened: Opened) -> int:
-        """Return the bit set for a sent message. It is empty if the message is out of bounds or not tracked: STATUS,
-        and the retransmissions that answer it. DECIDED is tracked."""
+        """Return the bitmask for a sent message, or 0 if it is out of bounds or not tracked.
+
+        The model does not track STATUS, or the retransmissions that answer it other than DECIDED.
+        """
         bits = 0
         for part in parts_of(opened):
             label = label_of(part)

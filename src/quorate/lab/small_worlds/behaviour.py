@@ -1,8 +1,9 @@
 """The state graph of a single replica within the bounds, discovered by running the core.
 
-A transition is a *bundle*: up to three messages that are delivered one after the other. After the last one the replica
-concludes something. Those before it are only counted. No rule of the protocol is repeated here: states are compared to
-see whether a delivery has changed anything. Every state is explored once, whatever the other replicas do meanwhile.
+A transition is a *bundle*: up to three messages that are delivered one after the other. Only the last one changes the
+replica's protocol state; the earlier ones count towards a quorum. No rule of the protocol is repeated here: states are
+compared to see whether a delivery has changed anything. Every state is explored once, whatever the other replicas do
+meanwhile.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ BUNDLE: Final = 3
 TIME: Final = -1
 """Pseudo-message for a timer expiry in a transition."""
 POWER_CUT: Final = -2
-"""Pseudo-message for a power cut between two turns, and the restart after it."""
+"""Pseudo-message for a power failure between two steps of the core, followed by a restart."""
 
 BROKEN: Final = "broken"
 """The kind of `Fact` that records an invariant violation."""
@@ -47,7 +48,7 @@ class Fact(NamedTuple):
     what: str
     view: int = NO_VIEW
     number: int = 0
-    """A sequence number; for a view entry, that of its starting checkpoint."""
+    """The step's sequence number. When entering a view, that of the NEW-VIEW's checkpoint."""
     digest: bytes = b""
     chosen: tuple[tuple[int, bytes], ...] = ()
     """For a view entry, the NEW-VIEW's reproposals."""
@@ -62,7 +63,7 @@ class Transition(NamedTuple):
     target: int
     bundle: tuple[int, ...]
     cut: int | None = None
-    """Number of the last turn's effects performed before a power cut and restart, or None without one."""
+    """Number of the last step's effects performed before a power failure, or None if there is no failure."""
 
 
 class State:
@@ -160,7 +161,8 @@ class Behaviour:
     def _bundle(self, state: State, channel: list[int], fresh: int) -> None:
         """Deliver growing sets of matching votes, one per sender, until the replica's state changes.
 
-        Only the last message's position may matter. A maximal set with nothing *fresh* has been tried before.
+        The order of delivery matters only for the last vote. A full-size set is skipped unless it has a message from
+        the bitmask *fresh*, since it was tried before.
         """
         counted: dict[frozenset[int], Replica] = {frozenset(): state.replica}
         size_max = BUNDLE if self._bounds.is_reduced else 1
@@ -184,7 +186,7 @@ class Behaviour:
         return [at for at in channel if letters[at].label.sender not in senders]
 
     def _lead(self, state: State, channel: list[int], fresh: int) -> None:
-        """Like `_bundle`, for the VIEW-CHANGEs sent to a new primary.
+        """Explore the delivery of growing sets of VIEW-CHANGEs to a new primary, until it can send a NEW-VIEW.
 
         A traitor can send too many to try every set. So one is tried for each combination of correct replicas' messages
         and resulting choice, as computed by `compute_new_view`.
@@ -230,9 +232,9 @@ class Behaviour:
     def _conclude(
         self, state: State, after: Replica, opened: Opened | None, bundle: tuple[int, ...], goes_on: bool = False
     ) -> bool:
-        """Run one turn of the core. If the state changed, record the transition and return True.
+        """Step *after*, a copy of the replica in *state*. If its state changes, record the transition and return True.
 
-        With *goes_on*, an unchanged replica stays usable for further deliveries. Otherwise it is consumed.
+        With *goes_on*, an unchanged *after* stays usable for further deliveries. Otherwise it is consumed.
         """
         self.steps += 1
         sent, facts, disk = state.sent, state.facts, state.disk
@@ -299,8 +301,10 @@ class Behaviour:
         return known
 
     def _told(self, replica: Replica) -> int:
-        """Return the DECIDED messages that this replica would send to a lagging peer. A STATUS changes no state, so
-        they always count as sent."""
+        """Return the bitmask of the DECIDED messages with which *replica* would answer a lagging peer's STATUS.
+
+        A STATUS changes no state, so the model treats them as already sent.
+        """
         asker = next(peer for peer in range(REPLICAS) if peer != self.owner)
         told = 0
         for status in (
@@ -337,12 +341,15 @@ def cuts_in(effects: list[Effect]) -> list[int]:
 
 
 def _without_frame(record: Record) -> object:
-    """Drop a view record's frame: NEW-VIEWs with the same choice are equivalent, and the state holds the choice."""
+    """Return a record's key for comparing states, which omits the frame of a view record.
+
+    NEW-VIEWs with the same reproposals are equivalent, and the replica's state already holds those.
+    """
     return (record.view, record.is_changing_view) if isinstance(record, ViewRecord) else record
 
 
 def run(replica: Replica, opened: Opened | None, wall: int) -> list[Effect]:
-    """Deliver one message, or let the timer end. Then check the core's own invariants."""
+    """Step a replica, delivering *opened* first unless it is None. Check its invariants, and return the effects."""
     if opened is not None:
         replica.receive(opened, 0, wall)
     effects = replica.settle(0, wall)

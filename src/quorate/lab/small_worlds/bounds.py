@@ -15,7 +15,7 @@ EPOCH: Final = 1_800_000_000_000_000
 """The wall clock time: the year 2027, in microseconds."""
 
 SETTINGS: Final = Settings(batch_requests_max=1, scrub_interval_ms=0)
-"""Default settings, but with one request per batch to keep digests few, and no scrubbing, as nothing is corrupted."""
+"""The model's settings. One request per batch keeps digests few, and scrubbing is off as nothing is corrupted."""
 
 
 class Bounds(NamedTuple):
@@ -27,11 +27,15 @@ class Bounds(NamedTuple):
     """How many views are explored, beginning with view 0."""
     traitors: tuple[int, ...] = (0,)
     is_reduced: bool = True
-    """Whether states are reduced (`forgetting`) and messages bundled. False serves for comparison in the smallest
-    worlds."""
+    """Whether to reduce states (see `forgetting`) and deliver votes in bundles.
+
+    False is for checking these reductions on the smallest models.
+    """
     clocks: int = 2
-    """Number of distinct clock values. With 2, view 0's primary gives the first request a different digest than the
-    others would."""
+    """Number of distinct wall clock values among the replicas.
+
+    With 2, the primary of view 0 proposes a different time, and so a different digest, than later primaries.
+    """
 
     powers: frozenset[str] | None = None
     """The types of messages that the traitors use. None: all types."""

@@ -1,9 +1,9 @@
-"""Real replicas under symbolic authentication.
+"""Real replicas with symbolic authentication, for the model checker.
 
-A frame is the real encoding of the real message; in place of a signature stands its author's name, and no authenticator
-writes another's. That is what Ed25519 and the MACs give, minus the arithmetic: nobody seals in the name of a correct
-replica, everybody can check. What the arithmetic adds (a MAC that is good for one receiver only, malformed bytes) takes
-deliveries away from the adversary, who here may show any sealed message to anybody.
+A frame is the real encoding of a message, with the author's name in place of a signature. An authenticator writes only
+its owner's name. This models what Ed25519 and MACs guarantee: nobody can impersonate a correct replica, and anybody can
+verify. The cases left out (a MAC valid for only one receiver, malformed bytes) would only restrict the adversary, which
+here may deliver any authenticated message to any replica.
 """
 
 from __future__ import annotations
@@ -143,14 +143,16 @@ class Ledger:
 
 
 def replica_of(number: int, bounds: Bounds = _USUAL, disk: Disk = ()) -> Replica:
-    """A replica that starts from its disk."""
+    """Create the replica with id *number* from the records on *disk*."""
     configuration = _EARLY if bounds.early_proposals else CONFIGURATION
     return Replica(number, configuration, Ledger(), SymbolicAuthenticator(number), disk)
 
 
 def first_life(number: int, bounds: Bounds) -> tuple[Replica, Disk]:
-    """Return a replica in its initial state, and its disk. The first primary already has its EARLY-3 record. Otherwise
-    the model's only proposal would wait for that record, and could never be lost."""
+    """Return a replica in its initial state, and its disk. The first primary has already persisted the record that lets
+    it send early proposals (EARLY-3). Otherwise the model's only proposal would wait for that record, and could never
+    be lost.
+    """
     replica = replica_of(number, bounds)
     if bounds.early_proposals and replica.core.is_primary:
         note_proposing(replica.core)
@@ -164,7 +166,7 @@ def written(disk: Disk, effects: Sequence[Effect]) -> Disk:
 
 
 def request_of(number: int) -> Opened:
-    """The only request of a client: it opens a session."""
+    """Return the only request of client *number*, which opens a session."""
     client = bytes.fromhex(CONFIGURATION.clients[number].public_key)
     return opened_of(SymbolicAuthenticator(client).seal(Request(client, 0, 1, ())))
 

@@ -1,8 +1,7 @@
-"""Exact copies of a replica, and its state as a value that can be compared and hashed.
+"""Deep copies of a replica, and hashable snapshots of its state.
 
-Both go through the state by the types that they find there, and raise an error at an unknown type. So nothing is left
-out by accident. Most of an exploration is spent here: what has to be done for a type is found out once, and values that
-copies may share cost one look at a set.
+Both traverse the state by type, and raise on an unknown type, so that nothing is omitted by accident. Exploration
+spends most of its time here, so each type's handler is cached, and an immutable value costs one set lookup.
 """
 
 from __future__ import annotations

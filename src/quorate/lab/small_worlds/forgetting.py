@@ -1,12 +1,12 @@
 """State space reduction: drops the parts of a replica's state that redelivery can rebuild.
 
-Whatever was sent once stays under way: it may come late, again, or never. So a replica that forgets a message of
-another, without having concluded anything from it, is where it was before the message came, and the message can come
-again. A state is therefore kept without the votes, VIEW-CHANGEs, claims and waiting requests that are only counted so
-far. What was concluded (accepted, prepared, committed, decided, executed, the view, P and Q, bodies) stays.
+A sent message stays in flight forever: it may arrive late, repeatedly or never. A replica that forgets a message before
+acting on it is back in its earlier state, and can receive it again. States therefore omit the votes, VIEW-CHANGEs,
+claims and waiting requests that have only been counted. They keep the conclusions: what was accepted, prepared,
+committed, decided and executed, the view, P and Q, and batch bodies.
 
-Forgetting can only add runs (a traitor may be believed two votes, one after the other, of which a real replica takes
-one). It takes none away: `docs/internals/small-worlds.md` says why, and
+The reduction can add runs: a replica may count two successive votes of a Byzantine peer, where a real one counts only
+one. It removes none. `docs/internals/small-worlds.md` explains why, and
 `tests/lab/small_worlds/test_small_worlds_reductions.py` checks it.
 """
 
@@ -41,8 +41,11 @@ def stop_clock(core: Core) -> None:
 
 
 def let_time_pass(core: Core) -> None:
-    """Expire the replica's view-change timer, whether or not one could be running: that for the current primary (for
-    any reason, TIMER-4), or for the next one during a view change."""
+    """Force the replica's view-change timer to expire, even if it is not running.
+
+    In normal operation the replica then suspects the current primary (for any reason, TIMER-4). During a view change it
+    gives up on the next primary.
+    """
     timers = core.timers
     if core.mode is Mode.NORMAL:
         timers.wrong_since, timers.wrong_until = 0, timers.timeout
@@ -75,7 +78,7 @@ def forget(core: Core) -> None:
 
 
 def forget_restarts(core: Core) -> None:
-    """Drop state that only reveals a restart: no rule reads it again, except to retransmit."""
+    """Drop state that differs only because of a restart, and that the protocol reads only to retransmit."""
     core.reads.promised = 0  # nobody reads
     if core.is_primary:
         return

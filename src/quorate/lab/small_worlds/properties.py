@@ -1,4 +1,4 @@
-"""The properties that the model checker verifies for correct replicas. Most compare two facts."""
+"""The safety and liveness properties that the model checker verifies for correct replicas."""
 
 from __future__ import annotations
 
@@ -40,8 +40,10 @@ def conflict(one: State, other: State) -> Verdict | None:
 
 
 def deadlock(states: Sequence[State]) -> Verdict | None:
-    """Decidability: once a quorum of correct replicas wants a view, their VIEW-CHANGEs determine its choice. Else a
-    traitor could stop the group for good by falling silent."""
+    """Return a violation if a quorum of correct replicas' VIEW-CHANGEs for one view determines no NEW-VIEW.
+
+    A Byzantine replica could then halt the group for good by staying silent.
+    """
     messages = [state.view_change for state in states if state.view_change is not None]
     if len(messages) < _QUORUMS.quorum or len({message.view for message in messages}) > 1:
         return None
@@ -52,7 +54,7 @@ def deadlock(states: Sequence[State]) -> Verdict | None:
 
 
 def broken_by(fact: Fact, against: Fact) -> str | None:
-    """The rule that two facts break, if any.
+    """Return the name of the safety property that two protocol steps jointly violate, or None.
 
     - agreement: one digest is committed, decided and executed for a sequence number;
     - prepared uniqueness: one digest is prepared for a view and sequence number (facts 1.4);

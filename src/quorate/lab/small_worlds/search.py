@@ -1,9 +1,8 @@
-"""Explores all replicas together, breadth first, until no new state is left.
+"""Breadth-first search of the global state space, until no new state is left.
 
-A state of the world is a state of each correct replica. The messages that are on their way follow from it: a replica's
-state says what it has sent, nothing that was sent ever disappears, and the traitors can send everything that they want
-at any time. If two correct replicas are never the primary within the bounds, worlds that differ only by their names
-count as one.
+A global state consists of each correct replica's state. It determines the messages in flight: a replica's state records
+what it has sent, sent messages never disappear, and Byzantine replicas can send anything at any time. If two correct
+replicas are never primary within the bounds, states that differ only by swapping them count as one.
 """
 
 from __future__ import annotations
@@ -67,7 +66,7 @@ class Report(NamedTuple):
     messages: int
     """Number of distinct messages, including the traitors'."""
     core_steps: int
-    """Number of turns run on the real core."""
+    """Number of steps executed by the real protocol core."""
     seconds: float
     verdict: Verdict | None
     place: GlobalState | None
@@ -126,7 +125,7 @@ class World:
         return changed
 
     def verdict(self, place: GlobalState) -> Verdict | None:
-        """The rule that is broken in a state of the world, if any."""
+        """Return the property violation in a global state, or None."""
         for at, one in enumerate(place):
             for other in place[at:]:
                 pair = (one, other)
@@ -139,7 +138,7 @@ class World:
 
 
 class Search:
-    """One exploration of a world, breadth first, layer by layer."""
+    """A breadth-first search of a model's state space."""
 
     def __init__(self, world: World, came_from: dict[GlobalState, tuple[GlobalState, Step]] | None = None) -> None:
         self._world = world

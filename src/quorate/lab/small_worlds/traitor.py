@@ -1,8 +1,7 @@
 """Enumerates every message that the Byzantine replicas can send within the bounds.
 
-A traitor sends any message of its own to anybody at any time, and each receiver may get another one. So its messages
-are on their way from the beginning. Only a NEW-VIEW has to wait, since it carries VIEW-CHANGEs of correct replicas,
-which nobody can forge.
+A Byzantine replica can send any message of its own to any replica at any time, so all its messages count as in flight
+from the start. Only a NEW-VIEW has to wait, since it carries VIEW-CHANGEs of correct replicas, which nobody can forge.
 """
 
 from __future__ import annotations
@@ -104,7 +103,10 @@ class Repertoire:
         return bits
 
     def _bodies(self, traitor: int) -> int:
-        """Return BATCHES messages for all batches. The traitor supplies missing ones, as correct replicas would."""
+        """Return the bitmask of *traitor*'s BATCHES messages, one per batch.
+
+        They stand in for correct replicas' answers when a replica fetches a missing batch.
+        """
         bits = 0
         for digest, (name, data) in self._batches.items():
             if name != "null":
@@ -178,8 +180,11 @@ class Repertoire:
 def new_views_of(
     leader: int, view: int, known: Sequence[Opened], wished: Iterator[tuple[Chosen, ...]]
 ) -> Iterator[tuple[NewView, bool]]:
-    """Yield (NEW-VIEW, is valid): one for each choice that some of the *known* VIEW-CHANGEs determine, and an invalid
-    one for each other choice in *wished*."""
+    """Yield (message, is_valid) for each NEW-VIEW that the Byzantine primary *leader* can send.
+
+    There is a valid one for each decision that a quorum of the *known* VIEW-CHANGEs leads to, and an invalid one for
+    each other list of reproposals in *wished*.
+    """
     by_sender: dict[int, list[Opened]] = {}
     for opened in known:
         assert isinstance(opened.message, ViewChange)
@@ -210,5 +215,5 @@ def _view_change(opened: Opened) -> ViewChange:
 
 
 def sealed(author: int, message: Message, attachments: tuple[bytes, ...] = ()) -> Opened:
-    """The frame of a traitor's own message."""
+    """Authenticate a message as the Byzantine replica *author*, and return it ready for delivery."""
     return opened_of(SymbolicAuthenticator(author).seal(message, attachments))

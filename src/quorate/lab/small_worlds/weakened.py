@@ -1,9 +1,9 @@
-"""Rules of the protocol, each made weaker on purpose, to see what it is needed for.
+"""Deliberately weakened protocol rules, which show why each real rule is needed.
 
     with WEAKENED["f+1-commits"].applied():
         tell(Bounds(traitors=(1,)), limits)    # one traitor is enough now
 
-A weakened rule replaces a function of the core, in this process and only for that long. Nothing else uses it.
+A weakened rule replaces a function of the core, only in this process and during the `with` block. Nothing else uses it.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class Weakened(NamedTuple):
 
     @contextmanager
     def applied(self) -> Iterator[None]:
-        """Let all replicas of this process follow the weaker rule for a while."""
+        """Patch the core with the weakened rule during the block. This affects every replica in the process."""
         owner, name, function = self.replacement
         honest = getattr(owner, name)
         setattr(owner, name, function)

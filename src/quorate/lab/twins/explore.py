@@ -22,7 +22,10 @@ from quorate.lab.twins.world import Outcome, TwinsWorld, rules_of
 ENUMERATED_CUTS: Final = (0, 2)
 """The partition start points that are enumerated: with no message in flight, and with only COMMITs in flight."""
 VARIANTS: Final = tuple((fate, cut) for fate in Fate for cut in ENUMERATED_CUTS)
-"""The (message fate, start point) pairs with which each partition sequence is run. One applies to all its phases."""
+"""The variants run for each partition sequence: (whether crossing messages are lost or delayed, start point).
+
+A variant applies to all phases of the sequence.
+"""
 SIGNED_EVERY: Final = 32
 """Every n-th enumerated scenario is run again with signatures instead of MACs."""
 SIGNED_SHARE: Final = 8
@@ -84,7 +87,7 @@ class Report(NamedTuple):
 
     @property
     def verdict(self) -> Verdict | None:
-        """The first rule that was broken, if any."""
+        """The first invariant violation, or None."""
         return self.outcome.verdicts[0] if self.outcome.verdicts else None
 
 

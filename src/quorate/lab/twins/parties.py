@@ -35,7 +35,7 @@ class Members(NamedTuple):
 
 @cache
 def members_of(replicas: int, authentication: Authentication) -> Members:
-    """The members of a group of this size."""
+    """Return the configuration and authenticators for a group of this size."""
     settings = Settings(
         checkpoint_interval=4,
         request_authentication=authentication,
@@ -114,7 +114,7 @@ class Client:
         self._session = 0
 
     def frame_to_send(self) -> bytes:
-        """The present request, or a new one if there is none."""
+        """Return the frame of the pending request, creating a new request if none is pending."""
         if self.request is None:
             timestamp = self.completed
             operation = b"append %s %s%d;" % (LOG, self.name.encode(), timestamp)

@@ -30,7 +30,7 @@ class Fate(Enum):
 
 
 class Phase(NamedTuple):
-    """One partition: its bit mask, the fate of crossing messages, and its start point (`CUTS`)."""
+    """One partition: its sides as a bitmask, whether crossing messages are lost or delayed, and its start (`CUTS`)."""
 
     split: int
     fate: Fate

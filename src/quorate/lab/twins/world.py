@@ -28,8 +28,9 @@ HOP: Final = 1000
 FAR: Final = 1300
 """Message delay between processes about to be partitioned. It is longer, so each side hears its own messages first."""
 CUT_AT: Final = (0, 1500, 2700, 3200)
-"""When a split begins, in microseconds after the requests. PRE-PREPAREs arrive at 1000 or 1300, PREPAREs from 2000 to
-2600, and COMMITs from 3000 on."""
+"""Start time of a partition for each of `CUTS`, in microseconds after the requests. PRE-PREPAREs arrive at 1000 or
+1300, PREPAREs from 2000 to 2600, and COMMITs from 3000 on.
+"""
 OPENING: Final = 8_000
 """How long the clients have to open their sessions."""
 PHASE: Final = 200_000
@@ -97,7 +98,7 @@ class TwinsWorld:
         self._quorum_phases = self._live_phases = 0
 
     def run(self) -> Outcome:
-        """Open the sessions, go through the phases, heal, and judge."""
+        """Run the scenario: open sessions, apply each partition, heal the network, and check the outcome."""
         for process in self.processes:
             self._take_turn(process)
         self._submit(WHOLE)
@@ -186,7 +187,7 @@ class TwinsWorld:
         return "\n    ".join(["not done in the time that is given:", *lines])
 
     def _submit(self, split: int) -> None:
-        """Each client sends its request to its side, or to the whole group if there is only one side."""
+        """Send each client's request to its side of the partition *split*, or to all processes if there is none."""
         sides = self._group.sides(split)
         for client, side in zip(self.clients, sides, strict=True):
             frame = client.frame_to_send()
@@ -248,7 +249,7 @@ class TwinsWorld:
             return
         try:
             effects = process.take_turn(self.now)
-        except Exception as error:  # noqa: BLE001 - whatever stops a replica is the judge's business
+        except Exception as error:  # noqa: BLE001 - the checker reports any failure of a correct replica
             self._stop(process, error)
             return
         for effect in effects:
@@ -283,7 +284,7 @@ class TwinsWorld:
                     self._write(self.now, process.address, f"{event} {details}", b"")
 
     def _hear_reply(self, key: bytes, frame: bytes) -> None:
-        """Deliver a reply regardless of the partition, so that clients accept every result that they could."""
+        """Deliver a reply to its client regardless of the partition, so that every acceptable result gets checked."""
         for client in self.clients:
             if client.authenticator.client_id == key:
                 reply = client.authenticator.open(frame)

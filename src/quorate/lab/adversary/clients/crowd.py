@@ -14,7 +14,7 @@ SESSIONS = 130
 
 
 class Crowd(LiarStrategy):
-    """Sends requests of many sessions to one replica, perhaps the primary, and other requests to the others."""
+    """Fills one replica's request queue from many sessions, while sending the other replicas a different request."""
 
     row = "C7"
 

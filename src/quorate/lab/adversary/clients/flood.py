@@ -13,7 +13,7 @@ COUNT = 20
 
 
 class Flood(LiarStrategy):
-    """Sends many requests and openings of sessions with growing timestamps to all replicas."""
+    """Floods all replicas with copies of each request, including session openings, with increasing timestamps."""
 
     row = "C7"
 

@@ -13,7 +13,10 @@ from quorate.messages.protocol import Checkpoint, Commit, Message, Request, Stat
 
 
 class PoseAsReplica(LiarStrategy):
-    """Signs with traitors' keys, which replicas accept, and with its own key, which they must reject."""
+    """Impersonates a replica, using its real key if it is Byzantine.
+
+    Otherwise the client uses its own key, and replicas must reject the message.
+    """
 
     row = "C11"
 

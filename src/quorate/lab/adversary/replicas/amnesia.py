@@ -10,7 +10,7 @@ from quorate.lab.adversary.traitor import MakeProcess, Process, Tools
 
 
 class Amnesia:
-    """An honest replica that starts again with an empty disk every now and then, as if it had never run."""
+    """A faulty replica that follows the protocol, but at random restarts with an empty disk and forgets its votes."""
 
     def __init__(self, make: MakeProcess, tools: Tools) -> None:
         self._make = make
@@ -19,7 +19,7 @@ class Amnesia:
         self._patience = tools.random.choice((20, 100, 400))
 
     def receive(self, opened: Opened, now: int, wall: int) -> None:
-        """Pass the message to the wrapped replica, occasionally replacing that with a fresh one first."""
+        """Pass the message to the wrapped replica. Occasionally, replace the replica with an empty one first."""
         if self._tools.random.randrange(self._patience) == 0:
             self._process = self._make()
         self._process.receive(opened, now, wall)

@@ -60,7 +60,9 @@ class Collude(BatchForger):
         ]
 
     def _back(self, message: PrePrepare, frame: bytes, side: list[int]) -> list[Effect]:
-        """Send a proposal to *side*, with the votes of all traitors for it."""
+        """Return effects that send a PRE-PREPARE to the replicas in *side*, with every Byzantine replica's votes for
+        it.
+        """
         tools = self.tools
         effects = tools.send_each(side, message, frame)
         vote = (message.view, message.sequence_number, message.digest)

@@ -10,7 +10,7 @@ from quorate.messages.protocol import NewView, ViewChange
 
 
 class DuplicateSenders(NewViewForger):
-    """Uses its own VIEW-CHANGE, which says that nothing was prepared, as often as a quorum needs."""
+    """Pads a NEW-VIEW to a quorum with copies of its own VIEW-CHANGE, which claims that nothing prepared."""
 
     row = "P16"
 

@@ -25,7 +25,7 @@ class Equivocate(BatchForger):
         self._extra: list[Effect] = []
 
     def hears(self, opened: Opened, now: int) -> Opened | None:
-        """Notice that a backup has accepted the second batch, to send a COMMIT for it too."""
+        """Queue a COMMIT for the conflicting batch once a backup sends a PREPARE for it."""
         message = opened.message
         if isinstance(message, Prepare):
             key = (message.view, message.sequence_number)

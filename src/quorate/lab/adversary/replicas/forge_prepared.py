@@ -24,8 +24,7 @@ KEPT = 1024
 
 
 class ForgePrepared(Strategy):
-    """Sends false sets P and Q that could come from a correct replica. Sometimes the two halves of the group get
-    different ones."""
+    """Sends VIEW-CHANGEs with false but plausible P and Q sets, sometimes different for each half of the peers."""
 
     row = "B8"
 
@@ -35,7 +34,7 @@ class ForgePrepared(Strategy):
         """For each sequence number the digests that others voted for, and the latest view of each."""
 
     def hears(self, opened: Opened, now: int) -> Opened | None:
-        """Remember the vote, to claim it later."""
+        """Record the digest of an incoming PRE-PREPARE or PREPARE, for use in a forged VIEW-CHANGE."""
         message = opened.message
         if isinstance(message, PrePrepare | Prepare):
             digests = self._heard.setdefault(message.sequence_number, {})

@@ -18,7 +18,7 @@ class ImpossibleViewChange(Strategy):
     row = "B7"
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """An impossible VIEW-CHANGE instead of an honest one. Everything else stays as it is."""
+        """Replace an outgoing VIEW-CHANGE with one that no correct replica could send."""
         if not isinstance(effect, Broadcast) or not isinstance(effect.message, ViewChange):
             return (effect,)
         return (self.tools.broadcast(self._forge(effect.message)),)

@@ -1,7 +1,7 @@
 """B22: a replica that makes up its lies from the definitions of the messages, and knows no attack.
 
-It draws one way to change messages, and a habit for each type of message. It keeps to them, since most harm needs the
-same lie many times, and a liar that tries everything at once is only refused.
+The strategy picks one kind of mutation at random, and a policy for each message type, and keeps both for the whole run.
+Most attacks must repeat the same mutation to do harm, and messages mutated in every way at once are simply rejected.
 """
 
 from __future__ import annotations
@@ -30,8 +30,11 @@ class MutationPolicy(NamedTuple):
 
 
 class Improvise(Strategy):
-    """Sends different valid versions to different peers, puts boundary values into fields, uses values of other
-    messages and of the null request, or attaches other contents to the same digest."""
+    """Fuzzes outgoing messages with one randomly chosen kind of mutation.
+
+    The kinds are: a different valid variant for each peer, boundary values, values from other messages, values of the
+    null request, and different attachments under the same digest.
+    """
 
     row = "B22"
 
@@ -49,7 +52,7 @@ class Improvise(Strategy):
         """The mutations to apply, in order. If empty, each peer gets a different valid variant instead."""
         self._habits: dict[type, MutationPolicy] = {}
         self._passes_on = self._random.random() < 0.25
-        """Whether to forward other replicas' messages, which often undo the lies' effect."""
+        """Whether to forward other replicas' messages. Forwarding them often cancels the effect of the mutations."""
 
     def hears(self, opened: Opened, now: int) -> Opened | None:
         """Remember the values in the message."""

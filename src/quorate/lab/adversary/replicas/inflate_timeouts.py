@@ -12,7 +12,10 @@ from quorate.lab.adversary.view_changes import ViewChanger
 from quorate.messages.protocol import Commit, NewView, PrePrepare, ViewChange
 
 AHEAD_MAX = 8
-"""Maximum number of views ahead for which a VIEW-CHANGE is supported. Beyond it, the sender is faulty and harmless."""
+"""Maximum distance, in views, of a view change that this strategy joins.
+
+A VIEW-CHANGE further ahead comes from a faulty replica, and has no effect.
+"""
 
 
 class InflateTimeouts(Delaying, ViewChanger):

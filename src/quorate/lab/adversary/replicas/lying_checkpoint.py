@@ -18,7 +18,7 @@ class LyingCheckpoint(Strategy):
     row = "B11"
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """A false CHECKPOINT instead of an honest one. Everything else stays as it is."""
+        """Replace our CHECKPOINTs with false ones, and leave other effects unchanged."""
         if not isinstance(effect, Broadcast | Send) or not isinstance(effect.message, Checkpoint):
             return (effect,)
         message, tools = effect.message, self.tools

@@ -46,7 +46,7 @@ class Mutate(Strategy):
         return (effect._replace(frame=self.tools.authenticator.seal(message)),)
 
     def _mutated(self, message: Message) -> Message | None:
-        """The changed message, if it is still a valid one."""
+        """Return *message* with one random field mutated, or None if the result cannot be encoded and decoded."""
         name = self.tools.random.choice([f.name for f in fields(message) if f.name not in ("replica", "client")])
         value = getattr(message, name)
         key = (type(message).__name__, name)

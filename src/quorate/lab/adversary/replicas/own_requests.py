@@ -23,7 +23,7 @@ class OwnRequests(BatchForger):
         self._made: list[Effect] = []
 
     def hears(self, opened: Opened, now: int) -> Opened | None:
-        """Learn the sessions of clients, and now and then pass on an own request."""
+        """Record each client's latest request, and sometimes queue a fabricated request for the peers."""
         message = opened.message
         if isinstance(message, Request):
             self._seen[message.client] = message
@@ -48,7 +48,10 @@ class OwnRequests(BatchForger):
         return (Broadcast(*proposal(self.tools, message, Batch(batch.time, tuple(requests)))),)
 
     def _make(self, now: int) -> tuple[Request, bytes]:
-        """An authentic request that no client has asked for."""
+        """Fabricate a request, authenticated with this replica's or a Byzantine client's key.
+
+        Return it and its frame.
+        """
         tools, random = self.tools, self.tools.random
         lent = random.choice([None, *tools.conspiracy.clients.values()])
         client = tools.public_key if lent is None else lent.client_id

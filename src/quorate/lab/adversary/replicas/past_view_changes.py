@@ -32,7 +32,7 @@ class PastViewChanges(NewViewForger):
         return said
 
     def forge(self, message: NewView) -> NewView:
-        """A NEW-VIEW with as many old VIEW-CHANGEs as there are, and present ones of the other replicas."""
+        """Rebuild the NEW-VIEW, replacing each VIEW-CHANGE with one that its sender signed in advance, if any."""
         tools = self.tools
         past = tools.conspiracy.view_changes.get(message.view, {})
         chosen: list[ViewChange] = []

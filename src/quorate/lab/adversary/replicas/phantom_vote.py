@@ -12,7 +12,7 @@ from quorate.messages.protocol import Commit, Prepare, PrePrepare
 
 
 class PhantomVote(Strategy):
-    """Votes for a digest of its own, or for another number or view."""
+    """Votes for a random digest, or for the wrong sequence number or view."""
 
     row = "B3"
 

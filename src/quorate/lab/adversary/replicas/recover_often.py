@@ -14,8 +14,11 @@ EVERY = 30_000
 
 
 class RecoverOften(Strategy):
-    """Sends RECOVERY requests with ever higher counters to another half of the group each time, and NEW-KEYs without a
-    recovery. It also sends both in the names of others, under its own signature or with MACs."""
+    """Repeatedly broadcasts RECOVERY requests and NEW-KEYs without recovering.
+
+    Each pair has a higher counter and a new key share. Some name another replica as their sender, but are authenticated
+    with this replica's keys.
+    """
 
     row = "C11"
 
@@ -41,7 +44,10 @@ class RecoverOften(Strategy):
         return [Broadcast(message, tools.authenticator.seal(message)) for message in said]
 
     def wall(self, wall: int) -> int:
-        """Record the wall clock and return it unchanged. The forged counters follow it, as correct ones do."""
+        """Record the wall clock time and return it unchanged.
+
+        Forged recovery counters are based on it, like real ones.
+        """
         self._wall = wall
         return wall
 

@@ -26,7 +26,7 @@ class StaleNewView(NewViewForger):
         return opened
 
     def forge(self, message: NewView) -> NewView:
-        """The NEW-VIEW with old VIEW-CHANGEs."""
+        """Return the NEW-VIEW with VIEW-CHANGEs from earlier views, or with corrupted ones."""
         kept = message.view_changes[: self.tools.quorums.quorum - len(self._old)]
         old = tuple(self._old.values())[: self.tools.quorums.quorum]
         spoilt = tuple(spoil_macs(frame, [0]) for frame in message.view_changes)

@@ -10,8 +10,11 @@ from quorate.messages.protocol import Commit, Prepare
 
 
 class StealSessions(Strategy):
-    """With each own vote it sends votes of all replicas whose session keys were stolen. Some receivers get votes for
-    one digest, and the rest for another. It cannot make signatures of others."""
+    """Accompanies each of its votes with votes forged from other replicas' stolen session keys.
+
+    Half of the peers get votes for the real digest, and half for a random one. This works only with MACs, since
+    signatures cannot be forged.
+    """
 
     row = "B3"
 

@@ -26,7 +26,7 @@ class TwoFacedCheckpoints(Strategy):
         self._victims = tools.random.sample(tools.peers, tools.quorums.faults)
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The true CHECKPOINT for most replicas, and false ones for the f others."""
+        """Send false CHECKPOINTs to the f victims, and the correct one to all other peers."""
         if not isinstance(effect, Broadcast | Send) or not isinstance(effect.message, Checkpoint):
             return (effect,)
         message, tools = effect.message, self.tools

@@ -15,7 +15,7 @@ class WithholdNewView(Strategy):
     row = "P17"
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """The NEW-VIEW, for a few replicas that are chosen at random. Everything else stays as it is."""
+        """Send a NEW-VIEW to a random subset of the peers only, and leave other effects unchanged."""
         if not isinstance(effect, Broadcast | Send) or not isinstance(effect.message, NewView):
             return (effect,)
         if isinstance(effect, Send):

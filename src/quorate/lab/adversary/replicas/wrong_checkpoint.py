@@ -9,7 +9,7 @@ from quorate.messages.protocol import CheckpointClaim, NewView
 
 
 class WrongCheckpoint(NewViewForger):
-    """Begins at an older checkpoint, at a later one, or at one that never existed."""
+    """Sends NEW-VIEWs that name an older, a later or a nonexistent checkpoint."""
 
     row = "P15"
 

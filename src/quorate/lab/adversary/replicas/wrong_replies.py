@@ -39,8 +39,10 @@ class WrongReplies(Strategy):
 
 
 def _about_digests(reply: Reply) -> tuple[Reply, ...]:
-    """B14: false replies where results are large: another digest, only a digest where the whole result was promised, or
-    a result that nobody has confirmed (DIG-1 to DIG-4)."""
+    """Return false variants of a reply with large results, to attack digest replies (B14, DIG-1 to DIG-4).
+
+    A variant has a wrong digest, a digest in place of the full result, or a result that no other replica confirms.
+    """
     if isinstance(reply.results, bytes):
         return replace(reply, results=bytes(32)), replace(reply, results=(b"wrong" * 100,))
     if not are_large(reply.results):

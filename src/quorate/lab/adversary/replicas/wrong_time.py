@@ -17,5 +17,5 @@ class WrongTime(Strategy):
         self._choices = tools.random.choice(((MINUTE,), (-MINUTE,), (2**61,), (-MINUTE, 0, 1000, MINUTE, 2**61)))
 
     def wall(self, wall: int) -> int:
-        """A wrong time of day."""
+        """Return the wall clock time with a random offset."""
         return max(0, wall + self.tools.random.choice(self._choices))
