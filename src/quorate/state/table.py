@@ -1,4 +1,4 @@
-"""A table of values whose checkpoints cost what changed since the last one, and not the size of the table.
+"""A key-value table with incremental checkpoints, whose cost depends on the changes and not on the table's size.
 
 Reading is a dictionary look-up. Writing also keeps the value that the key had at the newest checkpoint. That one
 record serves three purposes: it lists what changed, it holds the contents of old checkpoints, and the index learns
@@ -58,11 +58,11 @@ class _Checkpoint(Generic[Value]):
 
 
 class Table(Generic[Value]):
-    """The state of a service of bytes: a key-value table with checkpoints. `TableService` makes one as `self.table`. It
-    has `len(table)`, `key in table` and `for key in table`.
+    """A key-value table with checkpoints, which holds a service's state. `TableService` creates one as `self.table`. It
+    supports `len(table)`, `key in table` and `for key in table`.
 
-    The keys are bytes, and the values are whatever *codec* knows. *prefix* is the table's path in the tree of which it
-    is a part."""
+    Keys are bytes, and values are of any type that *codec* supports. *prefix* is the table's path in an enclosing tree.
+    """
 
     def __init__(self, codec: Codec[Value], shape: Shape | None = None, prefix: Path = ()) -> None:
         self._codec = codec
@@ -86,7 +86,7 @@ class Table(Generic[Value]):
         self._update: Generator[None, None, HashTree] | None = None
         """The incremental update of the inner nodes, which starts once all dirty leaves are hashed."""
         self._record: dict[Path, bytes] | None = None
-        """The argument of `record_changes`."""
+        """The dictionary that receives changed leaves, as given to `record_changes`."""
         self._headroom: array[int] | None = None
         self.is_asked = False
         """Whether a query is running. Writes are then refused, as an unordered change would make replicas diverge."""
@@ -126,7 +126,7 @@ class Table(Generic[Value]):
         self._headroom = headroom
 
     def _account_for(self, key: bytes, value: Value | None) -> None:
-        """Add a write that is about to happen to the growth and the call log. None deletes."""
+        """Record an imminent write in the growth count and the call log. A *value* of None means a deletion."""
         if self._headroom is None and self.call_log is None:
             return
         before, after = self._bytes_of(self._values.get(key)), self._bytes_of(value)
@@ -298,7 +298,8 @@ class Table(Generic[Value]):
     def record_changes(self, into: dict[Path, bytes]) -> None:
         """From now on put each changed leaf into *into* when it is hashed; b"" if it is gone. The caller removes them.
 
-        A `RowChanges` gets only the changed rows if they are at most half of the leaf, and it has no entry for it yet.
+        If *into* is a `RowChanges` with no entry for the leaf yet, it gets just the changed rows, provided that they
+        are at most half of the leaf.
         """
         self._record = into
 

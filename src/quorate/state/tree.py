@@ -12,7 +12,7 @@ from quorate.messages.tree import DIGEST_SIZE, EMPTY, Path, inner_digest
 
 _first_number = Struct(">I").unpack_from
 _put_digest = Struct(f"{DIGEST_SIZE}s").pack_into
-"""Puts a digest into a node; a slice assignment would make a copy of it first."""
+"""Writes a digest into a node's buffer. A slice assignment would copy the digest first."""
 
 
 class Shape:
@@ -73,7 +73,8 @@ class Shape:
 
 
 class HashTree:
-    """Digests of all partitions. `updated` gives a new tree that shares the nodes that stay as they are."""
+    """An immutable Merkle tree over a table's leaf digests. `updated` returns a new tree that shares the unchanged
+    nodes."""
 
     __slots__ = ("_levels", "digest", "prefix", "shape")
 
