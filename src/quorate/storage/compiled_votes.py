@@ -35,8 +35,8 @@ _decode = msgspec.msgpack.Decoder(Record).decode
 
 
 class CompiledJournal:
-    """Keeps the latest record of each key, in memory and on disk. It begins with *records*, and the first commit writes
-    them into a new file."""
+    """The native vote journal. It keeps the latest record of each key, in memory and on disk. It starts with *records*,
+    which the first commit writes to a new file."""
 
     def __init__(
         self,
@@ -79,7 +79,8 @@ class CompiledJournal:
         return self._patrol.rounds
 
     def look(self, size: int) -> Damage | None:
-        """Check the next piece of the file. A damaged file is written anew, as everything is in memory too."""
+        """Verify the next *size* bytes of the file, and return any damage found. A damaged file is rewritten from
+        memory."""
         number, reached, stretches = self.writer.extent() or _NOT_OPEN
         damage = self._patrol.find_lost([self.path], number)
         if damage is None and size and number is not None:

@@ -33,7 +33,8 @@ class Conditions(Struct, frozen=True):
     first_version: str | None = None
     """The version of the replicated classes that is in force while the state names none."""
     periods: tuple[Period, ...] = ()
-    """The periods, oldest first. They only help to explain a differing replay."""
+    """The history of execution environments, oldest first. It is used only to explain why a replay gave different
+    results."""
 
 
 def read_conditions(folder: Path, owner: Owner) -> Conditions | None:

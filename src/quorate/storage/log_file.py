@@ -29,10 +29,12 @@ Format 1 predates the first release and has no access table in its checkpoints, 
 """
 _MAGIC: Final = b"\x89quorate"
 _HEADER: Final = Struct(">8sII8s16s16s32sQI")
-"""Magic, checksum, version; then of this version: kind, cluster, incarnation, public key, place, the file's number."""
+"""The file header: magic, checksum and version, then the version-specific kind, cluster, incarnation, public key,
+segment number and random file id."""
 _CHECKSUM: Final = slice(8, 12)
 ROOM_BYTES: Final = 1 << 20
-"""The file grows in steps of this size, so that most commits do not change its size. A segment of votes is as large."""
+"""The file grows in steps of this size, so that most commits do not change its size. It is also the segment size of the
+vote log."""
 
 
 class Kind(NamedTuple):
@@ -79,13 +81,13 @@ class LogFile:
             raise
 
     def append(self, data: bytes) -> None:
-        """Write a group. It survives a crash of the process. It survives a crash of the machine once `sync` has
+        """Append a commit group. It survives a crash of the process. It survives a crash of the machine once `sync` has
         returned."""
         self._write(encode_group(self.number, self._groups + 1, self._known, data, self._sector))
         self._groups += 1
 
     def write_at(self, offset: int, sectors: bytes | memoryview) -> None:
-        """Write sectors, and make room for them if there is none."""
+        """Write sectors at *offset*, extending the file first if necessary."""
         lacking = offset + len(sectors) + self._sector - self._size
         if lacking > 0:
             # Extend the file durably before writing, since a missing final zero sector signals truncation.
@@ -120,7 +122,7 @@ class LogFile:
 
 
 def read_log_file(path: Path, kind: Kind, owner: Owner, place: int = 0) -> tuple[list[bytes], str | None]:
-    """Return a file's groups, and a description of any damage. Without damage, no committed group is missing.
+    """Return a file's commit groups, and a description of any damage. Without damage, no committed group is missing.
 
     Raises FileNotFoundError, or ConfigurationError for wrong permissions or another version, kind or owner. These are
     not corruption, and need an operator.
@@ -140,13 +142,13 @@ def read_log_file(path: Path, kind: Kind, owner: Owner, place: int = 0) -> tuple
 
 
 class LogReader:
-    """Reads an append-only file of any size, one group at a time. Raises what `read_log_file` raises."""
+    """Reads an append-only file of any size, one commit group at a time. Raises what `read_log_file` raises."""
 
     def __init__(self, path: Path, kind: Kind, owner: Owner, place: int) -> None:
         self.path: Final = path
         self._sector = kind.sector
         self.extents: list[Extent] = []
-        """The complete groups. Without damage, no committed group is missing."""
+        """The positions of the complete commit groups. Without damage, no committed group is missing."""
         try:
             with path.open("rb", buffering=16 * kind.sector) as file:
                 header = file.read(kind.sector)
@@ -159,7 +161,7 @@ class LogReader:
             self.damage = _unreadable(path, error)
 
     def read(self, extent: Extent) -> bytes | None:
-        """Return a group's data. If it has become unreadable, set `damage` and return None."""
+        """Return a commit group's data. If it has become unreadable, set `damage` and return None."""
         try:
             with self.path.open("rb") as file:
                 file.seek((1 + extent.start) * self._sector)
@@ -220,7 +222,7 @@ _FIELDS: Final = ("its kind", "its cluster", "its incarnation", "its replica", "
 
 
 def encode_header(kind: str, owner: Owner, place: int, number: int) -> bytes:
-    """The first sector of a file."""
+    """Encode a log file's header sector. *place* is the file's segment number, and *number* its random id."""
     fields = (_MAGIC, 0, _format_of(kind), kind.encode(), *owner, place, number)
     header = bytearray(_HEADER.pack(*fields).ljust(SECTOR, b"\0"))
     header[_CHECKSUM] = crc32(header).to_bytes(4, "big")
@@ -228,8 +230,8 @@ def encode_header(kind: str, owner: Owner, place: int, number: int) -> bytes:
 
 
 def check_header(header: bytes, rest: bytes) -> tuple[int, str | None]:
-    """Return the file number, or a description of the header's defect. The checksum is computed with zeros in its own
-    place. The rest of the header's sector is zero."""
+    """Verify a file's header. Return (file id, None), or (0, description) if it is damaged. The checksum is computed
+    with its own field zeroed, and *rest*, the remainder of the header's sector, must be zero."""
     if len(header) < SECTOR:
         return 0, "its end was cut off"
     stated = int.from_bytes(header[_CHECKSUM], "big")

@@ -32,7 +32,8 @@ class _Home(NamedTuple):
 
 
 class PlacedRecords(MemoryJournal):
-    """Keeps the latest record of each key. What `append` applies gets into a file only by `begin_file`."""
+    """An in-memory journal that tracks which commit group on disk holds each record. `commit` writes to the file,
+    whereas records added by `append` are written only by the next `begin_file`."""
 
     def __init__(self, records: Iterable[Record] = ()) -> None:
         super().__init__(records)

@@ -53,13 +53,14 @@ class Contents(NamedTuple):
     """The decoded contents of a file."""
 
     groups: list[tuple[int, bytes]]
-    """The complete groups and their numbers. Without damage, they include every committed group, with no gap."""
+    """The complete commit groups, as (number, data). Without damage, they include every committed group, with no
+    gap."""
     damage: str | None
     """A description of the damage, or None if no committed data is missing."""
 
 
 class Extent(NamedTuple):
-    """The position of a complete group, in sectors after the file's header."""
+    """The position of a complete commit group, in sectors after the file's header."""
 
     group: int
     start: int
@@ -67,7 +68,8 @@ class Extent(NamedTuple):
 
 
 def encode_group(file: int, group: int, known: int, data: bytes, size: int = SECTOR) -> bytes:
-    """The sectors of a group, each of *size* bytes."""
+    """Encode commit group number *group* as sectors of *size* bytes. *file* is the file's id, and *known* the last
+    group known to be durable."""
     body = len(data).to_bytes(_LENGTH_BYTES, "big") + data
     room = size - _HEADER.size
     last = (len(body) - 1) // room
@@ -85,7 +87,7 @@ def group_size(size: int) -> int:
 
 
 def read_sectors(file: int, data: bytes, size: int = SECTOR) -> tuple[list[Sector | None], str | None]:
-    """Decode *data*. Return its sectors, with None for zero or corrupt ones, and which are corrupt."""
+    """Decode *data*. Return its sectors, with None for zero or corrupt ones, and a description of any corruption."""
     return _read((data[start : start + size] for start in range(0, len(data), size)), file, size, with_data=True)
 
 
@@ -102,14 +104,15 @@ def _read(raws: Iterable[bytes], file: int, size: int, with_data: bool) -> tuple
 
 
 def decode_sectors(file: int, data: bytes, size: int = SECTOR) -> Contents:
-    """The groups in *data*, which are the sectors of a file from its first group on."""
+    """Decode the commit groups in *data*, the contents of a file after its header, and report any damage."""
     sectors, damage = read_sectors(file, data, size)
     extents, damage = _committed(sectors, damage)
     return Contents([(group, body_of(filter(None, sectors[start:end]))) for group, start, end in extents], damage)
 
 
 def locate_groups(file: int, raws: Iterable[bytes], size: int) -> tuple[list[Extent], str | None]:
-    """`decode_sectors` for a stream of sectors. It returns the positions of the groups, without their data."""
+    """Like `decode_sectors`, for a stream of sectors. Return the commit groups' positions instead of their data, and
+    any damage."""
     return _committed(*_read(raws, file, size, with_data=False))
 
 
@@ -133,7 +136,8 @@ def decode_sector(file: int, raw: bytes, size: int, with_data: bool = True) -> S
 
 
 def group_numbers(file: int, data: bytes, size: int) -> list[int | None]:
-    """The group of each sector in *data*, or None where `decode_sector` gives None. It builds no `Sector`."""
+    """Return the commit group number of each sector in *data*, or None for an invalid sector. Unlike `decode_sector`,
+    it builds no `Sector` objects."""
     count, partial = divmod(len(data), size)
     whole = data[: count * size]
     bodies, headers = iter_unpack(f">I{size - _CHECKSUM_BYTES}s", whole), iter_unpack(f">4xIQ{size - 16}x", whole)

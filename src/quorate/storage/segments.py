@@ -30,7 +30,8 @@ SPARE_SEGMENTS: Final = 4
 SEGMENTS_KEPT: Final = 16
 """Number of segments up to which a file is never shrunk."""
 OVERSIZED_CHECKPOINTS: Final = 16
-"""Consecutive checkpoints with less than a quarter in use after which a larger file is shrunk."""
+"""A file with more than `SEGMENTS_KEPT` segments is shrunk after this many consecutive checkpoints at which less than a
+quarter of it was in use."""
 _OLDEST_BYTES: Final = 8
 
 
@@ -40,7 +41,8 @@ class Medium(Protocol):
     number: int
 
     def write_at(self, offset: int, sectors: bytes | memoryview) -> None:
-        """Write sectors. A zero sector at the end of the file is on disk before them."""
+        """Write sectors at *offset*. If necessary, first extend the file durably, so that it always ends in a zero
+        sector."""
 
     def sync(self) -> None:
         """Flush all earlier writes to disk."""
@@ -84,7 +86,7 @@ class Segments:
         """The highest offset ever written."""
 
     def append(self, data: bytes) -> None:
-        """Write a group. It survives a crash of the machine once `sync` has returned."""
+        """Append a commit group. It survives a crash of the machine once `sync` has returned."""
         group, known = self.groups + 1, self._known  # read once, as another thread may sync meanwhile
         body = self._oldest.to_bytes(_OLDEST_BYTES, "big") + data
         left = memoryview(encode_group(self._medium.number, group, known, body))
@@ -105,7 +107,8 @@ class Segments:
         return bool(self._ring) and self._ring[-1].used + group_size(_OLDEST_BYTES + size) <= self.segment_bytes
 
     def horizon(self, size: int) -> int:
-        """Return the first commit group in the newest segments, counting enough for *size* bytes plus spares."""
+        """Return the first commit group of the newest segments that can hold *size* bytes, plus `SPARE_SEGMENTS`; or 0
+        if the file has fewer. Live records in older groups are copied forward."""
         count = size // self.segment_bytes + SPARE_SEGMENTS
         return self._ring[-count].first_group if count <= len(self._ring) else 0
 
@@ -189,7 +192,8 @@ def _row(groups: Mapping[int, list[Sector]], known: int) -> Iterator[tuple[int, 
 
 
 def _is_whole(group: Sequence[Sector]) -> bool:
-    """Whether a commit group has all its sectors. A duplicate replaces a lost sector, or is harmless."""
+    """Whether a commit group has all its sectors. Duplicates are ignored: each is either harmless, or has overwritten a
+    sector that is then found missing."""
     sizes = {sector.place + 1 + sector.left for sector in group}
     return sizes == {len({sector.place for sector in group})}
 

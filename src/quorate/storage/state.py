@@ -36,9 +36,11 @@ REPAIR_BYTES: Final = 8 << 20
 PEAK_FACTOR: Final = 3
 """Maximum size of the files, as a multiple of the state."""
 COMPACTION_FACTOR: Final = PEAK_FACTOR - 1 - 1 / COPY_FACTOR
-"""The multiple at which compaction starts. It may copy the whole state, while changes arrive, to free a file."""
+"""The ratio of file size to state size at which compaction starts. It leaves room below `PEAK_FACTOR` to copy the whole
+state while changes arrive, which may be necessary to free a file."""
 PARTIAL: Final = -1
-"""The sequence number of a partly installed state. Later versions build on it, but it never becomes stable."""
+"""The pseudo sequence number under which a partly installed state is written. Later checkpoints build on it, but it
+never becomes stable."""
 _GROUP_BYTES: Final = 256 << 10
 _NOWHERE: Final = (0, 0)
 _NEW_FILE: Final = "state.new"
@@ -80,31 +82,34 @@ class StateLog:
         self._places: dict[Path, tuple[int, int]] = {}
         """For each leaf the segment of its last whole copy, and its current size. Oldest segment first."""
         self._wanted: list[Path] = []
-        """The leaves that the last write asked for."""
+        """The leaves that compaction or repair wants the next write to include whole."""
         self._live_bytes = 0
         self._patrol = Patrol(STATE)
         self._damaged: set[int] = set()
         """The damaged segments. The live leaves in them and in older segments must be rewritten."""
         self._freed: dict[int, int] = {}
-        """For each segment without live leaves, the first version that does not need it."""
+        """For each segment without live leaves, the first checkpoint that does not need it."""
 
     @property
     def spare_bytes(self) -> int:
-        """The extra space that the files may need without any state growth, negated. Thread-safe."""
+        """Zero, or minus the number of bytes by which the files may still grow even if the state does not.
+        Thread-safe."""
         return min(0, sum(self._used.copy().values()) - PEAK_FACTOR * self._live_bytes)
 
     @property
     def damaged(self) -> list[str]:
-        """The names of the damaged segments that the stable version still needs. Any thread may ask."""
+        """The names of the damaged segments that the stable checkpoint still needs. Thread-safe."""
         return [self._path(number).name for number in sorted(self._damaged.copy())]
 
     @property
     def lacks_leaves(self) -> bool:
-        """Whether the newest version needs a damaged segment too. Any thread may ask."""
+        """Whether the newest checkpoint still depends on a damaged segment, so that leaves must be rewritten.
+        Thread-safe."""
         return any(number not in self._freed for number in self._damaged.copy())
 
     def load(self, sequence_number: int) -> Loaded:
-        """The state at a version that was stable. Raises what `read_log_file` raises, except FileNotFoundError."""
+        """Load the state of the stable checkpoint *sequence_number*. Raises what `read_log_file` raises, except
+        FileNotFoundError."""
         numbers = sorted(self._numbers())
         self._newest = max(numbers, default=0)
         readers = {number: LogReader(self._path(number), STATE, self._owner, number) for number in numbers}
@@ -130,10 +135,10 @@ class StateLog:
         return Loaded(leaves, damages[0] if damages else None)
 
     def write(self, sequence_number: int, leaves: Mapping[Path, Change]) -> list[Path]:
-        """Durably append a version, given the *leaves* that changed since the previous one.
+        """Durably append a checkpoint, given the *leaves* that changed since the previous one.
 
         Returns the paths that the next write must include whole, changed or not, so that their segment can be removed.
-        That write may repeat the same version. After an OSError, repeat the call: it starts a new segment.
+        That write may repeat the same checkpoint. After an OSError, repeat the call: it starts a new segment.
         """
         try:
             if self._file is None or self._file.used > self._segment_bytes:
@@ -160,7 +165,7 @@ class StateLog:
         return self._wanted.copy()
 
     def stabilise(self, sequence_number: int) -> None:
-        """Mark a version as stable, and delete the oldest segments that it does not need."""
+        """Mark a checkpoint as stable, and delete the oldest segments that it does not need."""
         self._stable = sequence_number
         for number in sorted(self._used):
             if number not in self._freed or self._freed[number] > sequence_number:
@@ -175,8 +180,8 @@ class StateLog:
         return self._patrol.rounds
 
     def look(self, size: int) -> Damage | None:
-        """Check the next piece of the segments. If one is damaged, `write` asks for its leaves until all of them
-        stand somewhere else. Then the segment is removed with the older ones."""
+        """Verify the next *size* bytes of the segments, and return any damage found. `write` then requests the damaged
+        segment's leaves until all are rewritten, and the segment is removed along with the older ones."""
         whole = {self._path(number): self._used[number] for number in sorted(self._used) if number not in self._damaged}
         paths = list(whole)
         damage = self._patrol.find_lost(paths, paths[-1:]) or (self._patrol.look(whole, size) if size else None)
@@ -236,7 +241,8 @@ class StateLog:
             yield group
 
     def _to_be_copied(self, oldest: int, room: int) -> list[Path]:
-        """Choose leaves that need a damaged segment, or else one of the oldest segments that make the log too large."""
+        """Return the leaves to rewrite next: those that depend on a damaged segment, or else those in the oldest
+        segments if the log is too large."""
         if lost := self._first(max(self._damaged, default=0), max(REPAIR_BYTES, room)):
             return lost
         allowed = COMPACTION_FACTOR * self._live_bytes + self._garbage_bytes - self._used[self._newest]

@@ -1,4 +1,4 @@
-"""The entries of the state log, and their replay into the leaves of one version.
+"""The entries of the state log, and their replay into the leaves of one version (checkpoint).
 
 Replay takes two passes, each with one group in memory at a time. `History` finds the groups that belong to the version,
 and `Replay` applies them in order.
@@ -35,34 +35,36 @@ class Version(Struct, frozen=True, array_like=True, tag=2):
 
 
 class Rewind(Struct, frozen=True, array_like=True, tag=3):
-    """Discards earlier entries that are newer than this version. Later entries build on it."""
+    """A log entry that discards what was written after checkpoint `sequence_number`. Later entries build on that
+    checkpoint."""
 
     sequence_number: int
 
 
 class Rows(Struct, frozen=True, array_like=True, tag=4, gc=False):
-    """The changed rows of a leaf (`messages.rows`), from the next version on."""
+    """The changed rows of a leaf (`messages.rows`), as of the next checkpoint."""
 
     path: Path
     rows: bytes
 
 
 Entry = Leaf | Version | Rewind | Rows
-"""A `Version` or `Rewind` is always alone in its group, which has one sector."""
+"""An entry of the state log. A `Version` or `Rewind` is always alone in a commit group of one sector."""
 decode_entries: Final = msgspec.msgpack.Decoder(list[Entry]).decode
 Group = tuple[int, Extent]
 """The number of a segment, and a group's position in it."""
 
 
 class History:
-    """Assigns the groups of the log to versions."""
+    """Assigns the state log's commit groups to the checkpoints that they belong to."""
 
     def __init__(self) -> None:
         self._versions: list[tuple[Version, list[Group]]] = []
         self._pending: list[Group] = []
 
     def add(self, group: Group, entries: list[Entry]) -> None:
-        """Take the next group. Its *entries* are needed only if it has one sector."""
+        """Add the log's next commit group. *entries* may be empty for a group of several sectors, which cannot be a
+        `Version` or `Rewind`."""
         match entries:
             case [Version() as version]:
                 self._versions.append((version, self._pending))
@@ -75,7 +77,7 @@ class History:
     def rewind(self, sequence_number: int) -> Version | None:
         """Drop everything after the last version with this number, and return that version if there is one.
 
-        Numbers can repeat or fall: a fetched version may be written after a later one for which nobody vouched.
+        Numbers can repeat or fall: a fetched version may be written after a later one that never became stable.
         """
         self._pending = []
         while self._versions and self._versions[-1][0].sequence_number != sequence_number:
@@ -88,7 +90,7 @@ class History:
 
 
 class Replay:
-    """Applies entries to one copy of the leaves."""
+    """Rebuilds the state's leaves by applying log entries in order."""
 
     def __init__(self) -> None:
         self.homes: dict[Path, int] = {}

@@ -56,7 +56,7 @@ class FileJournal:
                 raise damaged(self.path, f"holds something else than records: {error}") from None
 
     def sync_loaded(self) -> None:
-        """Wait until what `load` has read is on disk, and the file's name too. Raises OSError."""
+        """fsync the file that `load` has read, and its directory. Raises OSError."""
         with self.path.open("rb") as file:
             system.sync_data(file.fileno())
         sync_folder(self.path.parent)
@@ -123,7 +123,8 @@ class FileJournal:
         return self._patrol.rounds
 
     def look(self, size: int) -> Damage | None:
-        """Check the next piece of the file. A damaged file is written anew, as everything is in memory too."""
+        """Verify the next *size* bytes of the file, and return any damage found. A damaged file is rewritten from
+        memory."""
         damage = self._patrol.find_lost([self.path], self._file)
         if damage is None and size and self._segments is not None:
             damage = self._patrol.look({self.path: self._segments.reached}, size, self._segments.stretches())
