@@ -27,7 +27,8 @@ class ChangedLeaves:
         self.charged: dict[Path, int] = {}
         """Growth charged so far, by leaf."""
         self.originals: dict[Path, bytes] = {}
-        """By leaf, its digest at the checkpoint. It is known only where net changes are counted."""
+        """Each changed leaf's digest at the last checkpoint. It is recorded only if growth is counted by net
+        changes."""
 
     def __len__(self) -> int:
         return len(self.contents) + len(self.digests)
@@ -40,7 +41,8 @@ class ChangedLeaves:
         return self.digests.pop(path, None)
 
     def charge(self, path: Path, length: int) -> int:
-        """The growth that a write causes. A changed leaf counts in full, because checkpoints keep its old version."""
+        """Record a write of *length* bytes to a leaf, and return the additional disk growth. A changed leaf counts in
+        full, because checkpoints keep its old version."""
         size, before = length + _DISK_OVERHEAD if length else 0, self.charged.get(path, 0)
         self.charged[path] = size
         return size - before
@@ -57,8 +59,8 @@ class ChangedLeaves:
 
 
 def rebuild(nodes: Nodes, root: bytes, digests: Mapping[Path, bytes]) -> Generator[int, None, bytes]:
-    """Add the inner nodes of the tree that differs from *root* in these subtrees, and return its root. Yields the
-    cost of each step. No subtree may lie in another."""
+    """Build the tree that results from replacing subtrees of *root* with *digests*, and add its inner nodes to *nodes*.
+    Yield the cost of each step, and return the new root digest. The subtrees must not overlap."""
     levels: dict[int, dict[Path, dict[int, bytes]]] = {}
 
     def note(path: Path, digest: bytes) -> None:

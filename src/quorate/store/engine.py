@@ -50,7 +50,7 @@ class MemoryEngine:
         return nsmallest(count, (other for other in self.values if other > key))
 
     def write(self, changes: Changes) -> None:
-        """Make the changes."""
+        """Apply the changes. An empty value deletes its key."""
         for key, value in changes.items():
             if value:
                 self.values[key] = value

@@ -14,7 +14,7 @@ from quorate.store.layout import is_in_tree, is_leaf, node_of
 from quorate.store.nodes import Nodes
 
 SUSPECTS_MAX: Final = 1 << 16
-"""Maximum number of queued suspects. An overflow schedules a full sweep."""
+"""Maximum number of subtrees queued as possible garbage. An overflow schedules a full sweep."""
 _KEYS_A_LOOK: Final = 256
 
 

@@ -20,20 +20,20 @@ _ROWS_AT: Final = 0
 _BLOCKS_AT: Final = 1
 _LEAF_DEPTHS: Final = {_ROWS_AT: 4, _BLOCKS_AT: 6}
 END: Final[Path] = (CHILDREN,)
-"""Comes after all paths."""
+"""A sentinel path that sorts after all real ones."""
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(dict[bytes, bytes]).decode
 
 
 def path_of_row(key: bytes) -> Path:
-    """The bucket that has this key."""
+    """Return the path of the leaf (bucket) that holds the row *key*."""
     first, second, third = sha256(key).digest()[:3]
     return _ROWS_AT, first & 63, second & 63, third & 63
 
 
 def path_of_block(number: int) -> Path:
-    """The leaf that is this block."""
+    """Return the path of the leaf that holds block *number*."""
     return _BLOCKS_AT, number >> 24, number >> 18 & 63, number >> 12 & 63, number >> 6 & 63, number & 63
 
 
@@ -43,7 +43,7 @@ def is_leaf(path: Path) -> bool:
 
 
 def is_in_tree(path: Path) -> bool:
-    """Whether there is such a node, empty or not. Peers may ask for any path."""
+    """Whether *path* is a valid position in the tree, occupied or not. Peers may ask for any path."""
     return not path or (len(path) <= _LEAF_DEPTHS.get(path[0], 1) and all(0 <= child < CHILDREN for child in path))
 
 

@@ -27,9 +27,10 @@ _HELD_TRANSACTIONS: Final = 3
 
 
 class LmdbEngine:
-    """The database in a folder, which is made unless *is_read_only*. It satisfies `store.engine.Engine`.
+    """A `store.engine.Engine` on the LMDB file in *folder*. The file is created unless *is_read_only* is set.
 
-    Raises OSError if the system refuses the file. A damaged file shows when it is used."""
+    Raises OSError if it cannot be opened. Corruption is reported only when the database is used.
+    """
 
     def __init__(self, folder: Path, *, is_read_only: bool = False) -> None:
         self.path: Final = folder / STORE_FILE
@@ -89,7 +90,8 @@ class LmdbEngine:
             return True
 
     def write_again(self) -> None:
-        """Copy the open file to its path, and go on with the copy. For the writing thread. Raises OSError."""
+        """Recreate a deleted or replaced database file from the open one, and switch to the copy. Call this from the
+        writing thread. Raises OSError."""
         new = self.path.with_suffix(".new")
         try:
             if disk_usage(new.parent).free < self._file_bytes:
@@ -139,7 +141,8 @@ class LmdbEngine:
         return True
 
     def _grow_map(self) -> None:
-        """Reopen the file, because a `set_mapsize` that fails leaves the database without any map."""
+        """Enlarge the memory map by reopening the file. `set_mapsize` is avoided, as its failure leaves the database
+        without any map."""
         size = self._opened().info()["map_size"]
         if size >= _MAP_BYTES_MAX:
             raise OSError(errno.ENOSPC, "the store has reached its largest size", os.fspath(self.path))

@@ -62,7 +62,7 @@ class Nodes:
         """The paths of the damaged nodes themselves."""
         self.is_unreadable = False
         self.spares: dict[bytes, bytes] = {}
-        """Copies of nodes that cannot be fetched, by their digests."""
+        """In-memory copies of the nodes of checkpoint 0, by digest. No peer could supply them if they were damaged."""
         self._is_refused = False
         self._cache: OrderedDict[bytes, bytes] = OrderedDict()
         self._changes: dict[bytes, bytes] = {}
@@ -199,7 +199,8 @@ class Nodes:
         return self.is_written(0) or sum(batch.size for batch in self._unwritten) <= UNWRITTEN_BYTES_MAX
 
     def wait_for_room(self) -> None:
-        """Block until the write backlog has room. Return early on a disk error: the replica pauses after this turn."""
+        """Block until the write backlog has room. Return early on a disk error: the replica pauses after this event
+        loop turn."""
         with suppress(OSError):  # without a writer the next checkpoint raises it
             while not self.has_room() and not self._is_refused:
                 self.is_written(_WAIT_SECONDS)
@@ -215,7 +216,8 @@ class Nodes:
         return True
 
     def write(self, changes: Changes) -> None:
-        """Give changes to the engine. Raises OSError. An unreadable database is replaced later, and gets none."""
+        """Write changes to the engine. Raises OSError. They are dropped if the database is unreadable, as it will be
+        replaced."""
         try:
             if not self.is_unreadable:
                 self.engine.write(changes)

@@ -26,7 +26,8 @@ class Pruning(Gathering):
         self._keys: deque[bytes] = deque()
 
     def step(self) -> dict[Path, bytes] | None:
-        """Prune the next few nodes. Returns what `Tree.find_lacking` should."""
+        """Prune the next few nodes. Return the paths and digests of inner nodes to fetch, or None while waiting for the
+        disk or for peers."""
         if not self._nodes.is_written(0):
             return None
         if not self._keys:

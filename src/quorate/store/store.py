@@ -20,19 +20,21 @@ from quorate.store.tree import Tree
 _BLOCK: Final = b"block %d"
 _ACCESS_WORK: Final = 25_000
 _BYTE_WORK: Final = 5
-"""What an access costs (`quorate.contract.budget`), whether its leaf is in memory or on disk."""
+"""Budget units charged per access and per byte (`quorate.contract.budget`), whether the leaf is in memory or on
+disk."""
 _NESTED_CALLS: Final = 32
 """Upper bound on the call depth of any store method."""
 
 
 class _Original(NamedTuple):
-    """A leaf before the present operation wrote to it. It has no contents, as these may not fit into memory."""
+    """The digests of a leaf before the current operation wrote to it. The contents are not kept, as they may not fit
+    into memory."""
 
     digest: bytes
     rows: dict[bytes, bytes]
     """The digests of the former values of the rows that were written."""
     block: bytes | None
-    """The name of the block; None: the leaf has rows."""
+    """The block's name in the call log, or None if the leaf holds rows."""
 
 
 class Store:
@@ -107,8 +109,9 @@ class Store:
 
     @contextmanager
     def operation(self, state_format: int = 1) -> Iterator[None]:
-        """Account for one operation by its net changes, unless each access counts. A service's cache may save
-        reads, redundant writes and nested operations at some replicas only, so these must leave no trace."""
+        """Context manager that charges one operation for its net changes rather than per access, unless
+        `deterministic_access` is set. A service's cache may avoid reads, redundant writes and nested operations at some
+        replicas only, so these must not count."""
         if self.deterministic_access or self._originals is not None:
             yield
             return

@@ -23,14 +23,15 @@ COST_A_CALL: Final = 512 << 10
 """Work per call of `digest`, in bytes hashed: about a millisecond."""
 SCRUBBED_A_ROUND: Final = 4 << 20
 RESTING_ROUNDS: Final = 240
-"""The pause between two passes of the scrubber over the same tree: a minute by default."""
+"""Number of scrub rounds to skip between two passes over an unchanged tree: a minute by default."""
 COLLECTED_A_ROUND: Final = 256
 PRUNE_AFTER_BYTES: Final = 4 << 20
-"""Minimum transfer size for pruning the old state. Smaller transfers fit into the reserve."""
+"""Minimum transfer size for pruning the old state. Smaller transfers fit into the disk reserve."""
 _WAIT_SECONDS: Final = 0.0002
 """Time that `digest` waits for the disk, so that its polling caller does not spin."""
 _MARK: Final = (END, leaf_digest(END, b"repair"), b"repair")
-"""A marker node stored during a repair, when the stable checkpoint may have a root but little else."""
+"""A marker node that is on disk during a repair. It tells a restart that the stable checkpoint may be incomplete
+although its root exists."""
 
 
 class Tree:
@@ -86,7 +87,7 @@ class Tree:
             for path, data in first.items():
                 self._changed.put(path, data)
             self.write_checkpoint(0)
-        with suppress(StoreDamaged):  # nobody vouches for checkpoint 0, so no peer could repair it
+        with suppress(StoreDamaged):  # checkpoint 0 has no certificate, so no peer could repair it
             self.nodes.spares = {digest: data for _, digest, data in self.nodes.walk(self._root)}
 
     @property
@@ -103,7 +104,7 @@ class Tree:
         self._root, self._newest = root, sequence_number
         self._roots.release(())
         self._roots.hold(sequence_number, root)
-        if self._roots.stable is not None:  # a replica that recovers may not believe its stable checkpoint
+        if self._roots.stable is not None:  # a recovering replica may have discarded its stable checkpoint
             self._roots.stable = min(self._roots.stable, sequence_number)
 
     # ---------------------------------------------------------------------------------------------- leaves
@@ -137,7 +138,7 @@ class Tree:
             self.nodes.wait_for_room()
 
     def count_growth(self, path: Path, length: int) -> None:
-        """Count a written leaf against the headroom."""
+        """Subtract a written leaf's size from the state's remaining growth allowance."""
         self.headroom[0] -= self._changed.charge(path, length)
 
     def count_net_growth(self, path: Path, length: int, before: bytes, after: bytes) -> None:
@@ -166,8 +167,8 @@ class Tree:
         return self.digest(sequence_number)
 
     def digest(self, sequence_number: int) -> bytes | None:
-        """The digest of a held checkpoint, once it is on disk. Each call does a little of the work. Raises
-        StoreDamaged, and without a writer OSError."""
+        """Do one step of writing the pending checkpoint. Return the digest of checkpoint *sequence_number* once it is
+        on disk, or else None. Raises StoreDamaged, and OSError if there is no background writer."""
         if self._frozen is not None:
             work, self._work = self._work or self._steps(self._frozen), None  # after an error it begins again
             spent = 0
@@ -306,8 +307,8 @@ class Tree:
             self.nodes.add(*_MARK)
 
     def make_room(self) -> None:
-        """Give up all checkpoints, and keep only the nodes of the tree that is being gathered. Until that is adopted,
-        the store counts as damaged, also after a restart."""
+        """Free disk space during a state transfer, by discarding every node that is not in the tree being fetched.
+        Until that tree is adopted, the store counts as damaged, even across a restart."""
         if self._gathering is None or isinstance(self._gathering, Pruning) or self._staged_bytes < self._prune_after:
             return
         self._prune_after = 2 * self._staged_bytes  # each time costs a pass over the disk, and the transfer has to end
@@ -315,7 +316,7 @@ class Tree:
         self.nodes.spares.clear()
         self.nodes.add(*_MARK)
         for old in self._roots.kept() - {self._gathering.root}:
-            self.nodes.remove((), old)  # first, so that no restart takes such a tree for whole
+            self.nodes.remove((), old)  # root first, so that a restart cannot mistake the tree for complete
         self.nodes.flush()
         self._gathering = Pruning(self.nodes, self._gathering.root)
 
@@ -349,7 +350,7 @@ class Tree:
         self._staged_bytes += len(data)
 
     def is_gathered(self) -> bool:
-        """Whether the whole tree is on disk."""
+        """Whether the whole tree being fetched is on disk."""
         if self._gathering is None or isinstance(self._gathering, Pruning) or not self._gathering.is_complete:
             return False
         if self.nodes.find(*_MARK[:2]):
