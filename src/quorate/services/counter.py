@@ -49,7 +49,7 @@ class CounterService(TableService):
         return True
 
     def only_reads(self, operation: bytes) -> bool:
-        """Only `add` changes something."""
+        """Whether *operation* is read-only: anything but `add` is."""
         return operation.split()[:1] != [b"add"]
 
 

@@ -28,6 +28,7 @@ def move_into(
     leaves: MutableMapping[Path, bytes],
     between_pieces: Callable[[], object] = tuple,
 ) -> None:
-    """Install *leaves*, which the caller gives up. A service made of tables frees them piece by piece."""
+    """Install *leaves* in a service, which takes ownership of them. A table-based service frees them piece by piece,
+    and calls *between_pieces* in between."""
     has_tables = hooks_of(service).record_changes is not None
     service.install(sequence_number, LazyLeaves(leaves, between_pieces) if has_tables else dict(leaves))

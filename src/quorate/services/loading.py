@@ -173,7 +173,8 @@ def _module(name: str, module_name: str) -> ModuleType:
 
 
 def _service_of(name: str, module_name: str) -> Callable[[], ObjectsService]:
-    """The service of a module's replicated classes. A file of the user's may change while the cluster runs."""
+    """Return a factory for the service of a module's replicated classes. A user's module is versioned, as its file may
+    change while the cluster runs."""
     search_current_folder()
     path = source_of(name)
     if path is None or path.suffix != ".py":

@@ -64,7 +64,7 @@ class Description(NamedTuple):
     gateway: Gateway | None = None
     """The gateway that `up` and `gateway` run, and `chaos` too if `callers` is set."""
     encode: Callable[[Sequence[bytes]], bytes] = b" ".join
-    """For `invoke` and `bench`: the operation that the words of a command line stand for."""
+    """For `invoke` and `bench`: encodes command-line words as an operation."""
     for_people: Callable[[bytes], str] = _as_text
     """Formats a result for a terminal."""
     for_programs: Callable[[bytes], bytes] = bytes
@@ -76,7 +76,7 @@ class Description(NamedTuple):
     count_keys: Callable[[Path, bytes], int] | None = None
     """For `backup` and `verify`: the number of keys in a leaf of the state. The leaf is not verified yet."""
     sample_operation: Callable[[Random], bytes] | None = None
-    """For `sim` and `campaign`: draws one operation. A method of this name on the service comes first."""
+    """For `sim` and `campaign`: generates a random operation. A method of this name on the service takes precedence."""
     dialect: Callable[[], Any] | None = None
     """For `attack` and `chaos`: makes the `lab.attack.dialects.Dialect` that uses the service as registers."""
     callers: Callable[[Sequence[Any], Sequence[tuple[str, int]], int], Any] | None = None
@@ -90,7 +90,7 @@ class Description(NamedTuple):
     show_operation: Callable[[bytes], str] = _as_text
     """For `receipt verify`: an operation as it is shown in a terminal."""
     why_unprovable: Callable[[bytes], str | None] = lambda operation: None
-    """For receipts: why the result of an operation does not prove its execution; None: it does."""
+    """For receipts: returns why an operation's result would not prove its execution, or None if it would."""
 
 
 def describe(name: str) -> Description:

@@ -95,17 +95,18 @@ class StoreService:
 
     @property
     def disk_headroom(self) -> Headroom:
-        """See `quorate.contract.headroom`."""
+        """The number of bytes by which the state may still grow (`quorate.contract.headroom`)."""
         return self.store.tree.headroom
 
     @property
     def read_tracker(self) -> Tracker | None:
-        """See `quorate.contract.tracking`."""
+        """Tracks the keys that watches read (`quorate.contract.tracking`). None if a subclass keeps state outside the
+        store."""
         return None if has_own_state(self, StoreService) else self.store.tracker
 
     @property
     def request_budget(self) -> Budget:
-        """See `quorate.contract.budget`."""
+        """The work that the current request may still do (`quorate.contract.budget`)."""
         return self.store.budget
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
@@ -134,7 +135,7 @@ class StoreService:
 
 
 def tree_of(service: Service) -> Tree | None:
-    """The tree of a service on a store; None for any other service."""
+    """Return the Merkle tree of a disk-backed service, or None for any other service."""
     tree = hooks_of(service).stored_tree
     return tree if isinstance(tree, Tree) else None
 

@@ -124,7 +124,8 @@ class TableService:
 
     @property
     def read_tracker(self) -> Tracker | None:
-        """See `quorate.contract.tracking`."""
+        """Tracks the keys that watches read (`quorate.contract.tracking`). None if a subclass keeps state outside the
+        table."""
         return None if has_own_state(self, TableService) else self.table.tracker
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
@@ -160,7 +161,8 @@ class TableService:
 
 
 def keys_in_leaf(path: Path, leaf: bytes) -> int:
-    """The number of keys in a leaf of a table. The header of its msgpack array says so; the rest may be anything."""
+    """Return the number of keys in a table's leaf. Only the msgpack array header is read, so the rest need not be
+    valid."""
     if not leaf:
         return 0
     match leaf[0]:

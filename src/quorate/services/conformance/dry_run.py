@@ -24,7 +24,8 @@ _LIMITS: Final = {
     -signal.SIGPROF: f"{CPU_SECONDS} seconds of CPU time",
     -signal.SIGALRM: f"{WALL_SECONDS} seconds",
 }
-"""The exceeded limit, by exit code. The signals kill the child, since no handler runs during a loop in C."""
+"""Describes the limit that the child exceeded, by its exit code. The time limits use fatal signals, since no handler
+runs during a loop in C."""
 
 
 class DryRun(NamedTuple):
