@@ -84,8 +84,8 @@ class _Outbox:
         return self._size
 
     def put(self, frame: bytes, at_once: bool = False) -> bool:
-        """Queue *frame*, to be written with all others of this turn, or *at_once*. Returns False if there is no
-        room."""
+        """Queue *frame*, to be written with all others of this event loop iteration, or *at_once*. Returns False if
+        there is no room."""
         size = len(frame) + PREFIX_BYTES
         if at_once and not self._size and not self.is_paused:
             self._counters.frames_out += 1
@@ -232,7 +232,7 @@ class Link:
         self._handler.link_closed(self, self._close_reason)
 
     def _record_failure(self, error: Exception) -> str:
-        """Set `close_code` and `close_summary`, and return the text."""
+        """Set `close_code` and `close_summary` from *error*, and return the full close reason."""
         self.close_summary = "connection lost"
         if isinstance(error, FrameTooLarge):
             self.close_code, self.close_summary = Code.FRAME_TOO_LARGE, FRAME_TOO_LARGE

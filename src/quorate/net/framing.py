@@ -153,7 +153,8 @@ def _pre_prepare_bytes(configuration: ClusterConfiguration) -> int:
 
 
 def _reply_bytes(configuration: ClusterConfiguration) -> int:
-    """The size of a REPLY, without the result that fills it (EXEC-3). Each result has a header."""
+    """Return the size bound of a REPLY with `reply_bytes_max` of results and a header for each. It excludes the last
+    result, which may cross that limit (EXEC-3)."""
     results = configuration.settings.reply_bytes_max + OPERATIONS_MAX * _HEADER
     return _envelope_bytes(configuration, _FIXED + _HEADER + results)
 

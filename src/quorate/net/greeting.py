@@ -48,8 +48,8 @@ class HandshakeProtocol(asyncio.Protocol):
         only_asks: bool = False,
         over_limit: OverLimit | None = None,
     ) -> None:
-        """With *only_asks*, probe the peer: wait for its HELLO, and send ours only to the expected key or if one side
-        lacks the chain. The prober may not be a member, and would be logged as a stranger."""
+        """With *only_asks*, probe the peer: wait for its HELLO, and send ours only if it has the expected key or is in
+        another configuration. The prober may not be a member, and would otherwise be logged as an unknown key."""
         self._expected = expected_public_key
         self._number = identity.number
         self._owes_hello = only_asks
@@ -90,7 +90,7 @@ class HandshakeProtocol(asyncio.Protocol):
             self._transport.write(self._handshake.hello)
 
     def data_received(self, data: bytes) -> None:
-        """Take part in the handshake; hand over to the link when it is done."""
+        """Feed received bytes to the handshake. Once it completes, create the link and pass it any remaining bytes."""
         if self._is_over or self._transport is None:
             return
         self._handshake.channel = self._transport.get_extra_info(CHANNEL, b"")

@@ -10,22 +10,23 @@ After a change of members the digest keeps its first 16 bytes. The configuration
 follow. So both sides see which of them knows the later one. That side refuses with MOVED, and sends the size and the
 bytes of the transitions that the other lacks (MEMBER-7). They prove themselves, and are no secret.
 
-The *half* of a replica is new whenever it starts. The present session keys between the replica and its clients
-follow from it (KEY-5). So a client that connects after a recovery believes nothing that was made with the old keys.
-Clients have no half. They send `FOLLOWS_CHANGES`, and those of earlier versions send zeros.
+The *half* (public key share) of a replica is new whenever it starts. The present session keys between the replica and
+its clients follow from it (KEY-5). So a client that connects after a recovery believes nothing that was made with the
+old keys. Clients have no half. They send `FOLLOWS_CHANGES`, and those of earlier versions send zeros.
 
 Over TLS the signature also covers the two certificates of the connection, as its side sees them. An attacker in the
 middle with certificates of its own makes both PROOFs wrong, whoever signed these certificates.
 
 A signature covers the role and the fresh random bytes of both sides, and begins with words of its own. So a PROOF
-cannot be reflected, replayed, or taken for the signature of a message. A side signs only for members, so a stranger
+cannot be reflected, replayed, or taken for the signature of a message. A side signs only for members, so an unknown key
 costs one look-up. Replicas are in the configuration, and clients are in the access table of the replica that they
 connect to. A former replica gets a PROOF too, and then a refusal: it has to know who has its transition (MEMBER-12).
 
 **Version 1** is for clusters whose configuration has format 1, as older versions of Quorate may be among their
 members. Its PROOF is "P" | MAC(own session key to the other; role | both HELLOs), 33 bytes, and names no half.
 
-A link only says who pays for what arrives. Every frame on it is authenticated by itself (`auth.authenticator`).
+A link only determines whose rate limit incoming data counts against. Every frame on it is authenticated by itself
+(`auth.authenticator`).
 """
 
 from __future__ import annotations
@@ -166,7 +167,7 @@ class Peer(NamedTuple):
 
     public_key: bytes
     replica_id: int | None
-    """None for a client."""
+    """The peer's replica id, or None for a client."""
     name: str
     half: bytes = NO_HALF
     """A replica's key share, from which its session keys with clients are derived."""
@@ -240,7 +241,7 @@ class Identity:
         return self._key_pair.verifier(peer.public_key).verify(proven, signature)
 
     def proof_keys(self, peer: Peer) -> tuple[bytes, bytes]:
-        """Version 1: the keys of the two PROOFs. They are derived once for each member."""
+        """Return the MAC keys of our PROOF and the peer's, for handshake version 1. They are cached per member."""
         keys = self._proof_keys.get(peer.public_key)
         if keys is None:
             own, other, domain = self.public_key, peer.public_key, self.configuration.domain()
@@ -333,7 +334,8 @@ class Handshake:
         return rest
 
     def _read_hello(self, hello: bytes) -> Hello:
-        """Parse a HELLO. Refuse another cluster or incarnation, and answer an earlier configuration with the chain."""
+        """Parse a HELLO. Refuse another cluster or incarnation, and answer an earlier configuration with the
+        transitions that it lacks."""
         identity = self._identity
         number = identity.number_in(hello[_DOMAIN_AT:_KEY_AT])
         if number in (None, identity.number) and hello[len(MAGIC)] != identity.version:
@@ -346,7 +348,8 @@ class Handshake:
         return heard
 
     def _await_chain(self) -> None:
-        """Read the chain from a peer in a later configuration. Nothing is sent, so that the peer can close at once."""
+        """Read the chain of transitions from a peer in a later configuration. Nothing is sent, so that the peer can
+        close at once."""
         received, moved = self._received, refusal_bytes(Refusal.MOVED)
         size = int.from_bytes(received[REFUSAL_BYTES:_CHAIN_AT]) if len(received) >= _CHAIN_AT else 0
         if not moved.startswith(received[:REFUSAL_BYTES]) or size > 2 * CHAIN_BYTES_MAX:
@@ -439,8 +442,8 @@ def _refusal_of(number: int) -> Refusal:
 
 
 def _check_prefix(received: bytes, identity: Identity) -> None:
-    """Refuse bytes that are no HELLO at the first wrong byte, and a version that this side does not speak. A cluster of
-    version 1 speaks the present one from its first change of members on."""
+    """Raise HandshakeRefused as soon as *received* cannot be the start of a HELLO in a supported version. A version 1
+    cluster switches to the current version at its first reconfiguration, so it accepts both."""
     versions = (1, VERSION) if identity.version == 1 or identity.number else (VERSION,)
     if received[:1] == _REFUSAL:
         if len(received) >= REFUSAL_BYTES:

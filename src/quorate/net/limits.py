@@ -32,7 +32,7 @@ class LinkLimits(NamedTuple):
     unsent_bytes_per_key_max: int = 2 << 30
     """Maximum of the send buffers of one key together. Beyond it the links with the largest ones are closed."""
     silence_seconds: float = 20.0
-    """Time after which a dialer replaces a link that owes an answer (`net.watchdog`)."""
+    """Time after which a dialer replaces a link on which it has sent data but received none (`net.watchdog`)."""
 
 
 class Meter:

@@ -1,7 +1,7 @@
 """Mutually authenticated links over TCP. `listen` accepts peers, and a `Dialer` connects to one.
 
 Between two replicas the one with the higher id connects. Clients connect to all replicas. What happens is counted by
-reason, for `quorate status`: garbage, strangers, floods, and frames that are too large.
+reason, for `quorate status`: garbage, unknown keys, floods, and frames that are too large.
 """
 
 from __future__ import annotations
@@ -66,8 +66,8 @@ _OTHERS: Final = "others"
 _RECONNECT_SECONDS: Final = 0.05
 _RECONNECT_SECONDS_MAX: Final = 2.0
 _OTHER_ADDRESS_SECONDS: Final = 1.0
-"""Connect timeout for an address that has not worked before, if there is another to try. `quorate status` waits only
-two seconds, and a member that was found before most likely only restarts."""
+"""Connect timeout for an address that has not worked before, if there is an alternative. It is short because `quorate
+status` waits only two seconds, and a member reached before is more likely restarting than moved."""
 _STEADY_SECONDS: Final = 1.0
 """Lifetime after which a link counts as successful, which resets the reconnection backoff."""
 _LIMITS: Final = LinkLimits()
@@ -363,7 +363,7 @@ class Dialer:
 
     @property
     def reason(self) -> Reason:
-        """`failure`, with its code."""
+        """Why the last connection failed or ended, as text and code."""
         return Reason("no name server has answered for its name") if self._name.is_unanswered else self._failure
 
     def send(self, frame: bytes, at_once: bool = False) -> bool:
@@ -426,7 +426,7 @@ class Dialer:
                 link.abort(SILENT)
 
     async def _reach(self, end: float) -> None:
-        """Connect to one of the host's addresses until *end*, first to the one where the member was found last.
+        """Try the host's addresses in turn until time *end*, starting with the one that last worked.
 
         Each address gets at most an equal share of the time. A network may swallow all packets to one of them, for
         example to the IPv6 address, without any sign."""

@@ -22,7 +22,8 @@ if TYPE_CHECKING or native.is_used:
     from quorate_native import Switchboard as Sockets
 
 FRAMES_MAX: Final = 256
-"""Maximum number of frames read per turn, shared evenly among links, so that a flood delays others only briefly."""
+"""Maximum number of frames read per event loop turn, shared evenly among links, so that a flood delays others only
+briefly."""
 
 
 class Switchboard:
@@ -153,7 +154,7 @@ def switchboard_if_compiled() -> Switchboard | None:
 
 
 class CompiledLink(Link):
-    """A link on a `Switchboard`."""
+    """A link whose socket the native extension reads and writes, through a `Switchboard`."""
 
     is_compiled = True
 

@@ -295,7 +295,7 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
             self._shake_hands()
 
     def data_received(self, data: bytes) -> None:
-        """Decrypt, and hand over everything that one read brought."""
+        """Decrypt received bytes, and pass the plaintext to the protocol above in one call."""
         if self._error is not None:
             return
         if not self._has_begun:

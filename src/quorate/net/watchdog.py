@@ -9,7 +9,8 @@ from quorate.net.connection import Link
 
 SILENT: Final = "silent, although the peer answers new connections"
 CHECKS: Final = 5
-"""Number of silent checks in a row after which a link is stuck. Unlike a deadline, a count ignores our own pauses."""
+"""Number of consecutive checks without incoming data after which a link counts as stuck. Unlike a deadline, a count is
+not affected by pauses of this process."""
 _PING_AT: Final = 2
 _PROBES: Final = 2
 
