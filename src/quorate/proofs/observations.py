@@ -1,8 +1,8 @@
 """Observations: signs that a replica is faulty which cannot be proved to a third party. Pure.
 
-PROOF-6  A refused message counts against a replica only if it is its own, and came by its own link. Otherwise a liar
-         could pass on a correct replica's message with something wrong beside it. A replica is named if f + 1 others
-         refuse its messages, or if the reader's own key has outvoted it.
+PROOF-6  A refused message counts against a replica only if that replica wrote it and delivered it. Otherwise a liar
+         could pass on a correct replica's message with an invalid attachment. A replica is named if f + 1 others refuse
+         its messages, or if the reader's own key has outvoted it.
 """
 
 from __future__ import annotations
@@ -19,9 +19,11 @@ REMEMBERED: Final = 3_600_000_000
 CLIENTS_MAX: Final = 32
 """Maximum number of clients whose complaints about one replica are counted."""
 OBJECTIONS_USUAL: Final = 10
-"""Refused messages to tolerate: a correct replica sends some before it notices that its state is damaged."""
+"""Number of refused messages tolerated before a replica is suspected. A correct one sends some before it notices that
+its state is damaged."""
 REFUSALS_USUAL: Final = 100
-"""Refused frames to tolerate: a correct replica sends some while it restarts or rotates its keys."""
+"""Number of refused frames tolerated before a replica is suspected. A correct one sends some while it restarts or
+rotates its keys."""
 COMPLAINTS_USUAL: Final = 2
 
 
@@ -91,5 +93,5 @@ def refuses(report: Report, peer: int, keys_change: bool) -> bool:
 
 
 def complainants(report: Report, peer: int) -> set[str]:
-    """Return the keys of the clients that have repeatedly reported outvoting *peer*."""
+    """Return the keys of the clients that have repeatedly reported that a reply of *peer* contradicted a quorum's."""
     return {client for client, count in report.complaints.get(str(peer), {}).items() if count > COMPLAINTS_USUAL}

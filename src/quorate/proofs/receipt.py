@@ -54,7 +54,7 @@ def digests_of(request: bytes, result: bytes) -> tuple[bytes, bytes]:
 
 
 def has_signed(configuration: ClusterConfiguration, signed: Signed, said: bytes) -> bool:
-    """Whether a member has signed a statement."""
+    """Whether *signed* is a valid signature of the bytes *said* by a replica of *configuration*."""
     if signed.replica >= configuration.replica_count:
         return False
     return PublicKey(bytes.fromhex(configuration.replicas[signed.replica].public_key)).verify(said, signed.signature)

@@ -72,7 +72,7 @@ class ReceiptSigner(Generic[_Asker]):
 
     @property
     def is_waiting(self) -> bool:
-        """Whether requests are waiting, so that `settle` must be called after each turn."""
+        """Whether requests are waiting, so that `settle` must be called after each event loop turn."""
         return bool(self._waiting)
 
     def ask(self, asker: _Asker, question: Attest, now: int) -> Attestation | int | None:

@@ -31,7 +31,8 @@ class Trust(NamedTuple):
     service: str
     """The service name, taken from the anchor because no signature covers it."""
     is_same_incarnation: bool | None
-    """False: only the keys are the same, as after a restore. None: the fingerprint leaves that open."""
+    """Whether the proof is from the anchor's incarnation. False if only the keys match, as after a restore; None if a
+    fingerprint cannot tell."""
 
 
 def configuration_in(path: Path) -> ClusterConfiguration:
@@ -58,7 +59,7 @@ def anchor_of(keys: str | os.PathLike[str] | None, wanted: str | None) -> Anchor
 
 
 def oldest_fingerprint(present: ClusterConfiguration) -> str:
-    """Return the fingerprint of the first configuration, which vouches for all later ones.
+    """Return the fingerprint of the first configuration, from which all later ones can be verified.
 
     If the chain no longer reaches back to it, return that of *present*.
     """
@@ -67,7 +68,8 @@ def oldest_fingerprint(present: ClusterConfiguration) -> str:
 
 
 def trust(anchor: Anchor, signing: ClusterConfiguration) -> Trust:
-    """Verify that *anchor* vouches for the replicas of *signing*. Raises InvalidProof."""
+    """Verify that the replicas of configuration *signing* belong to the cluster that *anchor* identifies. Raises
+    InvalidProof."""
     return _by_fingerprint(anchor, signing) if isinstance(anchor, str) else _by_keys(anchor, signing)
 
 
