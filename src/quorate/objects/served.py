@@ -50,9 +50,7 @@ class Served:
         self._by_class: Final = {
             one.kind.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
         }
-        """The classes by Python type, for `open_object`. Here built-in classes check their stored values too, because
-        the calling method uses them.
-        """
+        """The classes by type, for `open_object`. Here built-in ones check their values too, as methods use them."""
         self._by_name: Final[dict[str, list[StoredClass]]] = {}
         for stored in self.classes.values():
             self._by_name.setdefault(stored.kind.name, []).append(stored)

@@ -84,7 +84,7 @@ class Server:
         self._jobs: dict[int, Job] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._let_go: deque[int] = deque(maxlen=_LET_GO_MAX)
-        """Threads that got EINTR and are about to close their files. A slow `close` of theirs is interrupted too.
+        """Threads that got EINTR. Their slow `close` calls are interrupted too, to save a Ctrl-C for each file.
 
         Any other request from such a thread removes it.
         """

@@ -83,7 +83,7 @@ class Scope:
                 self.flags.add(layout)
 
     def find(self, name: str, module: str) -> Layout | None:
-        """The class of this name."""
+        """Return the layout of the class *name* from *module*, following moves, or None if it is unknown."""
         if module == "builtins":
             found = getattr(builtins, name, None)
             return layout_of(found) if isinstance(found, type) else None
@@ -117,7 +117,7 @@ class OpenScope(Scope):
     """A client's class registry for decoding: every class that it has sent or imported. It varies by process."""
 
     def find(self, name: str, module: str) -> Layout | None:
-        """The class of this name."""
+        """Return the layout of the class *name* from *module*, also searching imported modules, or None."""
         known = self._known.get(name, {}).get(module)
         if known is not None:
             return known
