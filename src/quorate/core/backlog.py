@@ -38,7 +38,7 @@ class Backlog:
     def extend(self, log: MessageLog, stable: int) -> None:
         """GC-2: copy the batches that peers need from the log, before its low watermark moves to *stable*."""
         if not self.leases:
-            return  # a look at the log would take it from the native core
+            return  # reading the log would force the native core to hand it back
         after = max(min(self.leases.values()).after, next(reversed(self.digests), 0), log.low_watermark - log.window)
         for number in range(after + 1, min(stable, log.high_watermark) + 1):
             digest = log.decided_digest(number)

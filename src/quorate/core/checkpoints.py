@@ -275,7 +275,8 @@ def stable_records(core: Core) -> tuple[CheckpointRecord, StableRecord] | None:
 
 
 def release_old(core: Core) -> None:
-    """Forget the checkpoints below the low watermark, unless another replica is fetching them, or may begin to."""
+    """Discard the checkpoints below the low watermark, except those pinned for a state transfer or kept for joining
+    replicas."""
     pinned = {number for number, _, _ in core.pins.values()} | core.succession.lingering.keys()
     core.checkpoints.held = {
         number: held

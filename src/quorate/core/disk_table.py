@@ -14,7 +14,8 @@ from quorate.errors import MalformedMessage
 from quorate.messages.protocol import Natural, Request
 
 NEW_CLUSTER_BATCHES: Final = 1024
-"""Last sequence number at which reported capacities count, so an established cluster keeps its limits."""
+"""Last sequence number at which reported disk capacities are accepted. They size a new cluster's limits, and must not
+change an established one's."""
 OUT_OF_TURN: Final = "a disk report that is not its sender's next"
 
 
@@ -23,7 +24,8 @@ class DiskReport(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
 
     is_low: bool = False
     capacity: Natural | None = None
-    """The bytes available to a new cluster's state, if the service's initial limits need more."""
+    """Disk bytes available to a new cluster's state. Reported only if that is less than the service's initial limits
+    need."""
     limit: Annotated[int, Meta(ge=-NO_LIMIT)] | None = None
     """The value of `DiskTable.grown` up to which this disk can hold the state."""
 

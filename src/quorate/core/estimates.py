@@ -48,7 +48,7 @@ class Estimate(NamedTuple):
 
 
 NEARBY: Final = Estimate()
-"""The zero estimate, for local or unmeasured links."""
+"""The estimate of zero network delay, for local or unmeasured links."""
 
 
 class _Carried(NamedTuple):

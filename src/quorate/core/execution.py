@@ -61,7 +61,7 @@ def execute_batch(core: Core, sequence_number: int, batch: OpenBatch) -> bool:
     tentative = core.tentative
     if tentative is not None and tentative.batch.digest == batch.digest:
         core.tentative = None
-        if tentative.view != core.view:  # its replies are of another view than its peers'
+        if tentative.view != core.view:  # its tentative replies name a different view than its peers'
             answer(core, tentative.executions)
         finish(core, sequence_number, batch, tentative.executions)
     else:
@@ -122,7 +122,7 @@ def go_back(core: Core) -> None:
     except Exception as error:  # noqa: BLE001 - whatever a service raises
         core.refuse("SERVICE", f"raised {type(error).__name__}", "revert")
         core.note("state-damaged", sequence_number=first, reason=f"revert raised {type(error).__name__}: {error}")
-        core.diverged_at = max(first - 1, 0)  # below the checkpoint, which is whole: others may fetch it from here
+        core.diverged_at = max(first - 1, 0)  # below the checkpoint, which is intact and still served to peers
 
 
 def repeat_since(core: Core, first: int) -> None:

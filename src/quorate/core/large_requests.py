@@ -48,7 +48,8 @@ def beside_proposal(core: Core, requests: list[Waiting]) -> bytes:
 
 
 def frame_or_digest(core: Core, waiting: Waiting) -> bytes:
-    """The digest of a request, if all replicas probably have it from its client; else the request itself."""
+    """Return what a PRE-PREPARE carries for a request: its digest if all replicas probably have it from the client, or
+    else its frame."""
     if not is_separate(core, waiting.frame):
         return waiting.frame
     client = waiting.request.client

@@ -133,7 +133,7 @@ class PartedNode:
         self._follow()
 
     def _follow(self) -> None:
-        """Select a part list, and drop the parts that are on no list."""
+        """Select the list of part digests to download by, and drop the received parts that no list names."""
         followed, is_vouched = self._choose()
         if is_vouched:
             self.liars |= {source for source, digests in self._lists.items() if digests != followed}

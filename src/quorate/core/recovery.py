@@ -67,7 +67,8 @@ def begin(core: Core) -> None:
 
 
 def own_point(core: Core) -> int:
-    """Return this replica's recovery point once its recovery request is executed here, else 0."""
+    """Return the sequence number at which this replica's recovery ends, or 0 until its recovery request is executed
+    here."""
     row = core.tables.recoveries.rows.get(core.replica_id)
     is_own = core.mode is Mode.RECOVERING and row is not None and row.half == core.recovery.half
     return recovery_point(row.epoch, core.settings) if is_own and row is not None else 0

@@ -35,7 +35,7 @@ def connections_max(sessions_per_client: int) -> int:
 
 
 def sessions_max(sessions_per_client: int) -> int:
-    """How many sessions of one key stay open, from state format 4 on."""
+    """Return the maximum number of open sessions per client key, from state format 4 on."""
     return SESSIONS_PER_CONNECTION * min(CONNECTIONS_FACTOR * sessions_per_client, CONNECTIONS_MAX)
 
 

@@ -253,8 +253,8 @@ def are_proposals(core: Core, message: NewView, proposals: tuple[bytes, ...]) ->
 
 
 def holds_checkpoint(core: Core, claim: CheckpointClaim) -> bool:
-    """Whether this replica has the checkpoint, or a later one that is stable or was fetched. A replica that fetches
-    a state takes no checkpoints on the way there."""
+    """Whether this replica has the checkpoint, or a later one that is stable or was fetched. A later one counts because
+    a state transfer skips the checkpoints in between."""
     held = core.checkpoints.held.get(claim.sequence_number)
     if held is None:
         return claim.sequence_number < max(core.checkpoints.held)
