@@ -21,7 +21,8 @@ HEAVY_KEY: Final = 0.25
 """Minimum share of the replica's time that a connection, or a client key, must use to count as heavy and be
 throttled."""
 HEAVIER: Final = 2
-"""Minimum ratio of a heavy client's work to somebody else's, so that equals never throttle each other."""
+"""Minimum ratio of a client's work to another's for it to be throttled, so that equally busy clients never throttle
+each other."""
 WINDOW: Final = 500_000
 REPORT_WINDOW: Final = 10_000_000
 """Time constants of the moving averages, for throttling and for reports."""
@@ -53,7 +54,7 @@ class Accounts(Generic[Connection]):
         self._heavy_keys: set[bytes] = set()
         self.heavy_connections: dict[Connection, Account] = {}
         self.throttled: set[bytes] = set()
-        """The keys that are heavy, or have a heavy connection."""
+        """The client keys that are throttled, as a whole or on one connection."""
         self._reviewed_at = 0
         self._contended_until = 0
         self._paid_until = 0
@@ -102,7 +103,7 @@ class Accounts(Generic[Connection]):
             self._accounts[key, None].work += closed.work
 
     def review(self, now: int) -> bool:
-        """Reclassify the clients if a review is due. Returns whether it was."""
+        """Recompute which clients are throttled, if `REVIEW_INTERVAL` has passed. Return whether it had."""
         if now < self._reviewed_at + REVIEW_INTERVAL:
             return False
         self._decay(now)

@@ -21,7 +21,7 @@ from quorate.runtime.ports import Clock
 STANDSTILL: Final = 500_000
 """A wake-up that is later than this, in microseconds, means that the process was suspended."""
 LONG_TURN: Final = 20_000
-"""Minimum duration of a turn that is excluded from the clock, in microseconds."""
+"""Event loop turns of at least this many microseconds are excluded from the clock."""
 GRANTED_MAX: Final = 30_000_000
 """Maximum execution time excluded from the clock at once, in microseconds. A longer command may cause a view change."""
 
@@ -35,7 +35,7 @@ class AwakeClock:
         self._began = 0
         """When the present turn began, by the machine's clock."""
         self._latest = 0
-        """This clock's reading at the start of the turn. It never goes back."""
+        """This clock's reading at the start of the current event loop turn. It never goes back."""
         self._is_in_turn = False
         self._granted = 0
         """Execution time recently excluded from the clock."""
@@ -65,7 +65,8 @@ class AwakeClock:
         self._latest = max(self._latest, began - self._left_out)
 
     def woke(self, deadline: int | None, began: int | None = None) -> int:
-        """Start a turn scheduled for *deadline*, and exclude any suspension. *began* defaults to the system time.
+        """Start an event loop turn that was due at *deadline*, and exclude any time for which the process was
+        suspended. *began* defaults to the system time.
 
         Return how many microseconds the process stood still."""
         self._began = self._clock.now() if began is None else began
@@ -78,7 +79,7 @@ class AwakeClock:
         return late if late > STANDSTILL else 0
 
     def worked(self) -> int:
-        """End the turn. Returns the microseconds excluded from the clock: usually all of a long turn."""
+        """End the event loop turn. Returns the microseconds excluded from the clock: usually all of a long turn."""
         ended, self._is_in_turn = self._clock.now(), False
         took = ended - self._began
         if took < LONG_TURN:

@@ -81,7 +81,7 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
             raise ConfigurationError(f"{folder.path} has endorsed a successor of this cluster: {remedy}")
         system.allow_open_files(_FILES)
         forget_left(folder)
-        # Once for all configurations: the files may be invalid at a border, and the certificate in use stays good.
+        # Loaded once: the files may be invalid during a reconfiguration, while the loaded certificate stays valid.
         credentials = credentials_of(folder.path, folder.key_pair, folder.configuration)
         if not folder.has_left:
             folder = await _run_configurations(folder, fittings or Fittings(), credentials, end)
@@ -292,7 +292,7 @@ async def _recover_if_alone(assembly: Assembly, replay: Replay, end: asyncio.Fut
         report = assembly.replica.report()
         if report.last_executed >= replay.differs_at or report.needs_state or not fittings.may_recover():
             continue
-        last = max(replay.differs_at, replay.until - 1)  # the highest note may be of a batch that never committed
+        last = max(replay.differs_at, replay.until - 1)  # the last checksum may be of an uncommitted batch
         ahead = {peer for peer, (executed, _) in assembly.replica.core.peer_marks.items() if executed >= last}
         if may_be_spared(quorums, len(ahead & _who_takes_part(assembly))) and not end.done():
             assembly.telemetry.say(logging.WARNING, "recovers", {"why": "only its own replay has other results"})

@@ -71,7 +71,7 @@ class CompiledDriver(Outlet):
             keeper.when_changed = self._look_again
 
     def start(self, node: TurnTaker) -> None:
-        """Register with the event loop and start running turns."""
+        """Register with the event loop and start running the replica."""
         self.node = node
         self._switchboard.use(self.turns.take)
         if self._keeper is not None:
@@ -89,7 +89,7 @@ class CompiledDriver(Outlet):
         return deadline if on_time is None else on_time
 
     def perform(self, effects: Sequence[Effect]) -> None:
-        """Carry out the effects of a turn, once its records are written."""
+        """Perform the effects of one event loop turn, once its records are written."""
         records = [_encode(record) for record in records_of(effects)]
         others = [effect for effect in effects if not isinstance(effect, Persist)]
         self.turns.perform(others.pop(0) if begins_with_proposal(effects) else None, records, others)
@@ -100,12 +100,13 @@ class CompiledDriver(Outlet):
 
     @property
     def is_behind(self) -> bool:
-        """Whether the next turn must wait because too many are queued for the disk."""
+        """Whether the next event loop turn must wait, because the records of too many earlier ones are queued for the
+        disk."""
         return self.turns.is_behind
 
     @property
     def turn_counts(self) -> tuple[int, int]:
-        """The total number of turns, and the number run entirely in native code."""
+        """The total number of event loop turns, and the number run entirely in native code."""
         return self.turns.counts
 
     @property
@@ -133,7 +134,7 @@ class CompiledDriver(Outlet):
         self._switchboard.wake()
 
     def go_on(self, received: list[tuple[int, list[bytes]]], users: Sequence[int], began: int) -> None:
-        """Continue a native turn in Python, with its unprocessed frames."""
+        """Finish in Python an event loop turn that native code started, and process its remaining frames."""
         self.node.go_on(map(self._switchboard.link, users), began)
         self._switchboard.work(received)
 

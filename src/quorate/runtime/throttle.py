@@ -77,7 +77,7 @@ class Throttle:
         """Number of messages delayed so far."""
 
     def admit(self, arrived: list[tuple[Link, bytes]], now: int) -> list[tuple[Link, bytes]]:
-        """Return the frames to process this turn, from new arrivals and held frames."""
+        """Return the frames to process in this event loop turn, from new arrivals and held frames."""
         if not self.accounts.throttled and not self._queues:
             return arrived
         return [(link, frame) for link, frame in arrived if not self._hold(link, frame, now)] + self._release(now)

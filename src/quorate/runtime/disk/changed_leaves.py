@@ -18,7 +18,7 @@ class ChangedLeaves(Protocol):
     """Finds the leaves that changed."""
 
     def begin(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """Set the baseline: a checkpoint with these *leaves* that is already on disk."""
+        """Set the baseline for finding changes: a checkpoint with these *leaves* that is already on disk."""
 
     def search(self, sequence_number: int, root: bytes) -> Iterator[None]:
         """Find the leaves that changed up to the checkpoint with digest *root*, yielding after each node."""

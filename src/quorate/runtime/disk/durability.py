@@ -86,7 +86,7 @@ def owner_of(folder: ReplicaFolder) -> Owner:
 def find(folder: ReplicaFolder) -> Found:
     """Load a replica's service and storage at startup. Raises ConfigurationError."""
     configuration = folder.configuration
-    frame_bytes_max_of(configuration)  # settings that cannot run are never recorded, as some could not be taken back
+    frame_bytes_max_of(configuration)  # validate the settings first: once recorded, some cannot be changed
     was_started = has_started(folder.path, configuration.incarnation)
     is_founder = folder.is_member and not configuration.chain
     was_there = was_started or (folder.is_member and (configuration.restored or not is_founder))

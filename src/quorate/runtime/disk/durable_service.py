@@ -112,7 +112,8 @@ class KeptService(ServiceWrapper):
                 await asyncio.sleep(0)
 
     def _write_piece(self) -> None:
-        """Write the piece that was just installed, and wait for the one before unless the disk has fallen behind."""
+        """Queue the just-installed piece of a fetched state for writing. To bound memory, wait for the previous piece,
+        unless the disk has already fallen behind."""
         self._writes += 1
         self._pieces.append(self._keep(PARTIAL, self._changed.take()))
         if all(write.done() for write in self._pieces[-3:-2]):
