@@ -22,7 +22,8 @@ class _PublicPart(NamedTuple):
 
 
 def load_copy(folder: Path, public_key: str | None) -> ReplicaFolder:
-    """Load a copy, with the key that `identify` found. A wrong key is detected when the storage is read."""
+    """Load a replica folder that has no private key. *public_key* is the one that `identify` found; a wrong one is
+    detected when the storage is read."""
     configuration, settings = load_configuration(folder), load_replica_settings(folder)
     if public_key is None:
         raise ConfigurationError(f"it has no {KEY_FILE}, and is no member's")

@@ -16,7 +16,8 @@ from quorate.storage.votes import FileJournal
 
 
 class Absent(NamedTuple):
-    """A member of the latest configuration that has not entered it. It may sign a backup like any member."""
+    """A member of the latest configuration whose folder is still at an earlier one. It may sign a backup like any
+    member."""
 
     replica: ReplicaFolder
     """The member's folder, with its configuration replaced by the latest one."""

@@ -162,7 +162,7 @@ def _first_divergence(kept: Sequence[_Kept]) -> int | None:
     none has enough support, or None."""
     checksums = list(checksums_in(one.notes for one in kept))
     for one in kept:
-        # The notes of a `TableService` cover only its results.
+        # The batch checksums of a `TableService` cover only its results, not its writes.
         saved = read_saved(one.replica)
         checksums += (Checksum(int(at), "writes", value) for at, value in (saved.checksums if saved else {}).items())
         for number, record in _checkpoints_of(one).items():
