@@ -79,7 +79,7 @@ class Table(Generic[Value]):
         self._dropped: list[dict[bytes, Value | None]] = []
         """Old values of released checkpoints. They are freed incrementally, to avoid a pause."""
         self._dirty: list[int] = []
-        """The leaves of the newest checkpoint that are not hashed yet."""
+        """The changed leaves of the newest checkpoint that are not hashed yet."""
         self._changed_keys: Mapping[int, Keys] = {}
         """The changed keys of each dirty leaf. Empty after an `install`, whose leaves are recorded whole."""
         self._hashed: dict[int, bytes] = {}
