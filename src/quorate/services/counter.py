@@ -45,7 +45,7 @@ class CounterService(TableService):
         return self.execute(operation, context) if operation.split() == [b"get"] else None
 
     def runs_on_full_disk(self, operation: bytes) -> bool:
-        """Return True: the state does not grow."""
+        """Return True: all operations may run on a nearly full disk, as the state does not grow."""
         return True
 
     def only_reads(self, operation: bytes) -> bool:

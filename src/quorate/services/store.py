@@ -34,7 +34,8 @@ class StoreService:
     reads count towards the budget of a request too. Subclasses do not inherit it."""
 
     def __new__(cls, *arguments: object, **named: object) -> Self:
-        """Make the store here, so that a subclass may have an `__init__` that does not call this class's."""
+        """Create the instance and its store. This is done in `__new__` so that subclasses need not call
+        `super().__init__()`."""
         service = super().__new__(cls)
         store = service.store = Store()
         store.deterministic_access = has_deterministic_access(service)

@@ -74,7 +74,8 @@ class TableService:
     disk_headroom: Headroom
 
     def __new__(cls, *arguments: object, **named: object) -> Self:
-        """Make the table here, so that a subclass may have an `__init__` that does not call this class's."""
+        """Create the instance and its table. This is done in `__new__` so that subclasses need not call
+        `super().__init__()`."""
         service = super().__new__(cls)
         service.table = Table(ImmutableCodec(), cls.shape)
         service.disk_headroom = new_headroom()
