@@ -105,7 +105,7 @@ async def host_to_bind(own: str, members: Iterable[str]) -> str:
 
 
 async def _is_loopback(host: str) -> bool:
-    with suppress(OSError, UnicodeError):  # a name that waits for a name server is another machine's
+    with suppress(OSError, UnicodeError):  # a name whose lookup hangs is not local
         async with asyncio.timeout(_LOOKUP_SECONDS):
             return all(ip_address(address).is_loopback for address in await host_name(host).addresses())
     return False
