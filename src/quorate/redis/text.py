@@ -85,7 +85,7 @@ def format_replies(data: bytes) -> str:
 
 
 def raw_replies(data: bytes) -> bytes:
-    """The values in *data* without quotes, a line each, for programs. Binary values stay as they are."""
+    """Format the replies in *data* as unquoted values, one per line, like `redis-cli --raw`."""
     replies = _Replies(data)
     values: list[bytes] = []
     while replies:

@@ -39,7 +39,7 @@ def load(only_reads: bool) -> Iterator[bytes]:
 
 
 def count_keys(path: Path, leaf: bytes) -> int:
-    """The number of keys in a leaf. The tables after the databases hold none."""
+    """Count the Redis keys in a leaf of the state tree. Leaves of the service's internal tables count as 0."""
     return keys_in_leaf(path, leaf) if path and path[0] < DATABASES else 0
 
 

@@ -38,7 +38,7 @@ def range_argument(text: bytes, lowest: int, highest: int) -> int:
 
 
 def random_count_argument(text: bytes, options: list[bytes], pairs_option: bytes) -> tuple[int, bool]:
-    """Parse the count of HRANDFIELD or ZRANDMEMBER, and whether *pairs_option* follows."""
+    """Parse the count of HRANDFIELD or ZRANDMEMBER. Return it, and whether the option *pairs_option* was given."""
     count = range_argument(text, -INTEGER_MAX, INTEGER_MAX)
     if len(options) > 1 or (options and options[0].upper() != pairs_option):
         raise CommandError(SYNTAX)
@@ -58,8 +58,8 @@ def float_argument(text: bytes, error: str = NOT_A_FLOAT) -> float:
 def substring_of(start: int, end: int, length: int) -> tuple[int, int]:
     """Convert an inclusive Redis string range to Python's (start, stop).
 
-    Unlike in `slice_of`, an end before the beginning is clamped to it. Two negative ends in the wrong order give an
-    empty range.
+    Unlike in `slice_of`, an *end* before the start of the string is clamped to 0. Two negative indexes in the wrong
+    order give an empty range.
     """
     if start < 0 and end < 0 and start > end:
         return 0, 0

@@ -41,9 +41,9 @@ from quorate.redis.engine.reply import EMPTY_ARRAY, array, bulk, bulks, integer
 
 
 def command_for(arguments: list[bytes]) -> Command:
-    """The command that *arguments* call. Raises CommandError if there is none, or if their number is wrong.
+    """Look up the command or subcommand in *arguments*. Raises CommandError if it is unknown or its arity is wrong.
 
-    A gateway asks this too, so that MULTI refuses such a command at once.
+    Gateways call this too, to reject such a command as soon as it is queued after MULTI.
     """
     command = command_named(arguments[0])
     if command is None:
@@ -107,7 +107,7 @@ def _documentation(call: Call, command: Command) -> bytes:
 
 
 _ARITIES = {"zrank": 3, "zrevrank": 3}
-"""The arities that redis-server 7.0 reports, for commands that accept a later version's option here."""
+"""Arities that COMMAND INFO reports, as redis-server 7.0 does, for commands that accept a newer option here."""
 _FLAGS = {"pubsub": b"pubsub", "scripting": b"noscript"}
 """COMMAND INFO flags by command group. Redis marks neither group as writing: that depends on the script."""
 

@@ -23,7 +23,7 @@ BYTES_MAX: Final = 1 << 20
 KEYS_BYTES_MAX: Final = 32 * 1024
 """Maximum key bytes logged per operation. Beyond it, the entry invalidates all keys."""
 ANSWER_BYTES: Final = 256 * 1024
-"""Size at which an answer is cut off. The next query resumes there."""
+"""Size limit of one response to a `Changes` query. The next query resumes where it ended."""
 _UNTIL: Final = b"tracked until"
 
 _encode: Final = msgspec.msgpack.Encoder().encode

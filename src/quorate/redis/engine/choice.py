@@ -23,8 +23,10 @@ class Choices:
         return next(self._numbers) % bound
 
     def places(self, size: int, count: int) -> list[int]:
-        """Return random indexes below *size*, as for SRANDMEMBER: up to *count* distinct ones, or, if *count* is -n, n
-        that may repeat."""
+        """Return random indexes below *size*, as for SRANDMEMBER.
+
+        A positive *count* gives up to that many distinct indexes. A negative one gives `-count`, which may repeat.
+        """
         if count < -MOST_RANDOM_ELEMENTS:
             raise CommandError(f"ERR value is out of range, this service repeats up to {MOST_RANDOM_ELEMENTS} elements")
         if count < 0:

@@ -21,9 +21,9 @@ class Clock:
         self.offset = 0
         """The total number of milliseconds by which the agreed time was set back."""
         self.version = 0
-        """The number of the operation. The keys that it changes get this version."""
+        """The current operation's number, which becomes the version of each key that it changes."""
         self.querying = False
-        """Whether the operation is a query, which has no time and changes nothing."""
+        """Whether the operation is an unordered read (a query), for which no agreed time is available."""
         self.state_format = 1
         """The format of the replicated state. With format 1 everything has to be as in version 0.1 of Quorate."""
         self.is_watching = False

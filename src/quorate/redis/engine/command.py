@@ -30,7 +30,7 @@ class Interpreter(Protocol):
     """Finds and runs commands, for scripts."""
 
     def find(self, name: bytes) -> Command | None:
-        """The command of this name; None: there is none."""
+        """Return the command called *name*, or None if it is unknown."""
 
     def check(self, call: Call, command: Command, arguments: list[bytes]) -> None:
         """Raise CommandError unless the client may run the command."""
@@ -77,7 +77,7 @@ class Call:
         self.room = limits.largest_reply
         """Remaining reply bytes of the operation."""
         self.script_steps = SCRIPT_STEPS_AN_OPERATION
-        """Remaining script steps of the operation, under state format 2."""
+        """Number of Lua instructions that the operation's scripts may still run. Used only in state format 2."""
         self.is_counted = keyspace.clock.state_format >= features.WORK_BUDGET
         """Whether the operation has a budget of work."""
         self.work = keyspace.work
@@ -130,8 +130,10 @@ class Call:
 
 
 Handler = Callable[[Call, list[bytes]], bytes]
-"""Takes the arguments of a command, its name first, and returns the reply. It raises CommandError before it changes
-anything."""
+"""A command handler: takes the context and the arguments (command name first), and returns the encoded reply.
+
+If it raises CommandError, it must not have changed anything.
+"""
 
 
 class Kind(Flag):
@@ -185,7 +187,7 @@ class Command(NamedTuple):
     kind: Kind
     keys: Keys = ONE_KEY
     state_format: int = 1
-    """The first state format with this command. Older formats may include 0.1 replicas."""
+    """The first state format in which the command exists. Older formats reject it, as replicas of version 0.1 do."""
     subcommands: Mapping[bytes, Command] | None = None
     """Subcommands with their own table entry, because they differ from the rest in whether they write."""
 
@@ -195,5 +197,5 @@ class Command(NamedTuple):
 
     @property
     def is_query(self) -> bool:
-        """Whether the command can skip ordering, provided that no key expires."""
+        """Whether the command can be answered without ordering, provided that none of its keys has a TTL."""
         return self.kind == Kind.READ

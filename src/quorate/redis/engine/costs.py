@@ -2,9 +2,10 @@
 
 A cost is charged before the command runs, so a refusal changes nothing. Only a reply, whose size has a limit of its
 own, is charged afterwards. A command that is not in the table pays for all elements and bytes of the keys that it
-names, as often as it names them. SORT, the searches for places, patterns and scripts pay as they go.
+names, as often as it names them. SORT, geospatial searches, glob patterns and scripts are charged as they run.
 
-The compiled commands (`hot`) must cost here what `work.cost_of_compiled` says, as long as they meet no long string.
+For commands of the native fast path (`hot`), these costs must equal `work.cost_of_compiled` unless a long string is
+involved.
 """
 
 from __future__ import annotations
@@ -31,14 +32,16 @@ from quorate.redis.engine.work import A_NEW_BYTE, AN_ADDITION
 
 _A_GROUP: Final = 50
 _A_PENDING: Final = 4
-"""Cost of a consumer group and of a pending entry, in elements."""
+"""Number of elements that a consumer group and a pending entry each count as, when a stream's cost is computed."""
 _A_BYTE_OF_A_PAYLOAD: Final = 14
 """Work per byte of a DUMP payload, mostly for the checksum. The default budget still covers DUMP of the longest
 string."""
 
 Amounts = Callable[[Call, list[bytes]], Iterable[int]]
-"""A cost function, which yields partial costs. Each is charged before the next is computed, so computing a cost is paid
-for too."""
+"""A function that yields a command's cost in parts.
+
+Each part is charged before the next is computed, so the budget also bounds the computation of the cost itself.
+"""
 
 
 class Cost(NamedTuple):
@@ -65,8 +68,7 @@ def _count(value: Any) -> int:
 
 
 def _parts(value: Any) -> int:
-    """Return the number of elements that copying a value visits. A stream may have any number of groups, also without
-    an entry."""
+    """Return the number of elements that copying a value visits, including a stream's consumer groups."""
     groups = value.groups.values() if isinstance(value, Stream) else ()
     return _count(value) + sum(_A_GROUP + len(group.consumers) + _A_PENDING * len(group.pending) for group in groups)
 
@@ -108,8 +110,10 @@ def _scanned_string(call: Call, arguments: list[bytes]) -> Iterator[int]:
 
 
 def _rewritten(end: Callable[[list[bytes]], int]) -> Amounts:
-    """Return the cost function of growing a string to *end*, and copying it unless it is paged. Beyond the maximum
-    length the command fails anyway."""
+    """Return the cost function of a partial string write, such as SETRANGE. *end* extracts the offset written to.
+
+    It charges for copying an unpaged string and for the growth, unless the command will fail at the length limit.
+    """
 
     def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
         value, wanted = _value(call, arguments[1]), end(arguments)
@@ -164,8 +168,10 @@ def _walk(call: Call, arguments: list[bytes]) -> Iterator[int]:
 
 
 def _search(an_element: int, wanted: Callable[[list[bytes]], tuple[bytes, int]]) -> Amounts:
-    """Return the cost function of a list search. *wanted* extracts an element and a count, as in LREM, which bound the
-    search in a large list."""
+    """Return the cost function of a list search, at *an_element* per element visited.
+
+    *wanted* extracts the sought element and a match count (as in LREM), after which a search of a paged list stops.
+    """
 
     def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
         value, each = _value(call, arguments[1]), an_element + max(map(len, arguments[2:])) // 8

@@ -24,7 +24,7 @@ class Deadlines:
         self._heap: list[tuple[int, int, bytes]] = []
         """Heap of (deadline, table, key). Entries may be stale: the database has the valid deadline."""
         self._old: list[tuple[int, int, bytes]] = []
-        """A heap that is being cleaned. Its valid deadlines move to `_heap` a few at a time."""
+        """The previous heap, during incremental compaction. Its valid entries move to `_heap` a few at a time."""
         self._most = _VOID_DEADLINES
         """Heap size that triggers compaction."""
 

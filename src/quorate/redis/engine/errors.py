@@ -4,7 +4,7 @@ from __future__ import annotations
 
 
 class CommandError(Exception):
-    """A command ends with this error reply, and has changed nothing. `text` begins with the error's code."""
+    """A command failed without changing anything. `text` is the error reply, starting with a code such as ERR."""
 
     def __init__(self, text: str | bytes) -> None:
         super().__init__(text)
@@ -36,7 +36,7 @@ class OutOfHeadroom(NoSpace):
 
 
 class NeedsOrder(Exception):
-    """A query has found that its answer depends on the time, so the command has to be ordered."""
+    """Raised when a read cannot be answered without ordering, for example because it depends on the agreed time."""
 
 
 WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value"

@@ -79,7 +79,7 @@ _TAKING: Final = frozenset(
         *(b"zremrangebylex", b"zremrangebyrank", b"zremrangebyscore"),
     }
 )
-"""Events that are emitted even if the key is gone afterwards. For others, only `del` is."""
+"""Events that remove elements. They are emitted even if the key is then gone; others are replaced by `del`."""
 
 
 def _of(change: Change, name: bytes) -> Iterator[Event]:
@@ -102,7 +102,7 @@ def _strings(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
 
 
 def _several_strings(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
-    """Events of MSET. A key that is named twice has two."""
+    """Yield the keyspace events of MSET: one `set` for each occurrence of a key."""
     left = {change.key: change for change in changes}
     for key in arguments[1::2] if left else ():
         yield from _of(left[key], b"set")
@@ -114,7 +114,7 @@ def _getex(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
 
 
 def _moved(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
-    """Events of RENAME and MOVE: `new`, then the source's, then the destination's."""
+    """Yield the keyspace events of RENAME and MOVE: `new`, `*_from` for the source, `*_to` for the destination."""
     came_from, went_to = sorted(changes, key=lambda change: change.exists)
     name = b"move" if arguments[0].lower() == b"move" else b"rename"
     yield Event(NEW, went_to.database, went_to.key)

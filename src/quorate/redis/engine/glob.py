@@ -13,7 +13,7 @@ Matcher = Callable[[bytes], object]
 _A_BYTE = 3000
 _A_CLASS = 50_000
 _A_RANGE = 500_000
-"""Cost of compiling a pattern, whose ranges may span 256 bytes each."""
+"""Costs of compiling a glob pattern: per byte, per character class, and per range (of up to 256 bytes)."""
 
 
 def paid_matcher(pattern: bytes, work: Work) -> Matcher:
@@ -31,8 +31,10 @@ def paid_matcher(pattern: bytes, work: Work) -> Matcher:
 
 @lru_cache(maxsize=256)
 def _attempts(pattern: bytes) -> int:
-    """Return an upper bound on the comparisons per byte of text. A part behind a star is tried at each place, and an
-    attempt can begin inside another one wherever the part may match its own first byte."""
+    """Return an upper bound on the comparisons per byte of text when matching *pattern*.
+
+    The segment after a `*` is tried at every offset. Attempts overlap wherever its first byte can recur within it.
+    """
     most = 1
     for piece in filter(None, _pieces(pattern)[1:]):
         is_open = [token.startswith((b".", b"[")) for token in piece]

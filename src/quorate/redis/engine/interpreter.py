@@ -37,8 +37,7 @@ _A_REFUSED_REPLY: Final = 200_000_000
 
 
 def run_pipeline(call: Call, commands: list[list[bytes]], may_be_large: bool, done: int = 0) -> bytes:
-    """Run a pipeline's commands and return their replies. *done* counts the commands that the fast path has already
-    run.
+    """Run a pipeline's commands and return their replies. *done* counts those that the fast path has already run.
 
     A command that exceeds the budget changes nothing, and neither do later ones. The gateway resends them as a new
     operation. Only an operation's first command fails permanently.
@@ -58,8 +57,10 @@ def run_pipeline(call: Call, commands: list[list[bytes]], may_be_large: bool, do
 
 
 def run_transaction(call: Call, commands: list[list[bytes]], may_be_large: bool) -> bytes:
-    """Run a transaction and return its replies. If the budget, the room for replies or `maxmemory` does not cover them
-    all, it raises CommandError and has changed nothing."""
+    """Run a transaction's commands and return their replies.
+
+    If they exceed the work budget, the reply size limit or `maxmemory`, roll them back and raise CommandError.
+    """
     replies = _replies(call, commands, may_be_large)
     try:
         return call.keyspace.atomically(_all_or_none, call, replies) if call.is_counted else b"".join(replies)
@@ -83,13 +84,12 @@ def _all_or_none(call: Call, replies: Iterator[bytes]) -> bytes:
 
 
 def _replies(call: Call, commands: list[list[bytes]], may_be_large: bool) -> Iterator[bytes]:
-    """Run commands and give their replies.
+    """Run commands and yield their replies, enforcing the operation's reply size limit.
 
-    Once the replies are too large, the remaining commands are refused and not run. A command that changes something is
-    refused too if its reply has no room (`Call.check_room`). Numbers and ids are so short that they always have room.
-    An error takes the place of a reply that is too large only if the command only reads, or is a script of format 2.
-
-    *may_be_large* says whether an argument may be too large, and has to be checked.
+    Once the limit is reached, the remaining commands are refused without running. A write whose reply would not fit is
+    refused before it changes anything (`Call.check_room`); numbers and ids always fit. So an error replaces an
+    oversized reply only for a read, or for a script in state format 2. *may_be_large* enables the argument length
+    check.
     """
     always = 0 if call.keyspace.clock.state_format < features.PIECES else LONGEST_NUMBER
     for arguments in commands:

@@ -125,7 +125,7 @@ class Database:
         return value
 
     def read_text(self, key: bytes) -> Text | None:
-        """`read` for a command that needs only parts of a string."""
+        """Return a key's string without copying it if it is paged, or None. Raises CommandError for another type."""
         entry = self.find(key)
         if entry is not None and not isinstance(entry.value, Text):
             raise CommandError(WRONG_TYPE)
@@ -159,7 +159,7 @@ class Database:
         return value
 
     def change_existing(self, key: bytes) -> Any:
-        """`change` for a key that `read` has just found."""
+        """Return a key's value for modification in place. The caller must just have found the key with `read`."""
         value, level = self._own(key).value, self._journal.level
         return value if level is None or isinstance(value, Paged) else recording(value, level, self._work)
 
@@ -194,7 +194,7 @@ class Database:
         self.table.put(key, Entry(value, self._clock.version, deadline))
 
     def put_computed(self, key: bytes, value: object, deadline: int = 0) -> None:
-        """`put` for a value that may be much larger than its command. Raises OutOfHeadroom."""
+        """Set a key to a computed value, charging its size against the free disk space. Raises OutOfHeadroom."""
         present = self._get(key)
         # A replaced container is not subtracted: measuring it would be work that the command has not paid for.
         replaced = len(present.value) if present is not None and isinstance(present.value, Text) else 0
@@ -219,14 +219,14 @@ class Database:
             self.deadlines.pop(key, None)
 
     def note_deadline(self, key: bytes, deadline: int) -> None:
-        """Note when a key expires."""
+        """Add a key's deadline to the expiry index and the expiry heap."""
         if not self.deadlines:  # scans and counts depend on the time from now on (`settle`)
             self._tracker.change(KEY_SET)
         self.deadlines[key] = deadline
         self._schedule.add(deadline, self.number, key)
 
     def delete(self, key: bytes) -> bool:
-        """Remove a key, and return whether it was stored, even if expired. Use `find` first for a client's reply."""
+        """Remove a key, and return whether it was stored. An expired key counts, unless `find` was called first."""
         if self._clock.watcher is not None and key in self.table:
             self._clock.watcher.note(self, key)
         return self._remove(key)
@@ -283,8 +283,7 @@ class Database:
         self.table.clear()
 
     def settle(self) -> None:
-        """Remove expired keys before a command that reads all keys. A query raises NeedsOrder if any key has a
-        deadline.
+        """Remove expired keys before a command reads all keys. A query raises NeedsOrder if any key has a TTL.
 
         State format 1 removes all expired keys, which can take seconds. Later formats remove only some, and `visible`
         and `count` ignore the rest.
@@ -358,7 +357,7 @@ class Database:
             self._learn_deadline(key, self._get(key))
 
     def learn(self, keys: Iterable[bytes], unchanged: dict[int, Paged]) -> None:
-        """Read the deadlines and large values of all *keys* of an installed table. The *unchanged* values can stay."""
+        """Rebuild the deadline and paged-value indexes for all *keys*, reusing the paged values in *unchanged*."""
         self.deadlines.clear()
         self.large.values.clear()
         for key in keys:
@@ -369,7 +368,7 @@ class Database:
                 self.large.learn(key, entry, unchanged)
 
     def learn_some(self, keys: Iterable[bytes], unchanged: dict[int, Paged]) -> None:
-        """`learn` for these keys alone, which may be gone."""
+        """Update the indexes of deadlines and paged values for *keys* only, which may have been deleted."""
         for key in keys:
             entry = self._get(key)
             self._learn_deadline(key, entry)
@@ -396,7 +395,7 @@ class Keyspace:
         self.work = Work()
         self.tracker = Tracker()
         self._whole = whole = self.journal.around(self.whole)
-        """`whole` with undo logging. Commands must write through this."""
+        """The global state table (`whole`), wrapped for undo logging. Commands must write through this."""
         self._removals = Removals(whole)
         self.scripts = ScriptCache(whole)
         self.denied_scripts = DeniedClients(whole)
@@ -439,7 +438,7 @@ class Keyspace:
         return microseconds // 1000 + self.clock.offset
 
     def time_set_back(self, microseconds: int) -> None:
-        """Offset a reset of the agreed time, so that monotonic time holds. Rounding up keeps expired keys expired."""
+        """Keep the clock monotonic when the agreed time is set back. Rounding up keeps expired keys expired."""
         self.clock.offset += -(-microseconds // 1000)
         self.whole.put(self._OFFSET, self.clock.offset)
 
@@ -467,7 +466,7 @@ class Keyspace:
             self.changes.add(source, None if watcher.are_all_changed else sorted(watcher.keys))
 
     def ended(self, event: bytes) -> int:
-        """Return the total of expired or of evicted keys, as *event* selects."""
+        """Return the number of keys that have expired or been evicted so far. *event* is `expired` or `evicted`."""
         return self._removals.total(event)
 
     def purge(self, most: int) -> None:
@@ -476,7 +475,7 @@ class Keyspace:
             self.deadlines.purge(most)
 
     def freeze(self, sequence_number: int) -> None:
-        """Hold the present contents as a checkpoint. `digest` computes its digest."""
+        """Snapshot the current contents as checkpoint *sequence_number*. `digest` hashes it later."""
         self.whole.put(self._VERSION, self.clock.version)
         if self.memory.limit:
             self.whole.put(self._MEMORY, self.memory.plain)
@@ -497,7 +496,7 @@ class Keyspace:
         self._learn_whole()
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """Replace the contents of the given leaves and hold the result as the checkpoint *sequence_number*."""
+        """Apply the state tree *leaves* from a state transfer, making the result checkpoint *sequence_number*."""
         self.whole.put(self._VERSION, self.clock.version)
         self._pages.write()
         keys_below = partial(self._forest.keys_below, _KEYS_SHAPE, leaves)
@@ -518,7 +517,7 @@ class Keyspace:
             database.learn_some(dict.fromkeys(keys), unchanged)
 
     def rebuild_indexes(self) -> None:
-        """Read all keys again. `install` cannot know of a key that a damaged table has lost."""
+        """Rebuild the deadline and paged-value indexes after a repair. `install` misses keys lost to corruption."""
         if not self._has_read_all:
             self._learn_keys(set())
 

@@ -65,12 +65,12 @@ class Libraries:
         self._table = table
 
     def get(self, name: bytes) -> Library | None:
-        """The library of this name."""
+        """Return the library called *name*, or None."""
         row: bytes | None = self._table.get(_LIBRARY + name)
         return None if row is None else _decode(row)
 
     def find(self, name: bytes) -> Found | None:
-        """The function of this name."""
+        """Return the function called *name* together with its library, or None."""
         owner: bytes | None = self._table.get(_FUNCTION + name.lower())
         library = None if owner is None else self.get(owner)
         if library is None:
@@ -83,10 +83,11 @@ class Libraries:
         return [_decode(self._table.get(row) or b"") for row in rows]
 
     def put(self, libraries: Iterable[Library], policy: bytes) -> None:
-        """Add libraries. Raises CommandError, and changes nothing, if a name is taken or there are too many.
+        """Add libraries. Raises CommandError, and changes nothing, if a name is taken or a limit is exceeded.
 
-        With the policy APPEND the names have to be new, with REPLACE libraries take the place of those with the same
-        name, and with FLUSH of all that were there."""
+        *policy* is that of FUNCTION RESTORE: APPEND requires new names, REPLACE overwrites libraries of the same name,
+        and FLUSH first removes all existing libraries.
+        """
         new: dict[bytes, Library] = {}
         for library in libraries:
             if library.name in new:

@@ -58,19 +58,23 @@ SCRIPT_MEMORY = 128 << 20
 """Maximum total bytes that a script may allocate. Nothing is freed before it ends."""
 
 SCRIPT_STEPS_AN_OPERATION = 100_000_000
-"""Maximum steps of all scripts in one operation, under state format 2. Each may use a tenth."""
+"""Maximum Lua instructions of all scripts in one operation, in state format 2. One script may use a tenth."""
 
 SCRIPT_STEPS_A_START = 50_000
-"""Steps charged for starting a script."""
+"""Number of Lua instructions charged for starting a script, in state format 2."""
 
 EXPIRED_KEYS_A_STEP = 256
-"""How many expired keys are removed before a batch of operations. (With format 1 of the state: before each operation.)
-The others are invisible until they are removed."""
+"""Maximum number of expired keys removed before each batch (in state format 1, before each operation).
+
+The remaining expired keys are invisible until they are removed.
+"""
 
 EXPIRED_KEYS_A_COMMAND = 2
 """Additional expired keys removed per command. A command sets at most one deadline, so the backlog shrinks at any write
 rate."""
 
 EXPIRED_KEYS_A_LOOK = 1024
-"""Additional expired keys removed by a command that visits all keys, such as DBSIZE. It must skip the others, so
-repeated calls would stay slow if none were removed."""
+"""Additional expired keys removed by a command that visits all keys, such as DBSIZE.
+
+Such a command has to skip every expired key, so repeated calls would stay slow if it removed none.
+"""

@@ -21,7 +21,7 @@ PATIENCE_MILLISECONDS: Final = 500
 LINES_MAX: Final = 64
 """Maximum number of lines (gateway wait queues) per key."""
 KEYS_MAX: Final = 4096
-"""Maximum number of keys with registered lines. Beyond either limit, the quickest gateway is served first."""
+"""Maximum number of keys with wait queues. Beyond this or `LINES_MAX`, the quickest gateway is served first."""
 _COUNT: Final = b"lines"
 
 
@@ -29,12 +29,12 @@ class _Notes(msgspec.Struct, array_like=True):
     """The lines (gateway wait queues) registered at one key."""
 
     since: dict[bytes, int]
-    """When each line's first client began to wait, by its gateway's clock."""
+    """For each wait queue, the time at which its first client began to wait, by its gateway's clock."""
     refused_at: int = 0
     """When a client was first refused in favour of earlier ones, or 0 if none has been since the last pop."""
 
     def before(self, line: bytes | None, since: int) -> list[bytes]:
-        """Return the other lines that began to wait before *since*."""
+        """Return the ids of the wait queues, other than *line*, that began to wait before *since*."""
         return [other for other, theirs in self.since.items() if other != line and theirs < since]
 
 
@@ -51,15 +51,20 @@ class Lines:
         self._table = table
 
     def has_turn(self, database: int, key: bytes, line: bytes | None, since: int, size: int) -> bool:
-        """Whether a client waiting since *since* may pop from a key with *size* elements. *line* is the line that it
-        heads, if any."""
+        """Whether a client waiting since *since* may pop from a key with *size* elements, given earlier waiters.
+
+        *line* is the id of the gateway's wait queue if the client is first in it, or else None.
+        """
         notes = self._notes(database, key)
         return notes is None or size > len(notes.before(line, since))
 
     def take_turn(
         self, database: int, key: bytes, line: bytes | None, since: int, size: int, milliseconds: int
     ) -> bool:
-        """Like `has_turn`, but record a refusal, and drop earlier lines that have kept the client waiting too long."""
+        """Return whether a blocked client may pop now, like `has_turn`, and record when it is first refused.
+
+        After `PATIENCE_MILLISECONDS` of refusals, the earlier wait queues are dropped and the client may pop.
+        """
         notes = self._notes(database, key)
         if notes is None or size > len(before := notes.before(line, since)):
             return True
@@ -72,7 +77,7 @@ class Lines:
         return is_late
 
     def wait(self, database: int, key: bytes, line: bytes, since: int) -> None:
-        """Register a line as waiting for a key, or unregister it if *since* is 0."""
+        """Register the wait queue *line* as waiting for a key since *since*, or unregister it if *since* is 0."""
         notes = self._notes(database, key) or _Notes({})
         if since and (line in notes.since or len(notes.since) < LINES_MAX):
             notes.since[line] = min(since, notes.since.get(line, since))
@@ -81,8 +86,11 @@ class Lines:
         self._keep(database, key, notes)
 
     def took(self, database: int, key: bytes, line: bytes, following: int | None) -> None:
-        """Record a pop by a client of *line*. *following* is when its next client began to wait: 0 if there is none, or
-        None if the popping client was not first."""
+        """Record that a client in the wait queue *line* has popped from a key.
+
+        *following* is when the queue's next client began to wait: 0 if there is none, or None if the popping client was
+        not first in the queue.
+        """
         notes = self._notes(database, key)
         if notes is None:
             return

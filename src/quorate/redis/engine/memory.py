@@ -41,7 +41,7 @@ GROWING: Final = frozenset(
         *("xadd", "xsetid", "zadd", "zdiffstore", "zincrby", "zinterstore", "zrangestore", "zunionstore"),
     }
 )
-"""The commands that may need more memory. They are refused when there is none."""
+"""The commands that can increase memory use, and so are refused when `maxmemory` is reached."""
 
 _KEY: Final = 350
 _CONTAINER: Final = 450
@@ -60,7 +60,7 @@ _LOOKED_AT_IN_ALL: Final = 256
 """Number of keys sampled to estimate a database's size when there is no limit."""
 
 REMOVED_AN_OPERATION: Final = 10_000
-"""Maximum evictions after one operation, which take a tenth of a second. The next operation continues."""
+"""Maximum number of keys evicted after one operation (about 0.1 seconds). The next operation evicts more."""
 REMOVED_AT_ONCE: Final = 64
 MOST_SAMPLES: Final = 64
 """Upper limit to which `maxmemory-samples` is clamped."""
@@ -160,7 +160,7 @@ class Memory:
             self.frequencies = Frequencies()
 
     def follow_format(self) -> None:
-        """Recount if the state has moved to format 3 since the last count."""
+        """Recompute all key sizes if the state has been upgraded to format 3, which counts instead of sampling."""
         if self.limit and not self.counts_all and self._clock.state_format >= features.STRICT_MAXMEMORY:
             self._count_anew()
 
@@ -252,8 +252,7 @@ class Memory:
             left, looks = left - len(doomed), looks - looked_at
 
     def _choose(self, choices: Choices, wanted: int, looks: int) -> tuple[list[tuple[Database, bytes]], int]:
-        """Choose from one to *wanted* keys to evict. Also return how many keys were examined, out of the budget
-        *looks*."""
+        """Return up to *wanted* keys to evict (at least one), and the number examined out of the budget *looks*."""
         is_random, needs_deadline = self._policy.endswith(b"random") or looks <= 0, self._policy.startswith(b"volatile")
         if self._policy == b"volatile-ttl" or (needs_deadline and looks <= 0):
             return [self._expiring_next()], 0

@@ -1,7 +1,7 @@
-"""The log of recently published messages since state format 3, and the channels of those it has dropped.
+"""The log of recently published messages (since state format 3). It also records the channels of dropped messages.
 
-A new message has a row of its own. When these rows are many, they become one block. So publishing costs what the
-message has, and a checkpoint hashes only the blocks that are new.
+Each new message is stored in its own row, and these rows are packed into a block once they are large enough. So the
+cost of publishing is proportional to the message, and a checkpoint hashes only new blocks.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _BLOCK_BYTES: Final = 32 << 10
 _AROUND_A_MESSAGE: Final = 28
 """Bytes counted per message besides channel and text. A subscriber's reply has more overhead."""
 _AGED_AT_ONCE: Final = 2
-"""Maximum number of aged blocks dropped per new block."""
+"""Maximum number of blocks dropped because of their age each time a block is added."""
 _HEAD: Final = b"head"
 _FORGOTTEN: Final = b"forgotten"
 _label: Final = Struct("<QqQ")
@@ -163,8 +163,10 @@ _Numbers = dict[tuple[bytes, bool], int]
 
 
 def _shortened(numbers: _Numbers, most: int) -> _Numbers:
-    """Truncate channel names to the greatest length that leaves at most *most* distinct ones. So a flood under one
-    prefix does not affect another."""
+    """Truncate the channel names in *numbers* to the longest prefix that leaves at most *most* distinct names.
+
+    Keeping prefixes means that a flood of messages under one prefix does not affect subscribers of another.
+    """
     lengths = range(1, NAME_BYTES_MAX + 1)
     length = bisect_right(lengths, most, key=lambda length: len({name[:length] for name, _ in numbers}))
     return _cut(numbers, length)

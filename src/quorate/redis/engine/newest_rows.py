@@ -77,7 +77,7 @@ class NewestRows:
         self._table.put(self._key, _encode(_Kept(kept.last + skipped + 1, kept.last + skipped)))
 
     def are_missing(self, after: int) -> bool:
-        """Whether rows after *after* were discarded, or that row does not exist yet."""
+        """Whether a reader at row number *after* has missed discarded rows, or is ahead of the log."""
         kept = self._kept()
         return after != kept.last and not kept.first <= after + 1 <= kept.last
 

@@ -60,7 +60,7 @@ class Versions(msgspec.Struct, tag="V", array_like=True, forbid_unknown_fields=T
 class Messages(msgspec.Struct, tag="M", array_like=True, forbid_unknown_fields=True, frozen=True):
     """Asks for the published messages after the one with this number. Use `decode_heard` for the result.
 
-    None asks only for the number of the newest message. Whoever subscribes now gets everything after that one.
+    If `after` is None, the result has only the newest message's number, from which a new subscriber starts.
     """
 
     after: Annotated[int, msgspec.Meta(ge=0)] | None
@@ -151,16 +151,17 @@ class Restricted(msgspec.Struct, tag="R", array_like=True, forbid_unknown_fields
 
 
 class Waiting(msgspec.Struct, tag="W", array_like=True, forbid_unknown_fields=True, frozen=True):
-    """One attempt at a blocking command, such as BLPOP. If the reply is null, the replicas register the line as waiting
-    (`lines`)."""
+    """One attempt at a blocking command, such as BLPOP.
+
+    If the reply is null, the replicas register the gateway's wait queue at the command's keys (`lines`).
+    """
 
     line: Annotated[bytes, msgspec.Meta(max_length=16)]
     """Id of the wait queue: the clients of one gateway that wait for the same thing."""
     since: Annotated[int, msgspec.Meta(ge=1)]
     """When the client began to wait, in microseconds since 1970."""
     following: Annotated[int, msgspec.Meta(ge=0)] | None
-    """When the line's next client began to wait: 0 if there is none, or None if this client is not first in the
-    line."""
+    """When the wait queue's next client began to wait: 0 if there is none, or None if this client is not first."""
     pipeline: Pipeline
     """The blocking command."""
 

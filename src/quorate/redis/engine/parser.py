@@ -37,11 +37,11 @@ class CommandParser:
         self._reader = hiredis.Reader(notEnoughData=_NOTHING)
 
     def parse(self, data: bytes, state_format: int = 2) -> list[list[bytes]]:
-        """All commands of an operation. Each has at least one argument. Raises CommandError if the operation holds
-        anything else.
+        """Parse an operation into commands, each a non-empty list of arguments. Raises CommandError if malformed.
 
         hiredis also takes other types and spellings, and which ones depends on its version. Format 3 of the state
-        refuses them all. Older formats refuse push messages, on which the known versions disagree."""
+        refuses them all. Older formats refuse push messages, on which the known versions disagree.
+        """
         if len(data) > _LARGE and (cut := _cut(data)) is not None:
             return cut
         if data.find(b"\r\n", 0, _SHORT_HEADER) < 0 or _large_header(data):
@@ -73,8 +73,10 @@ class CommandParser:
 
 
 def _cut(data: bytes) -> list[list[bytes]] | None:
-    """Parse commands with a few large arguments, copying each once: hiredis needs four times the time and three times
-    the memory. Return None for many arguments or unusual input."""
+    """Parse commands that have a few large arguments. Return None for many arguments or unusual input.
+
+    Each argument is copied once; hiredis would need four times the time and three times the memory.
+    """
     room = len(data) // _LARGE_ARGUMENT
     commands, place = [], 0
     while place < len(data):

@@ -1,8 +1,8 @@
-"""Which keys a client may use: those that begin with one of its prefixes (`Context.prefixes`), as Redis' ACL has it.
+"""Key permissions: a client may use only keys that begin with one of its `Context.prefixes`, as with Redis ACLs.
 
-Stricter than Redis in one point: what concerns all keys, whatever they are called (KEYS, SCAN, RANDOMKEY, FLUSHALL,
-FLUSHDB, SWAPDB, CONFIG SET, and what changes libraries of functions), is refused to a client that has prefixes.
-So is SCRIPT FLUSH, by `scripting.script`. DBSIZE and INFO, which count keys, are not.
+Unlike in Redis, a client with prefixes may not run commands that affect all keys: KEYS, SCAN, RANDOMKEY, FLUSHALL,
+FLUSHDB, SWAPDB, CONFIG SET, changes to function libraries, and SCRIPT FLUSH (checked in `scripting.script`). DBSIZE and
+INFO only count keys, and are allowed.
 """
 
 from __future__ import annotations

@@ -62,7 +62,7 @@ class Whole(msgspec.Struct, tag="w", array_like=True, forbid_unknown_fields=True
 
 
 class Generous(msgspec.Struct, tag="g", array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
-    """Execute an operation whose reply may be large."""
+    """Runs the wrapped operation with a higher reply size limit. A large reply is stored for chunked fetching."""
 
     operation: bytes
 
@@ -139,7 +139,7 @@ class Pieces:
         self.table = table
 
     def put(self, client: bytes, piece: Piece, now: int, largest: int) -> None:
-        """Keep a piece. Raises CommandError if there is no room for its operation."""
+        """Store one chunk of an uploaded operation. Raises CommandError if the whole operation would not fit."""
         transfers = self._transfers()
         found = _position(transfers, client, piece.name)
         if found is None:
@@ -171,13 +171,15 @@ class Pieces:
         return b"".join(pieces)
 
     def can_pin(self, client: bytes, largest: int) -> bool:
-        """Whether another pinned reply of any size fits. No single client may take all the space."""
+        """Whether the quota of pinned (non-evictable) replies, in total and for *client*, has room for another."""
         taken = _room_taken(transfer for transfer in self._transfers() if transfer.is_pinned)
         return taken[client] <= largest and taken.total() <= 2 * largest
 
     def make_room_for_reply(self, client: bytes, size: int, largest: int, state_format: int) -> None:
-        """Free space for an unpinned reply, or raise CommandError. In format 2 it may answer a write, so the error is
-        not `NO_ROOM`, which would make a gateway resend an executed operation."""
+        """Evict transfers to make room for an evictable reply of *size* bytes, or raise CommandError.
+
+        In format 2 the reply may be a write's, so the error is not `NO_ROOM`, which would make the gateway repeat it.
+        """
         try:
             self._make_room(
                 self._transfers(), client, size, AT_ONCE * largest, spares_own=state_format >= features.PINNED_REPLIES
@@ -195,7 +197,7 @@ class Pieces:
         return _KEPT + encode_part((name, count))
 
     def renew(self, client: bytes, name: bytes, now: int) -> None:
-        """Keep the pieces with this name for another minute."""
+        """Extend the expiry of the client's transfer *name* to a minute from *now*."""
         transfers = self._transfers()
         found = _position(transfers, client, name)
         if found is not None:
@@ -209,7 +211,7 @@ class Pieces:
         return piece
 
     def forget(self, client: bytes, name: bytes) -> None:
-        """Forget the pieces with this name."""
+        """Delete the client's transfer *name* and its chunks, if it exists."""
         transfers = self._transfers()
         found = _position(transfers, client, name)
         if found is not None:

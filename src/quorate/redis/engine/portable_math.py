@@ -93,7 +93,7 @@ def tan(x: float) -> float:
 
 
 def _angle(y: int, x: int) -> int:
-    """The angle of a point other than the origin. *y* is not negative."""
+    """Return atan2(y, x) in fixed point. Requires y >= 0, and a point other than the origin."""
     if x < 0:
         return 2 * _HALF_PI - _angle(y, -x)
     if y > x:

@@ -1,11 +1,11 @@
-"""The newest messages of PUBLISH, on their way to the subscribers.
+"""Stores recently published messages until gateways fetch them for their subscribers.
 
 A replica has no connection to subscribers, so it keeps the newest messages in the replicated state. The gateways ask
 for those that they have not seen yet (`Messages`), and pass them on. An answer counts only if enough replicas agree on
 it, so no single replica can invent a message, change it or leave it out.
 
-Format 2 of the state keeps few of them, as rows of the table for all databases. The first message in format 3 moves
-these to the `message_log`.
+State format 2 keeps only a few messages, in the global table. The first message in format 3 moves these to the
+`message_log`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ MESSAGES_MAX: Final = 4096
 BYTES_MAX: Final = 1 << 20
 """Retention limits of state format 2: messages, and total bytes. The newest one is always kept."""
 ANSWER_BYTES: Final = 256 * 1024
-"""Size at which an answer is cut off. The next query resumes there."""
+"""Size limit of one response to a `Messages` query. The next query resumes where it ended."""
 _SEARCHED_BYTES: Final = 1 << 20
 """Maximum bytes scanned per answer, including messages that the client may not see."""
 _KEYSPACE: Final = b"__keyspace@"
@@ -36,8 +36,10 @@ _decode: Final = msgspec.msgpack.Decoder(Message).decode
 
 
 class Publications:
-    """Recently published messages, kept in the checkpointed state for gateways to fetch. PUBLISH changes both
-    tables."""
+    """Recently published messages, kept in the checkpointed state for gateways to fetch.
+
+    PUBLISH can write to both the global table *whole* and the message log's table *own*.
+    """
 
     __slots__ = ("_clock", "_log", "_rows")
 
@@ -76,8 +78,10 @@ class Publications:
         self._log.add(messages, self._clock.milliseconds)
 
     def after(self, number: int | None, prefixes: tuple[bytes, ...]) -> Heard:
-        """Return the messages after *number* whose channel or key matches *prefixes*, or all if that is empty. For
-        None, return only the current position."""
+        """Return the messages after *number* that a client limited to the key *prefixes* (if any) may receive.
+
+        If *number* is None, return only the log's current position.
+        """
         if not self._log.has_begun:
             return self._in_rows(number, prefixes)
         gone, last = self._log.span

@@ -19,7 +19,7 @@ from quorate.redis.engine.values import Hash, List, MemberSet
 from quorate.redis.engine.work import Work
 
 _A_FIELD: Final = 10
-"""Work per field of saving a hash's order."""
+"""Work charged per field for saving a hash's field order in the undo log."""
 
 
 def recording(value: Any, level: Level, work: Work) -> Any:

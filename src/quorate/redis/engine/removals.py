@@ -20,7 +20,7 @@ from quorate.state import Table
 
 GROUPS: Final = 4096
 _DATABASE_STEP: Final = 256
-"""Hash offset per database, which puts equal keys of different databases into different groups."""
+"""Hash offset per database, so that the same key falls into different buckets in different databases."""
 _names: Final = [number.to_bytes(2, "big") for number in range(GROUPS)]
 
 
@@ -59,6 +59,6 @@ class Removals:
         return self._table.get(b"exchanged %c" % database) or 0
 
     def version(self, database: int, key: bytes) -> int:
-        """Return an absent key's version, or 0 if no recorded removal could match it."""
+        """Return the version that WATCH uses for an absent key: that of its bucket's last removal or flush, or 0."""
         get = self._table.get
         return max(get(_names[(crc32(key) + _DATABASE_STEP * database) % GROUPS]) or 0, get(b"%c" % database) or 0)

@@ -17,12 +17,12 @@ ZERO, ONE = _SMALL[:2]
 
 
 def integer(number: int) -> bytes:
-    """An integer reply."""
+    """Encode an integer reply."""
     return _SMALL[number] if 0 <= number < 1024 else b":%d\r\n" % number
 
 
 def bulk(value: bytes) -> bytes:
-    """A bulk string."""
+    """Encode a bulk string reply."""
     return b"$%d\r\n%b\r\n" % (len(value), value)
 
 
@@ -55,7 +55,7 @@ def concatenated_bulks(values: Sequence[bytes]) -> bytes:
 
 
 def bulks(values: Sequence[bytes]) -> bytes:
-    """An array of bulk strings."""
+    """Encode an array of bulk strings."""
     return b"*%d\r\n" % len(values) + concatenated_bulks(values)
 
 
@@ -77,7 +77,7 @@ def lines(texts: Iterable[bytes]) -> bytes:
 
 
 def integers(numbers: Iterable[int]) -> bytes:
-    """An array of integers."""
+    """Encode an array of integers."""
     return array(map(integer, numbers))
 
 
@@ -96,7 +96,7 @@ class Dialect:
     null_array = b"*-1\r\n"
 
     def double(self, value: float) -> bytes:
-        """A floating-point number."""
+        """Encode a floating-point number."""
         return bulk(double_text(value))
 
     def set(self, values: Sequence[bytes]) -> bytes:
@@ -120,7 +120,7 @@ class Dialect:
         return bulks(values)
 
     def scored(self, members: Sequence[tuple[float, bytes]]) -> bytes:
-        """Members of a sorted set with their scores."""
+        """Encode sorted set members with their scores."""
         return bulks([part for score, member in members for part in (member, double_text(score))])
 
     def text(self, value: bytes) -> bytes:

@@ -42,7 +42,7 @@ def is_script_access(operation: bytes) -> bool:
 
 
 def decode_denied(result: bytes) -> list[bytes]:
-    """Decode the public keys of the denied clients. Raises MalformedMessage with the replicas' refusal."""
+    """Decode the public keys of the denied clients. If *result* is an error reply, raise it as MalformedMessage."""
     try:
         return msgspec.msgpack.decode(result, type=list[bytes])
     except msgspec.DecodeError:
@@ -61,7 +61,7 @@ class DeniedClients:
             raise CommandError(DENIED)
 
     def check_erasing(self, client: bytes, what: str = "commands that empty a database") -> None:
-        """Raise CommandError if the client may not erase everything."""
+        """Raise CommandError if the client is denied the commands that can empty a database."""
         if self._table.get(_KEYS[EraseAccess] + client):
             raise CommandError(ERASING_DENIED.format(what))
 

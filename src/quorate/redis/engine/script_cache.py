@@ -36,7 +36,7 @@ class ScriptCache:
         return script
 
     def add(self, script: bytes, *, is_loaded: bool = False) -> bytes:
-        """Keep a script. Returns its digest in hexadecimal."""
+        """Cache a script, and return its hex SHA-1. *is_loaded* marks one from SCRIPT LOAD, which is evicted last."""
         raw = sha1(script).digest()
         digest, order = raw.hex().encode(), self._table.get(_ORDER) or b""
         plain, loaded = (raw + (len(script) | bit).to_bytes(4, "big") for bit in (0, _IS_LOADED))

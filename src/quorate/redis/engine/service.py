@@ -101,7 +101,7 @@ class RedisService:
         if self.compiled is not None:
             self.execute = self.compiled.execute  # type: ignore[method-assign]
         self._looked_at: tuple[bytes, Operation, list[list[bytes]]] | None = None
-        """The operation that `only_reads` has decoded. Usually `query` gets the same one next."""
+        """Cache of the last operation decoded by `only_reads`, which `query` usually receives next."""
         self.request_budget = self._keyspace.work.request_budget if has_deterministic_access(self) else None
         self.disk_headroom = self._keyspace.work.headroom
         self.release = self._keyspace.release
@@ -172,7 +172,7 @@ class RedisService:
         return pieces.keep(client, name, reply, now, size, is_pinned=is_pinned)
 
     def _needs_pin(self, operation: bytes, state_format: int) -> bool:
-        """Whether the operation may write, so that it could not be repeated if its reply were dropped."""
+        """Whether the operation's stored reply must not be evicted, because it may write and cannot be repeated."""
         is_write = state_format >= features.PINNED_REPLIES and not self.only_reads_in(operation, state_format)
         self._looked_at = None  # no query follows, and it may be large
         return is_write
@@ -337,7 +337,7 @@ class RedisService:
         return self.digest(sequence_number)
 
     def digest(self, sequence_number: int) -> bytes | None:
-        """The digest of a checkpoint. None: there is still more to hash."""
+        """Continue hashing a checkpoint. Return its digest, or None if hashing is unfinished."""
         return self._keyspace.digest(sequence_number, HASHED_A_CALL)
 
     def revert(self) -> None:
@@ -345,7 +345,7 @@ class RedisService:
         self._keyspace.revert()
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """Replace the contents of the given leaves and hold the result as the checkpoint *sequence_number*."""
+        """Apply the state tree *leaves* from a state transfer, making the result checkpoint *sequence_number*."""
         self._keyspace.install(sequence_number, leaves)
 
     def next_deadline(self) -> int | None:
@@ -365,7 +365,7 @@ class RedisService:
         )
 
     def _serve_gateway(self, operation: Question | Track | Leave, prefixes: tuple[bytes, ...]) -> bytes:
-        """Execute an operation that has no commands."""
+        """Execute a gateway's internal operation: a query, a tracking request, or the removal of a wait queue."""
         if isinstance(operation, Track):
             return encode_position(self._keyspace.changes.track(self._keyspace.clock.milliseconds))
         return self._leave(operation, prefixes) if isinstance(operation, Leave) else self._answer(operation, prefixes)
@@ -412,7 +412,7 @@ class RedisService:
 
 
 def _names_of(commands: list[list[bytes]]) -> Iterator[str]:
-    """The names of the commands that exist."""
+    """Yield the name of each command in *commands*, skipping invalid ones."""
     for arguments in commands:
         with suppress(CommandError):
             yield command_for(arguments).name

@@ -97,7 +97,7 @@ NAMES: Final = frozenset(_PARSERS)
 
 
 def parse_settings(arguments: list[bytes]) -> dict[bytes, bytes]:
-    """The settings in the arguments of CONFIG SET: name, value, name, value. Raises CommandError if one is wrong."""
+    """Parse the alternating names and values of CONFIG SET. Raises CommandError if any is invalid."""
     values: dict[bytes, bytes] = {}
     for name, value in zip(arguments[::2], arguments[1::2], strict=True):
         if name.lower() not in NAMES:

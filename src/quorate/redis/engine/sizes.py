@@ -1,4 +1,4 @@
-"""The sizes of values, which follow from their contents alone."""
+"""Computes the sizes of Redis values from their contents, so that all replicas agree on them."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ class SortedSet:
         return member in self.scores
 
     def copy(self) -> SortedSet:
-        """Another sorted set with the same members."""
+        """Return an independent copy."""
         twin = SortedSet.__new__(SortedSet)
         twin.scores = self.scores.copy()
         twin.ordered = self.ordered.copy()

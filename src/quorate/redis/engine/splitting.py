@@ -15,8 +15,10 @@ from quorate.redis.engine.stream import Stream
 from quorate.redis.engine.values import Entry, MemberSet, Reference
 
 MOST_WHOLE: Final[dict[type, int]] = {bytes: 4096, deque: 128, dict: 512, MemberSet: 128, SortedSet: 128, Stream: 128}
-"""Maximum number of elements in an unpaged value, by type. These numbers are part of format 3 of the state, as the
-sizes of pages are. Up to 512 fields, redis-server keeps a hash in the order of their arrival, as a dict does."""
+"""Maximum number of elements in an unpaged value, by type. Like the page sizes, these are fixed by state format 3.
+
+Hashes stay unpaged up to 512 fields because redis-server keeps their insertion order up to that size.
+"""
 
 LARGE: Final[dict[type, type[Paged]]] = {
     each.kind: each for each in (LargeString, LargeList, LargeHash, LargeSet, LargeSortedSet, LargeStream)
@@ -24,7 +26,7 @@ LARGE: Final[dict[type, type[Paged]]] = {
 A_SPLIT_ELEMENT: Final = 2000
 """Cost of paging one element and writing it at the next checkpoint."""
 _A_PART: Final = 2000
-"""Work per part of moving a paged value to another key. Each group of a stream has three."""
+"""Work per separately paged part when a value moves to another key. A stream has three parts per consumer group."""
 
 
 def has_outgrown(value: Any) -> bool:

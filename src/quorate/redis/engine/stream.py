@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
 Identity = tuple[int, int]
-"""The id of an entry: a time in milliseconds, and a number."""
+"""A stream entry's id: (milliseconds, sequence number)."""
 
 ZERO: Final[Identity] = (0, 0)
 _NUMBER_MAX: Final = 2**64 - 1
@@ -16,12 +16,12 @@ LAST: Final[Identity] = (_NUMBER_MAX, _NUMBER_MAX)
 
 
 def text_of(identity: Identity) -> bytes:
-    """An id as clients write it."""
+    """Format a stream id as `milliseconds-sequence`."""
     return b"%d-%d" % identity
 
 
 def following(identity: Identity) -> Identity | None:
-    """The next id; None after the last one."""
+    """Return the next higher stream id, or None if *identity* is the highest possible."""
     milliseconds, number = identity
     if number < _NUMBER_MAX:
         return milliseconds, number + 1
@@ -29,7 +29,7 @@ def following(identity: Identity) -> Identity | None:
 
 
 def preceding(identity: Identity) -> Identity | None:
-    """The id before; None before the first one."""
+    """Return the next lower stream id, or None if *identity* is 0-0."""
     milliseconds, number = identity
     if number:
         return milliseconds, number - 1
@@ -60,7 +60,7 @@ class Group:
         """For each consumer the time at which it was active last, in milliseconds."""
 
     def copy(self) -> Group:
-        """Another group with the same contents."""
+        """Return an independent copy."""
         twin = Group(self.last, self.read)
         twin.pending = self.pending.copy()
         twin.consumers = self.consumers.copy()
@@ -77,7 +77,7 @@ class Group:
         return Counter(entry.consumer for entry in self.pending.values())
 
     def newest_pending(self) -> Identity:
-        """The last entry that is not acknowledged yet. There has to be one."""
+        """Return the highest unacknowledged id. The group must have pending entries."""
         return max(self.pending)
 
     def plain(self, name: bytes) -> list[Any]:
@@ -108,7 +108,7 @@ class Stream:
         return len(self.ids)
 
     def copy(self) -> Stream:
-        """Another stream with the same contents."""
+        """Return an independent copy."""
         twin = Stream()
         twin.ids = list(self.ids)
         twin.entries = self.entries.copy()  # the fields of an entry never change
@@ -170,7 +170,7 @@ class Stream:
         return bisect_left(self.ids, identity)
 
     def between(self, start: Identity, end: Identity, count: int | None = None) -> list[Identity]:
-        """The ids from *start* to *end*, both included. With a count, only the first ones."""
+        """Return the ids from *start* to *end*, inclusive, up to *count* of them."""
         first, stop = self._places(start, end)
         return self.ids[first : stop if count is None else min(stop, first + count)]
 

@@ -56,7 +56,7 @@ class MemberSet:
         return member in self.positions
 
     def copy(self) -> MemberSet:
-        """Another set with the same members in the same order."""
+        """Return an independent copy, with the members in the same order."""
         twin = MemberSet.__new__(MemberSet)
         twin.members = self.members.copy()
         twin.positions = self.positions.copy()
@@ -98,8 +98,7 @@ def kind_of(value: object) -> type:
 
 
 def between(values: Any, start: int, stop: int) -> list[bytes]:
-    """The elements of a list, or the fields of a hash, from number *start* up to, not including, *stop*. They are
-    reached from the nearer end."""
+    """Return a list's elements or a hash's fields at indexes [start, stop), iterating from the nearer end."""
     if type(values) not in (deque, dict):
         return cast(list[bytes], values.between(start, stop))
     if start <= len(values) - stop:
@@ -116,7 +115,7 @@ class EntryCodec:
     """The class that the native table instantiates on demand. It keeps string entries as msgpack."""
 
     def simplify(self, part: Any) -> Any:
-        """A container as plain data. Strings and hashes are plain already."""
+        """Convert a container to serializable data: (type tag, contents). Strings and hashes need no conversion."""
         match part:
             case Paged() | Reference():
                 return (_PAGED, (_KINDS.index(part.kind), part.number))
@@ -132,7 +131,7 @@ class EntryCodec:
                 raise TypeError(f"a key holds a {type(part).__name__}, which is no Redis value")
 
     def restore(self, data: Any) -> Entry:
-        """The entry that was written as *data*."""
+        """Rebuild an entry from its decoded msgpack *data*."""
         value, version, deadline = data
         if isinstance(value, list):
             kind, items = value
@@ -140,8 +139,7 @@ class EntryCodec:
         return Entry(value, version, deadline)
 
     def copy(self, value: Entry) -> Entry:
-        """Another entry with an equal value, which can be changed on its own. A large value is not copied:
-        checkpoints hold its pages, and only its number here."""
+        """Return an independent copy of an entry. A paged value is shared, as checkpoints store its pages apart."""
         contents = value.value
         is_shared = isinstance(contents, (bytes, Paged))
         return Entry(contents if is_shared else contents.copy(), value.version, value.deadline)

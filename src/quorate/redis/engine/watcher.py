@@ -21,12 +21,12 @@ if TYPE_CHECKING:
 
 
 def wanted_events(setting: bytes) -> frozenset[int]:
-    """The letters in `notify-keyspace-events`. Empty: no messages are wanted."""
+    """Return the flag letters of `notify-keyspace-events`, or an empty set if neither K nor E enables a channel."""
     return frozenset(setting) if set(setting) & set(b"KE") else frozenset()
 
 
 def discarded_transaction(reason: str) -> CommandError:
-    """The error of a transaction, one of whose commands was refused."""
+    """Return the EXECABORT error for a transaction in which a command was refused for *reason*."""
     return CommandError(f"EXECABORT Transaction discarded because of: {reason}")
 
 

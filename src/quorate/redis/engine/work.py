@@ -17,7 +17,7 @@ A_COMMAND: Final = 1500
 AN_ARGUMENT: Final = 300
 """Base costs per command and argument. Each argument or reply byte adds one unit."""
 A_WATCHED_ARGUMENT: Final = 1000
-"""Extra work per argument while a `Watcher` is active."""
+"""Extra work per argument while key changes are observed (`Watcher`), as for notifications or `maxmemory`."""
 AN_ADDITION: Final = 5000
 """Extra work of XADD, and of ZADD with one member."""
 A_LOOK_AT_A_DEADLINE: Final = 500
@@ -27,7 +27,7 @@ A_NEW_BYTE: Final = 8
 LONG_STRING: Final = 64 << 10
 """String length above which a lookup costs one unit per byte, because the native table copies the value."""
 A_QUERY: Final = 50 * A_MILLISECOND
-"""A query's work budget. A costlier query is ordered, so that all replicas do the work together and none seems slow."""
+"""Work budget of an unordered read. A costlier read is ordered, so that all replicas do it and none seems slow."""
 UNLIMITED: Final = 1 << 200
 
 POSTPONED: Final = (
@@ -85,17 +85,22 @@ class Work:
             raise OutOfWork
 
     def grow(self, size: int) -> None:
-        """Charge *size* bytes to the disk headroom before a command changes anything. Raises OutOfHeadroom. It applies
-        to bytes that no client sent, or that the alarm allows. The reserve covers the rest, so native commands charge
-        nothing."""
+        """Charge *size* new bytes against the free disk space, before a command writes them. Raises OutOfHeadroom.
+
+        Call it for data that the request did not contain, and for writes that the disk alarm does not block. The disk
+        reserve covers all other writes, so native commands charge nothing.
+        """
         if size > 0:
             if size > self.headroom[0]:
                 raise OutOfHeadroom
             self.headroom[0] -= size
 
     def owe_for_split(self, work: int) -> None:
-        """Charge for splitting a key into pages. An operation's largest split is free, or a script could never write a
-        key that was large before format 3."""
+        """Charge the work of splitting a value into pages.
+
+        Each operation's largest split is free. Otherwise a script could never afford to write to a value that was
+        already large before state format 3.
+        """
         self.left -= min(work, self.largest_split)
         self.largest_split = max(work, self.largest_split)
 

@@ -28,9 +28,12 @@ _TIMEOUT_PLACES: Final = {
 }
 BLOCKING: Final = frozenset(_TIMEOUT_PLACES) | _READING
 _WORDS_AT_ONCE: Final = 2000
-"""Maximum number of arguments that one undo command restores. It must fit the work budget and Lua's stack."""
+"""Maximum arguments per command that puts popped elements back. It must fit the work budget and Lua's stack."""
 _BYTES_AT_ONCE: Final = 512 << 10
-"""Maximum size of an undo command, unless a single element is larger. It fits the lowest proto-max-bulk-len."""
+"""Maximum size of a command that puts popped elements back, unless a single element is larger.
+
+It fits the lowest allowed proto-max-bulk-len.
+"""
 
 
 class WaitCondition(NamedTuple):
@@ -49,7 +52,10 @@ class WaitCondition(NamedTuple):
     """Whether the keys are those of sorted sets, and not of lists."""
 
     def promises(self, answer: bytes, tried: bytes | None) -> bool:
-        """Whether *answer* justifies a retry. *tried* is the answer that preceded the last unsuccessful retry."""
+        """Whether the blocked command should be retried, given the latest *answer* to the condition's query.
+
+        *tried* is the answer that preceded the last unsuccessful retry.
+        """
         return answer == Turn.NOW if self.keys else answer != tried
 
     def ask(self, line: bytes, since: int) -> bytes:

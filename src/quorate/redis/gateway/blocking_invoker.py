@@ -28,7 +28,7 @@ class BlockingInvoker:
     def submit(
         self, operation: bytes, timeout: float | None = None, *, only_reads: bool = False
     ) -> asyncio.Future[bytes]:
-        """See `Invoker.submit`."""
+        """Submit one attempt of the blocking command, and return a future for its reply."""
         limit = timeout if self._when_late is None else None
         first = self._invoker.submit(operation, limit, only_reads=only_reads)
         if timeout is not None and self._when_late is not None:

@@ -36,7 +36,7 @@ from quorate.redis.gateway.waiting_room import WaitingRoom
 HALF_CLOSED_SECONDS: Final = 0.2
 """How long a half-closed client may wait for a pop before it is treated as disconnected.
 
-Behind a proxy, a script that still reads looks the same as a worker that gave up while the cluster paused.
+A time limit is needed because, behind a proxy, a client that is still reading looks the same as one that gave up.
 """
 BUFFERED_BYTES_MAX: Final = 512 * 1024
 """Maximum input buffered while a client's operation is in progress. Beyond it, reading pauses until the reply."""
@@ -252,7 +252,7 @@ class Client(asyncio.Protocol):
         return self._connection.waits_since
 
     def try_again(self) -> asyncio.Future[bytes] | None:
-        """Send the waiting command again (see `waiting_room.Waiter`)."""
+        """Retry the blocked command. Return its future, or None if it failed at once."""
         following = 0 if self._condition is None else self._server.waiting_room.following(self, *self._condition)
         answer = self._submit(self._connection.repeat(following))
         if answer is None:
@@ -277,7 +277,7 @@ class Client(asyncio.Protocol):
         self._advance()
 
     def abort(self) -> None:
-        """Close now."""
+        """Close the connection at once, discarding unsent output."""
         self.leave_express()
         self._transport.abort()
 
@@ -360,9 +360,9 @@ class Client(asyncio.Protocol):
         self._advance()
 
     async def _hand_over(self, undoing: list[list[bytes]]) -> None:
-        """Deliver a pop's reply if the client acknowledges its first byte.
+        """Send a pop's reply to a half-closed client, or run the commands *undoing* if the client is gone.
 
-        Otherwise the client cannot have received the reply, so undo the pop.
+        One byte is sent first as a probe. If TCP does not acknowledge it, the client cannot have received the element.
         """
         output = self._connection.take_output()
         if not self._transport.is_closing():
@@ -440,7 +440,7 @@ class Client(asyncio.Protocol):
 
     @property
     def _is_heavy(self) -> bool:
-        """Whether this client is heavy and competes with others, at this gateway or at the replicas."""
+        """Whether this client's traffic is high-volume, and the gateway has other clients or is being throttled."""
         return self.weight.is_heavy and (self._server.client_count > 1 or is_throttled(self._invoker))
 
     @property

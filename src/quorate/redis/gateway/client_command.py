@@ -74,7 +74,7 @@ def _answer_setname(session: Session, roster: Roster, arguments: list[bytes]) ->
 
 
 def _answer_setinfo(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    """CLIENT SETINFO of Redis 7.2. Clients that know it send it without asking whether the server does."""
+    """Handle CLIENT SETINFO. It is from Redis 7.2, but client libraries send it to any server."""
     attribute, value = arguments[2].lower(), arguments[3]
     if attribute not in (b"lib-name", b"lib-ver"):
         return replies.error(b"ERR Unrecognized option '%b'" % arguments[2])
@@ -166,7 +166,7 @@ def _answer_reply(session: Session, roster: Roster, arguments: list[bytes]) -> b
 
 
 def _accept_switch(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    """NO-EVICT and NO-TOUCH. The gateway never evicts clients and keeps no times of access, so both are always on."""
+    """Accept CLIENT NO-EVICT or NO-TOUCH as a no-op: the gateway never evicts clients or records access times."""
     return replies.OK if arguments[2].lower() in (b"on", b"off") else _SYNTAX_ERROR
 
 

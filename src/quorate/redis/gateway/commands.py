@@ -27,7 +27,7 @@ _NO_PASSWORD: Final = replies.error(
     b"Are you sure your configuration is correct?"
 )
 _USER_TRACKS: Final = replies.error(b"ERR quorate: send CLIENT TRACKING OFF before you change the user")
-"""Tracking is tied to the user, because replicas report changes only for keys that the user may access."""
+"""The error for switching users while CLIENT TRACKING is on. Replicas report only changes that the user may see."""
 NOT_AUTHENTICATED: Final = replies.error(b"NOAUTH Authentication required.")
 _HELLO_WITHOUT_AUTH: Final = replies.error(
     b"NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> "
@@ -43,7 +43,7 @@ _VALUES_OF_HELLO_OPTIONS: Final = {b"AUTH": 2, b"SETNAME": 1}
 _INT_MAX: Final = 2**31 - 1
 
 Answer = Callable[[Session, Roster, list[bytes]], bytes]
-"""Takes a session, all open sessions, and the arguments with the name first. Returns the reply."""
+"""A handler for a command that the gateway answers: (session, session registry, arguments) -> encoded reply."""
 
 
 class SessionCommand(NamedTuple):

@@ -85,7 +85,7 @@ PIPELINE_BYTES_MAX: Final = 32 * 1024
 This keeps one client from delaying others, and an operation's replies below the cluster's `reply_bytes_max`.
 """
 OUTPUT_BYTES_MAX: Final = 1 << 20
-"""Maximum output that the gateway generates locally before it waits for the client to read."""
+"""Maximum bytes of locally generated replies to buffer before waiting for the client to read them."""
 
 _TOO_OLD: Final = replies.error(
     b"ERR quorate: the replicated state has an old format, in which this is not possible: run `quorate upgrade`"
@@ -132,7 +132,7 @@ class Connection:
         self._denied: list[str] = []
         """The commands that scripts in the current operation may not call."""
         self._singly: deque[bytes] = deque()
-        """Commands of a pipeline that are sent again one by one."""
+        """Commands to retry one by one, after their whole pipeline was refused for lack of permission."""
         self._finish: Callable[[bytes], bytes] | None = None
         """Converts the operation's result to the client's reply, or None if the result is forwarded as it is."""
         self._blocked: BlockingCommand | None = None
@@ -491,7 +491,7 @@ class Connection:
         return encode_versions(keys)
 
     def _finish_watch(self, keys: Sequence[WatchedKey], was_lost: bool, result: bytes) -> bytes:
-        """Record the watched keys' versions. Until then, the WATCH counts as lost."""
+        """Record the watched keys' versions and return the WATCH reply. If this never runs, EXEC is refused."""
         if result.startswith(b"-"):
             return self.session.audible(result)  # the service refuses it
         versions = decode_versions(result, len(keys))

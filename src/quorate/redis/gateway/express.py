@@ -39,7 +39,7 @@ CLIENTS_MAX: Final = 1000
 PLAIN_ANSWERS: Final = 8
 """Number of answered operations after which a client tries to enter the fast path."""
 _END_OF_TOO_LARGE: Final = f"{RESEND_SUFFIX}\r\n".encode()
-"""The native code passes a result with this suffix to Python without writing any of it."""
+"""Suffix of the errors that require a resend. The native code hands such a result to Python unwritten."""
 _PAUSE_SECONDS: Final = 1.0
 """How long the fast path is suspended after a command that concerns all clients."""
 _NOT_PLAIN: Final = SPECIAL_NAMES | {b"publish", b"spublish"}

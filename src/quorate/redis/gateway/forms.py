@@ -52,8 +52,7 @@ def concerns_others(command: Command) -> bool:
 def check_form(command: Command, is_shipped_now: bool) -> bytes | None:
     """Return the error reply to an unknown command or a wrong argument count, or None.
 
-    Commands of the service are checked here only if they are not sent at once. Otherwise the service itself replies
-    with the error.
+    With *is_shipped_now*, a data command goes straight to the cluster, so its check is left to the replicas.
     """
     arity = _ARITIES.get(command.name)
     if arity is None:

@@ -20,7 +20,7 @@ _SHOWN_BYTES: Final = 200
 
 
 class PopUndoer:
-    """Tracks a gateway's pending undos of pops."""
+    """Pushes back elements that were popped for clients that have disconnected, and tracks that pending work."""
 
     def __init__(self) -> None:
         self._open: set[asyncio.Future[Any]] = set()

@@ -46,7 +46,10 @@ def _read_word(line: bytes, position: int) -> tuple[bytes, int] | None:
 
 
 def _read_double_quoted(line: bytes, position: int, word: bytearray) -> int | None:
-    """Append what is in double quotes, with the escapes \\n, \\r, \\t, \\b, \\a and \\xHH. Returns where it ends."""
+    """Unescape a double-quoted string into *word*. Return the offset after its closing quote, or None if unclosed.
+
+    The escapes are \\n, \\r, \\t, \\b, \\a and \\xHH.
+    """
     while position < len(line):
         byte = line[position]
         if byte == ord('"'):
@@ -63,7 +66,10 @@ def _read_double_quoted(line: bytes, position: int, word: bytearray) -> int | No
 
 
 def _read_single_quoted(line: bytes, position: int, word: bytearray) -> int | None:
-    """Append what is in single quotes, where only \\' is an escape. Returns where it ends."""
+    """Append a single-quoted string to *word*. Return the offset after its closing quote, or None if unclosed.
+
+    The only escape is \\'.
+    """
     while position < len(line):
         if line.startswith(b"\\'", position):
             word.append(ord("'"))

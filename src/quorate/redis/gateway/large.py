@@ -39,7 +39,7 @@ _ATTEMPTS: Final = 12
 _PAUSE_SECONDS: Final = 0.5
 """Step of the linear backoff between attempts, which total about half a minute."""
 RENEW_SECONDS: Final = 15.0
-"""Interval between ordered fetches on a slow link. Replicas drop a reply a minute after the last one."""
+"""Interval at which a chunk fetch is ordered, which makes the replicas keep the stored reply for another minute."""
 _REPLY_LOST: Final = "the command was executed, but its large reply could not be fetched"
 _NOT_EXECUTED: Final = tuple(f"-{text}\r\n".encode() for text in (GONE, NO_ROOM))
 
@@ -56,7 +56,7 @@ class LargeInvoker:
     def submit(
         self, operation: bytes, timeout: float | None = None, *, only_reads: bool = False
     ) -> asyncio.Future[bytes]:
-        """See `Invoker.submit`. Each message may take *timeout* seconds."""
+        """Submit an operation of any size, and return a future for its result. *timeout* applies to each message."""
         return asyncio.ensure_future(self._run(operation, timeout, only_reads))
 
     async def _run(self, operation: bytes, timeout: float | None, only_reads: bool) -> bytes:
@@ -132,7 +132,7 @@ class WholeOrInPieces:
     def submit(
         self, operation: bytes, timeout: float | None = None, *, only_reads: bool = False
     ) -> asyncio.Future[bytes]:
-        """See `Invoker.submit`."""
+        """Submit an operation, and return a future for its result. If it proves too large, it is resent in chunks."""
         whole = self._invoker.submit(operation, timeout, only_reads=only_reads)
 
         async def or_in_pieces() -> bytes:

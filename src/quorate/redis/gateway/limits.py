@@ -15,7 +15,10 @@ from quorate.redis.engine.limits import AROUND_A_STRING, LONGEST_STRING
 LINE_BYTES_MAX: Final = 65_536
 """Maximum length of an inline command or a length header (Redis: PROTO_INLINE_MAX_SIZE)."""
 HOPELESS_BYTES: Final = 512 << 20
-"""Maximum length of an argument that is skipped rather than a protocol error (Redis: default proto-max-bulk-len)."""
+"""Argument length above which an oversized command is a protocol error instead of being skipped.
+
+It is Redis's default proto-max-bulk-len.
+"""
 ARGUMENTS_BEFORE_AUTH: Final = 10
 """Maximum number of arguments before authentication, as in Redis."""
 ARGUMENT_BYTES_BEFORE_AUTH: Final = 16_384
@@ -40,7 +43,7 @@ class ScanLimits:
     """Whether the cluster supports transferring large operations and replies in pieces."""
 
     def allow(self, longest_string: int) -> None:
-        """Adopt *longest_string*, the cluster's proto-max-bulk-len, and enable pieces. Requires state format 2."""
+        """Set the size limits from the cluster's proto-max-bulk-len, and enable chunked transfer (state format 2)."""
         self.argument_bytes = longest_string
         self.command_bytes = longest_string + AROUND_A_STRING
         self.are_pieces_known = True

@@ -23,7 +23,7 @@ SHARDED: Final = b"s"
 SUBSCRIBING: Final = {b"subscribe": CHANNEL, b"psubscribe": PATTERN, b"ssubscribe": SHARDED}
 UNSUBSCRIBING: Final = {b"unsubscribe": CHANNEL, b"punsubscribe": PATTERN, b"sunsubscribe": SHARDED}
 WHILE_LISTENING: Final = frozenset({*SUBSCRIBING, *UNSUBSCRIBING, b"ping", b"quit", b"reset"})
-"""All commands that a subscriber may send in RESP2, where it could not tell other replies from messages."""
+"""The only commands allowed in RESP2 subscriber mode, where other replies would look like published messages."""
 _wildcard: Final = re.compile(rb"[*?\[\\]")
 _HELP: Final = (
     b"PUBSUB <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
@@ -46,7 +46,7 @@ class Topic(NamedTuple):
     """A channel, pattern or shard channel to subscribe to."""
 
     kind: bytes
-    """CHANNEL, PATTERN or SHARDED. The names of the messages begin with it, for example `pmessage`."""
+    """CHANNEL, PATTERN or SHARDED: the prefix of the command and message names, such as the `p` of `pmessage`."""
     name: bytes
 
     @property
@@ -104,7 +104,7 @@ class Audience:
             del self._patterns[topic.name]
 
     def position(self) -> int:
-        """Return the earliest start position of any subscription."""
+        """Return the lowest message number at which any current subscription started."""
         return min(position for listeners in self._listeners.values() for _, position in listeners.values())
 
     def sessions(self) -> dict[int, Subscriber]:
@@ -112,7 +112,7 @@ class Audience:
         return {number: session for each in self._listeners.values() for number, (session, _) in each.items()}
 
     def who_missed(self, forgotten: Iterable[Forgotten]) -> set[int]:
-        """Return the numbers of the sessions that may have missed one of the *forgotten* messages."""
+        """Return the ids of the sessions that may have missed messages which the replicas dropped (*forgotten*)."""
         found: set[int] = set()
         for each in forgotten:
             if each.is_whole:

@@ -25,7 +25,7 @@ def encode_pipeline(session: Session, commands: bytes) -> bytes:
 
 
 def encode_waiting(session: Session, commands: bytes, line: bytes, since: int, following: int | None) -> bytes:
-    """Encode a blocking command that executes only if it is its client's turn."""
+    """Encode one attempt at a blocking pop. The replicas run it only if earlier waiters do not take priority."""
     return encode_operation(Waiting(line, since, following, Pipeline(session.database, session.protocol, commands)))
 
 

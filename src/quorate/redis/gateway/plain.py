@@ -1,7 +1,7 @@
-"""The scanner's fast path: finds the end of a run of complete plain commands in one stateless pass.
+"""The scanner's fast path: finds the end of a run of complete plain commands, which can be forwarded unchanged.
 
-A command of RESP is an array of length-prefixed strings, which a regular expression cannot describe for every
-length; for each single length it can. So a pattern spells the short lengths out, as a tree of digits:
+A RESP command is an array of length-prefixed strings. A regular expression cannot match these for arbitrary lengths, so
+the pattern enumerates the short lengths, as a trie of digits:
 
     $(?:0\\r\\n\\r\\n | 1(?:\\r\\n.{1}\\r\\n | 0\\r\\n.{10}\\r\\n | ...) | 2... )
 

@@ -1,4 +1,4 @@
-"""Finds out whether a client whose input has ended still reads.
+"""Detects whether a client that has sent EOF has only half-closed its connection, and is still reading.
 
 TCP reports a close and a half-close alike. Only a write tells them apart: a socket that is closed answers it with a
 reset, and one that still reads acknowledges it.

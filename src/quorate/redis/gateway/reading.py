@@ -24,7 +24,7 @@ _head: Final = re.compile(rb"\*[0-9]+\r\n\$[0-9]+\r\n([^\r]*)\r\n").match
 
 
 def only_reads(commands: bytes) -> bool:
-    """Whether all *commands* are queries. They have to be canonical, as `Scanner` returns them."""
+    """Whether all *commands* can be answered without ordering. They must be canonical RESP, as from `Scanner`."""
     match_short = compile_run_of(QUERIES).match if len(commands) >= PIPELINE_BYTES else None
     position = 0
     while True:
@@ -39,6 +39,6 @@ def only_reads(commands: bytes) -> bool:
 
 
 def first_that_writes(commands: bytes) -> str:
-    """The name of the first of the canonical *commands* that may change a key. Empty: there is none."""
+    """Return the name of the first write among the RESP-encoded *commands*, or "" if there is none."""
     names = map(name_of_command, split_commands(commands))
     return next((name for name in names if name in COMMANDS and Kind.WRITE in COMMANDS[name].kind), "")

@@ -14,7 +14,7 @@ QUEUED: Final = b"+QUEUED\r\n"
 RESET: Final = b"+RESET\r\n"
 
 _NESTED: Final = {ord("*"): 1, ord("~"): 1, ord(">"): 1, ord("%"): 2}
-"""Number of replies per counted element, for each aggregate type."""
+"""Maps each RESP aggregate's type byte to the number of nested replies per element: 2 for a map, else 1."""
 _SIZED: Final = frozenset(b"$=!")
 _LAST_ERROR_BYTES: Final = 128
 
@@ -55,7 +55,7 @@ def array_header(count: int) -> bytes:
 
 
 def array(items: Sequence[bytes]) -> bytes:
-    """An array of encoded replies."""
+    """Combine encoded replies into an array."""
     return array_header(len(items)) + b"".join(items)
 
 
@@ -65,22 +65,22 @@ def push(items: Sequence[bytes], protocol: int) -> bytes:
 
 
 def strings(items: Iterable[bytes], protocol: int) -> bytes:
-    """A set of strings. In RESP2 it is an array."""
+    """Encode strings as a set, or as an array in RESP2."""
     return set_of([bulk(item) for item in items], protocol)
 
 
 def set_of(items: Sequence[bytes], protocol: int) -> bytes:
-    """A set of encoded replies. In RESP2 it is an array."""
+    """Combine encoded replies into a set, or an array in RESP2."""
     return b"%b%d\r\n" % (b"~" if protocol == 3 else b"*", len(items)) + b"".join(items)
 
 
 def mapping(items: Mapping[bytes, bytes], protocol: int) -> bytes:
-    """A map from names to encoded replies. In RESP2 it is an array of names and replies."""
+    """Encode a map from names to encoded replies, or a flat array in RESP2."""
     return pairs([(bulk(name), value) for name, value in items.items()], protocol)
 
 
 def pairs(items: Sequence[tuple[bytes, bytes]], protocol: int) -> bytes:
-    """A map whose names and values are encoded replies."""
+    """Combine pairs of encoded replies into a map, or a flat array in RESP2."""
     header = b"%%%d\r\n" % len(items) if protocol == 3 else b"*%d\r\n" % (2 * len(items))
     return header + b"".join(name + value for name, value in items)
 
@@ -130,10 +130,13 @@ def end_of_reply(replies: bytes, position: int) -> int:
 
 
 def code_of(reply: bytes) -> Code:
-    """The cause of an error reply. Any other reply has `Code.OTHER`."""
+    """Classify an error reply as a `Code`. Return `Code.OTHER` for any other reply."""
     return legacy_code(reply[1:-2].decode("latin-1")) if reply[:1] == b"-" else Code.OTHER
 
 
 def last_code(result: bytes) -> Code:
-    """Return the last reply's error code, without parsing earlier replies. The end of a string may match too."""
+    """Return the error code of the last reply in *result*, looking only at its final bytes.
+
+    A string value that ends like an error gives a false positive.
+    """
     return code_of(result[result.rfind(b"-", -_LAST_ERROR_BYTES) :])

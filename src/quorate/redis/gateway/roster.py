@@ -61,7 +61,7 @@ class Peer(Interface):
         """Call *action* after the pending reply is sent, or now if there is none."""
 
     def abort(self) -> None:
-        """Close now."""
+        """Close the connection at once, discarding unsent output."""
 
 
 class Roster:
@@ -158,21 +158,23 @@ class Roster:
         return int(time.time()) if self.cluster.is_stored else self._started_at
 
     def visible_to(self, viewer: Session) -> list[Session]:
-        """The sessions that CLIENT LIST shows. The user `default` sees all of them. Others see only their own, since
-        the list has names and addresses, and users may be strangers to each other."""
+        """Return the sessions that CLIENT LIST shows to *viewer*: all for an administrator, else those of its user.
+
+        The list has names and addresses, which must not leak between users.
+        """
         sees_all = self.is_administrator(viewer)
         return [session for session in self.sessions.values() if sees_all or session.user.name == viewer.user.name]
 
     def audience_of(self, user: User) -> Audience:
-        """The subscribers of a user."""
+        """Return the registry of a user's subscriptions, creating it if needed."""
         return self.audiences.setdefault(user.name, Audience())
 
     def line_of(self, question: bytes) -> bytes:
-        """Return the name of the wait queue for *question*. It is unique to this gateway."""
+        """Return the id, unique to this gateway, of the wait queue whose condition the query *question* checks."""
         return blake2b(question, key=self.run_id, digest_size=16).digest()
 
     def tracker_of(self, user: User) -> Tracker:
-        """The connections of a user that track keys."""
+        """Return a user's CLIENT TRACKING state, creating it if needed."""
         return self.trackers.setdefault(user.name, Tracker())
 
     def announce(
@@ -186,13 +188,13 @@ class Roster:
             self.peers[session.number].after_reply(partial(self._invalidate, session, changed))
 
     def remember(self, session: Session, tracking: Tracking, commands: bytes, *, is_transaction: bool = False) -> None:
-        """Record the keys that a tracking client is about to read with these canonical commands."""
+        """Record the keys that a tracking client is about to read with the RESP-encoded *commands*."""
         tracking.tracker.remember(session, tracking, commands, is_transaction)
         if surplus := tracking.tracker.surplus():
             self.announce(tracking.tracker, surplus, is_certain=False)
 
     def announce_written(self, session: Session, commands: bytes) -> None:
-        """Send invalidations for the keys that a local client's canonical *commands* may have changed."""
+        """Send invalidations for the keys that a local client's RESP-encoded *commands* may have changed."""
         source = session.tracking.source if session.tracking else b""
         if any(self.trackers.values()) and (keys := keys_written(commands)):
             for tracker in self.trackers.values():

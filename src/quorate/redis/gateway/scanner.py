@@ -67,7 +67,7 @@ def split_arguments(raw: bytes | bytearray) -> list[bytes]:
 
 
 def split_commands(raw: bytes) -> list[bytes]:
-    """The commands in *raw*. They have to be canonical, as `Scanner` returns them."""
+    """Split *raw* into single encoded commands. It must be canonical RESP, as `Scanner` returns it."""
     commands = []
     position = 0
     while position < len(raw):
@@ -126,7 +126,7 @@ class Scanner:
         self.error: ProtocolError | None = None
         """The protocol error that ended scanning, if any."""
         self.is_authenticated = True
-        """Whether the client may send large commands. The connection sets it before it asks for the next command."""
+        """Whether the client has authenticated, which lifts the tight size limits. The connection updates it."""
         self._restart()
 
     def _restart(self) -> None:
@@ -221,7 +221,7 @@ class Scanner:
         self._restart()
 
     def _scan(self) -> Command | None:
-        """Examine more of the buffer. Commands without arguments are ignored, as in Redis."""
+        """Continue scanning, and return the first command or None if it is incomplete. Empty commands are skipped."""
         while self._buffer:
             if self._cursor == 0 and self._buffer[0] != _ASTERISK and not self._refusal:
                 words = self._scan_inline()
@@ -351,7 +351,10 @@ class Scanner:
         return number
 
     def _find_line_end(self, ending: bytes, too_long: bytes) -> int | None:
-        """Return the end offset of the current line, or None if it is incomplete. As in Redis, a NUL hides the end."""
+        """Return the offset of the current line's terminator, or None if it has not arrived.
+
+        As in Redis, a terminator after a NUL byte is not seen.
+        """
         start, stop = self._cursor, self._cursor + LINE_BYTES_MAX + 1
         line_end = self._buffer.find(ending, start, stop)
         if line_end >= 0 and self._buffer.find(b"\0", start, line_end) < 0:

@@ -13,5 +13,8 @@ _SCRIPT_NAME: Final = re.compile(f"\r\n(?i:{'|'.join(sorted(SCRIPTS))})\r\n".enc
 
 
 def script_weight(commands: bytes) -> int:
-    """Estimate the weight of the scripts in *commands* without parsing. A false match only shortens pipelines."""
+    """Return the extra bytes that the scripts in *commands* count as when a connection's load is measured.
+
+    Scripts are found by a regex, without parsing. A false match only makes the gateway send shorter pipelines.
+    """
     return SCRIPT_BYTES * len(_SCRIPT_NAME.findall(commands, 0, PIPELINE_BYTES_MAX))

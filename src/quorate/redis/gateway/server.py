@@ -170,7 +170,10 @@ class RespServer:
             self._large.clear()
 
     def carrier_of(self, invoker: Invoker, operation: bytes, *, is_generous: bool) -> Invoker:
-        """Return *invoker*, wrapped to transfer pieces if *operation* is large or (*is_generous*) its reply may be."""
+        """Return the invoker for *operation*: *invoker* itself, or a wrapper that transfers large data in chunks.
+
+        *is_generous* means that the reply may be large.
+        """
         is_whole = len(operation) <= self.limits.message_bytes and not is_generous
         if (is_whole and len(operation) <= ALWAYS_FITS) or not self.limits.scan.are_pieces_known:
             return invoker

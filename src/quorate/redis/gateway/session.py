@@ -64,7 +64,7 @@ class Session:
     """The version that each watched key had when it was first watched."""
     watched_bytes: int = 0
     is_watch_lost: bool = False
-    """Whether a WATCH got no answer, or none yet. EXEC must not run as if nothing had been watched."""
+    """Whether a WATCH has failed or is still unanswered, in which case EXEC must be refused."""
     topics: dict[Topic, Audience] = field(default_factory=dict)
     """The subscribed topics, each with the registry that holds the subscription."""
     tracking: Tracking | None = None
@@ -81,7 +81,7 @@ class Session:
 
     @property
     def is_plain(self) -> bool:
-        """Whether plain commands can be forwarded without individual checks."""
+        """Whether data commands can be forwarded in bulk: no MULTI, AUTH, ACL or reply mode needs a check of each."""
         is_free = self.queue is None and self.is_authenticated and self.user.rules is None
         return is_free and not self.is_next_skipped and not self.is_listening
 

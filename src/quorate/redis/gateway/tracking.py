@@ -33,7 +33,7 @@ class Tracking:
     prefixes: list[bytes] = field(default_factory=list)
     """The key prefixes for BCAST. Empty means all keys."""
     choice: bytes = b""
-    """OPTIN tracks only reads after CLIENT CACHING YES; OPTOUT all but reads after CLIENT CACHING NO."""
+    """The tracking mode: empty, OPTIN (only reads after CLIENT CACHING YES) or OPTOUT (all but those after NO)."""
     source: bytes = b""
     """For NOLOOP, the tag on the client's own writes (`operation.Sourced`), for which it is not notified."""
     redirect: int = 0
@@ -87,7 +87,7 @@ class Tracker:
             self._readers.clear()
 
     def remember(self, session: Reader, tracking: Tracking, commands: bytes, is_transaction: bool = False) -> None:
-        """Record the session as a reader of the keys in these canonical commands."""
+        """Record the session as a reader of the keys in the RESP-encoded *commands*."""
         for words in words_of(commands):
             if tracking.takes():
                 for key in _keys_read(words):
@@ -158,7 +158,7 @@ def _keys_read(words: list[bytes]) -> Iterable[bytes]:
 
 
 def keys_written(commands: bytes) -> list[bytes]:
-    """The keys that these canonical commands may have changed."""
+    """Return the keys that the RESP-encoded *commands* may have changed."""
     keys: list[bytes] = []
     for words in words_of(commands):
         try:

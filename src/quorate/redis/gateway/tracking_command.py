@@ -54,7 +54,10 @@ def _redirect_in(text: bytes, roster: Roster) -> int:
 
 
 def _check(tracking: Tracking, present: Tracking | None) -> None:
-    """Raise CommandError if the options conflict with each other or with *present*. Otherwise merge its prefixes."""
+    """Validate new tracking options against the client's *present* ones, and add those prefixes to *tracking*.
+
+    Raises CommandError on a conflict.
+    """
     if tracking.prefixes and not tracking.is_broadcast:
         raise CommandError("ERR PREFIX option requires BCAST mode to be enabled")
     if present is not None and present.is_broadcast != tracking.is_broadcast:
@@ -86,7 +89,7 @@ def _check(tracking: Tracking, present: Tracking | None) -> None:
 
 
 def answer_tracking(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    """CLIENT TRACKING OFF. For ON the connection asks the cluster first."""
+    """Handle CLIENT TRACKING OFF. ON needs a cluster request, so `Connection` handles it, and MULTI refuses it."""
     if turns_on(arguments):
         raise CommandError("ERR quorate: send CLIENT TRACKING ON before MULTI")
     if arguments[2].upper() != b"OFF":

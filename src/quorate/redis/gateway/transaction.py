@@ -19,7 +19,7 @@ WITHOUT_MULTI: Final = replies.error(b"ERR EXEC without MULTI")
 _ANSWERED_HERE: Final = frozenset({*SESSION_COMMANDS, *COMPLETED})
 """Commands whose replies the gateway gives, or completes."""
 _SHIPPED_TOO: Final = frozenset({b"select"})
-"""Session commands that the service executes too. The commands after a SELECT are for that database."""
+"""Session commands in a transaction that are also sent to the replicas: SELECT affects the commands after it."""
 SHORT_REPLIES: Final = frozenset(
     b"""append dbsize decr decrby del exists expire expireat getbit hdel hexists hincrby hlen hmset hset hsetnx incr
     incrby linsert llen lpush lpushx lrem lset ltrim mset msetnx persist pexpire pexpireat pfadd pfcount psetex
@@ -61,13 +61,15 @@ def judge_again(session: Session, roster: Roster, queue: Queue) -> None:
 
 
 def commands_to_ship(queue: Queue) -> bytes:
-    """The raw commands in the queue that the service executes."""
+    """Return the queued commands that must be sent to the replicas, as concatenated RESP."""
     return b"".join(command.raw for command in queue.commands if _is_shipped(command))
 
 
 def may_have_large_reply(queue: Queue) -> bool:
-    """Whether the reply to EXEC may be too large for one message. Only a few such operations are in progress at a time
-    (`large`), so the usual transactions of job queues and counters must not count among them."""
+    """Whether the reply to EXEC may be too large for one message.
+
+    Only a few such operations run at a time (`large`), so common transactions with short replies must not qualify.
+    """
     return queue.size > _SMALL_BYTES or not all(map(_has_short_reply, queue.commands))
 
 
@@ -78,8 +80,9 @@ def _has_short_reply(command: Command) -> bool:
 
 
 def finish_transaction(session: Session, roster: Roster, queue: Queue, result: bytes) -> bytes:
-    """The reply to EXEC: the service's replies, and those to session commands, in their order. PUBLISH gets the number
-    of receivers.
+    """Build the reply to EXEC by merging the replicas' *result* with the replies to the queued session commands.
+
+    Each PUBLISH reply is replaced by the number of receivers at this gateway.
 
     A session command takes effect now, or not at all if a watched key has changed. The protocol that a queued HELLO
     asks for applies from the next command on.

@@ -63,7 +63,7 @@ class Users:
         return iter(sorted(self._users.values(), key=lambda user: user.name))
 
     def get(self, name: bytes) -> User | None:
-        """The user with this name. None: there is none."""
+        """Return the user called *name*, or None."""
         return self._users.get(name)
 
     def named(self, name: bytes) -> User:
@@ -92,7 +92,7 @@ class Users:
         del self._users[name]
 
     def find(self, name: bytes, password: bytes) -> User | None:
-        """Return the user if *password* is correct, or None. An unknown name takes equally long."""
+        """Return the user if *password* is correct, or None. The timing does not reveal whether the name exists."""
         user = self._users.get(name)
         if user is not None and user.rules is not None:
             return user if user.rules.accepts(password) else None

@@ -54,7 +54,7 @@ class WaitingRoom:
         self, limits: Callable[[], GatewayLimits], names: set[bytes], name_of: Callable[[bytes], bytes]
     ) -> None:
         self._limits = limits
-        """The present limits. They follow the cluster's settings."""
+        """Returns the gateway's current limits, which change with the cluster's settings."""
         self._names = names
         """The names of the non-empty queues, which new blocking commands check."""
         self._name_of = name_of

@@ -1,4 +1,4 @@
-"""The callers of `quorate chaos`: its workload in Redis commands, through the library, the gateways and Lua."""
+"""The Redis workload of `quorate chaos`, run through the client library, through gateways, and in Lua scripts."""
 
 from __future__ import annotations
 

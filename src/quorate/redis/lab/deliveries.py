@@ -1,6 +1,6 @@
-"""Whether elements of a queue and published messages have reached those who waited for them. Without side effects.
+"""Checks a recorded history for lost, duplicated or reordered queue elements and published messages. Pure.
 
-Callers write down what they do in these words, as `history.OperationRecord`:
+Each `history.OperationRecord` holds one of these operations:
 
     push queue 1.7          put 1.7 at the end of the queue
     pop queue               wait for the first element and take it; the result is the element
@@ -8,7 +8,7 @@ Callers write down what they do in these words, as `history.OperationRecord`:
     publish news 1.7        send 1.7 to all subscribers
     hear news               a message has arrived; the result is its text
 
-Every element and every message has a text of its own.
+Every element and every message has a unique text.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def _received(records: Sequence[OperationRecord], verb: str) -> dict[str, list[s
 
 
 def _left_out(published: dict[str, OperationRecord], texts: Sequence[str]) -> list[str]:
-    """Return the messages that a subscriber missed, though certainly published between its first and last."""
+    """Return the messages missing from *texts* that were certainly published between its first and last message."""
     first, last = (published.get(text) for text in (texts[0], texts[-1]))
     if first is None or last is None or first.returned is None:
         return []
@@ -85,7 +85,7 @@ def _left_out(published: dict[str, OperationRecord], texts: Sequence[str]) -> li
 
 
 def _disorder(sent: dict[str, OperationRecord], received: Iterable[Sequence[str]]) -> list[str]:
-    """Check that one total order explains all sends and receives. Each caller sends sequentially."""
+    """Return a violation if no total order is consistent with every sender's and every receiver's sequence."""
     senders: defaultdict[str, list[str]] = defaultdict(list)
     for text, record in sent.items():
         if record.returned is not None:

@@ -1,6 +1,6 @@
-"""Redis strings as the registers of `quorate attack`.
+"""Maps the read/write register operations of `quorate attack` to Redis string commands.
 
-A `swap` is what any Redis client does to compare and set: WATCH, GET, and SET in a transaction.
+`swap` is the usual Redis compare-and-set: WATCH, GET, and SET in a transaction.
 """
 
 from __future__ import annotations

@@ -49,15 +49,15 @@ class DirectDoor:
         self._seconds = seconds
 
     async def run(self, command: Command) -> Reply:
-        """Send an operation with one command."""
+        """Execute one command, and return its reply."""
         return await self._invoke(encode_operation(Pipeline(0, 2, encode_command(command))))
 
     async def together(self, commands: Sequence[Command]) -> list[Reply]:
-        """Send an operation with several commands."""
+        """Execute commands as one transaction, and return their replies."""
         return as_list(await self._invoke(self._transaction(commands, [])))
 
     async def swap(self, key: bytes, old: bytes | None, new: bytes) -> bool:
-        """Compare and set. It first reads the key's version, as a gateway does for WATCH."""
+        """Set *key* to *new* if its value is *old*, using the key's version like WATCH. Return whether it was set."""
         while True:
             [version] = decode_versions(
                 await self._client.invoke(encode_operation(Versions([(0, key)])), self._seconds)
@@ -91,16 +91,16 @@ class GatewayDoor:
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
 
     async def run(self, command: Command) -> Reply:
-        """Send one command."""
+        """Execute one command, and return its reply."""
         [reply] = await self._patiently(self._exchange([command]))
         return reply
 
     async def together(self, commands: Sequence[Command]) -> list[Reply]:
-        """Send MULTI, the commands and EXEC."""
+        """Execute commands between MULTI and EXEC, and return their replies."""
         return as_list((await self._patiently(self._exchange([[b"MULTI"], *commands, [b"EXEC"]])))[-1])
 
     async def swap(self, key: bytes, old: bytes | None, new: bytes) -> bool:
-        """Send WATCH, GET, MULTI, SET and EXEC."""
+        """Set *key* to *new* if its value is *old*, using WATCH and a transaction. Return whether it was set."""
         return await self._patiently(self._swap(key, old, new))
 
     async def close(self) -> None:
@@ -163,19 +163,19 @@ class ScriptDoor(GatewayDoor):
     """A connection to a gateway, for a caller that does everything in Lua scripts."""
 
     async def run(self, command: Command) -> Reply:
-        """Send a script with one command."""
+        """Execute one command inside a Lua script, and return its reply."""
         if command[0] == b"INCRBY":  # a number in Lua has 53 bits, and this sum has more
             _, total = await self.together([command, [b"GET", command[1]]])
             return int(total) if isinstance(total, bytes) else total
         return (await self.together([command]))[0]
 
     async def together(self, commands: Sequence[Command]) -> list[Reply]:
-        """Send a script with these commands."""
+        """Execute commands in one Lua script, and return their replies."""
         words = [word for command in commands for word in (b"%d" % len(command), *command)]
         return as_list(await super().run([b"EVAL", _SCRIPT, b"0", *words]))
 
     async def swap(self, key: bytes, old: bytes | None, new: bytes) -> bool:
-        """Send a script that compares and sets."""
+        """Set *key* to *new* if its value is *old*, using a Lua script. Return whether it was set."""
         expected = [] if old is None else [old]
         return await super().run([b"EVAL", _SWAP, b"1", key, new, *expected]) == 1
 

@@ -72,7 +72,7 @@ class WaitingCallers(BaseWorkload):
             await asyncio.sleep(_THINK_SECONDS)
 
     async def touch(self) -> None:
-        """Advance the log by one extra write."""
+        """Make one unrecorded write, so that the cluster's sequence number advances."""
         await next(iter(self._doors.values())).run([b"RPUSH", b"touched", b"x"])
 
     async def close(self) -> None:
@@ -89,7 +89,7 @@ class WaitingCallers(BaseWorkload):
         await self._send(caller, b"PUBLISH", f"publish {_CHANNEL}")
 
     async def _send(self, caller: str, command: bytes, operation: str) -> None:
-        """Send one text after the other to the queue or the channel."""
+        """Push or publish unique values, one at a time, until the workload stops."""
         door, target = self._doors[caller], operation.partition(" ")[2]
         while not self._callers.is_over:
             text, invoked = f"{caller.replace(' ', '-')}.{len(self._sent)}", now()

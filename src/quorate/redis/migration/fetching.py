@@ -17,7 +17,7 @@ from quorate.redis.rdb.objects import EXPIRING_FIELDS
 from quorate.redis.rdb.payload import ALL
 
 Skip = Callable[[rdb.Skipped], None]
-"""A callback for data that cannot be migrated."""
+"""A callback that is called for each item that cannot be migrated."""
 _FIELDS: Final = 1000
 """Maximum number of hash fields per HPEXPIRETIME."""
 _MILLISECONDS: Final = 1000
@@ -110,7 +110,7 @@ async def fetch(
 async def _values(
     place: Place, database: int, kinds: dict[bytes, bytes], skip: Skip, is_newer: bool, large: Container[bytes]
 ) -> dict[bytes, rdb.Value | None]:
-    """The values of keys whose types are known."""
+    """Read the values of the keys in *kinds*, which maps names to Redis types. A vanished key has no value."""
     is_cluster = isinstance(place, ClusterPlace)
     # Read a server's streams whole: only DUMP reveals unsupported features, and a server runs it quickly.
     indivisible = (b"string",) if is_cluster else (b"string", b"stream")
@@ -156,7 +156,7 @@ async def _types(place: Place, database: int, names: Sequence[bytes]) -> list[by
 
 
 async def _with_expiring_fields(place: Place, database: int, keys: list[rdb.Key]) -> dict[bytes, None]:
-    """The names of the hashes in which a field expires. HGETALL does not show that."""
+    """Return the names of the hashes among *keys* that have a field with a TTL, which HGETALL does not reveal."""
     questions = []
     for key in keys:
         fields = list(key.value.fields) if isinstance(key.value, rdb.Hash) else []

@@ -16,7 +16,7 @@ class RefusedLibrary(rdb.Skipped):
 
 
 class Omissions:
-    """Counts all that is skipped, and remembers the first `NAMED_MAX`."""
+    """Counts the items that a migration skips, and keeps the first `NAMED_MAX` for the report."""
 
     def __init__(self) -> None:
         self.count = 0

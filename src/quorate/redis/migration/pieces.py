@@ -108,7 +108,7 @@ async def _sorted_set(key: _Pieces) -> rdb.SortedSet | None:
 
 
 async def _hash(key: _Pieces) -> rdb.Hash | None:
-    """Read a hash. One with few fields uses HMGET, as HSCAN would return it whole, however large, and out of order."""
+    """Read a hash in chunks. With few fields, use HMGET: HSCAN would return them all at once, in any order."""
     if await key.ask(b"HLEN") > PIECE_ELEMENTS:
         fields = dict(pairs(await key.by_cursor(b"HSCAN")))
     else:
@@ -130,7 +130,7 @@ def _unsigned(counter: int) -> int:
 
 
 async def _stream(key: _Pieces) -> rdb.Stream:
-    """Read a stream from a cluster. A server's streams may hold more than these commands show."""
+    """Read a stream in chunks from a Quorate cluster. On a Redis server, these commands could miss newer features."""
     facts = dict(pairs(await key.ask(b"XINFO STREAM")))
     last, deleted = _identity(facts[b"last-generated-id"]), _identity(facts[b"max-deleted-entry-id"])
     entries: list[tuple[Identity, list[bytes]]] = []
@@ -185,7 +185,10 @@ async def read_in_pieces(place: Place, database: int, name: bytes, kind: bytes) 
 
 
 async def has_large_groups(place: Place, database: int, names: list[bytes]) -> list[bool]:
-    """For each stream, whether its consumer groups exceed one piece. A cluster's MEMORY USAGE excludes them."""
+    """Return, for each stream, whether its consumer groups are too large to read in one command.
+
+    This needs its own query, because a cluster's MEMORY USAGE does not count groups.
+    """
     replies = await place.run(database, [[b"XINFO", b"GROUPS", name] for name in names], only_reads=True)
     return [isinstance(reply, hiredis.ReplyError) or sum(map(_parts_of, reply)) > PIECE_ELEMENTS for reply in replies]
 

@@ -47,7 +47,7 @@ class ClusterPlace:
         """Whether the cluster accepts sparse HyperLogLogs (since state format 3), or None if not yet probed."""
 
     async def run(self, database: int, commands: Sequence[Command], *, only_reads: bool = False) -> list[Any]:
-        """See `Place.run`. The commands run as one operation, unless they exceed its work budget."""
+        """Execute *commands* and return their decoded replies, resending any that the work budget postponed."""
         replies: list[Any] = []
         while len(replies) < len(commands):
             first, *others = await self._run_at_once(database, commands[len(replies) :], only_reads)

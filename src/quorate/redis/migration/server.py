@@ -127,7 +127,7 @@ class ServerPlace:
                 )
 
     async def run(self, database: int, commands: Sequence[Command], *, only_reads: bool = False) -> list[Any]:
-        """See `Place.run`."""
+        """Execute *commands* in *database*, and return their decoded replies, with errors as `ReplyError` values."""
         async with self._turn:
             if database != self._database:
                 reply = (await self._exchange([[b"SELECT", b"%d" % database]]))[0]

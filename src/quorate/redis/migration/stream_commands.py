@@ -48,7 +48,10 @@ def _divided(
     """Return the groups for RESTORE, and each group's remaining pending entries for XCLAIM."""
 
     def can_be_claimed(identity: Identity) -> bool:
-        """Whether claiming leaves the max-deleted id intact. Redis 6 did not record it, and XSETID cannot reset it."""
+        """Whether XCLAIM can recreate this pending entry without changing the stream's max-deleted id.
+
+        Redis 6 did not record that id, and XSETID cannot reset it.
+        """
         return identity in entries or identity < first or identity <= stream.deleted
 
     groups, claims, room = [], defaultdict[bytes, list[rdb.Pending]](list), RESTORED_PENDING

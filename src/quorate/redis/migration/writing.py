@@ -88,7 +88,10 @@ async def _load(place: Place, library: rdb.Library, skip: Skip) -> None:
 
 
 async def _as_understood(place: Place, key: rdb.Key) -> rdb.Key:
-    """Convert a sparse HyperLogLog to dense if the target cluster needs that. The first one is used as a probe."""
+    """Return *key*, with a sparse HyperLogLog converted to dense if the target cluster cannot read sparse ones.
+
+    The first sparse value is written to the cluster to find that out.
+    """
     if not (isinstance(place, ClusterPlace) and isinstance(key.value, bytes) and is_sparse(key.value)):
         return key
     if place.reads_sparse_counters or (dense := dense_form(key.value)) is None:

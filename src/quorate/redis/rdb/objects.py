@@ -73,7 +73,7 @@ def _lasting(rows: list[tuple[bytes, bytes, bool]]) -> Hash:
 
 
 def _hash_with_times(source: Source, head: int) -> Hash:
-    """Read a hash with field expiry: *head* bytes for the earliest time, then each field after its time or 0."""
+    """Read a hash with per-field expiry: skip *head* bytes, then read (expiry or 0, field, value) triples."""
     source.take(head)
     rows = [(source.length(), source.string(), source.string()) for _ in range(source.length())]
     return _lasting([(name, text, time != 0) for time, name, text in rows])
@@ -124,7 +124,7 @@ _LATER_OF_REDIS: Final[dict[int, Callable[[Source], Value]]] = {
     28: pass_array,
 }
 _LATER_OF_VALKEY: Final[dict[int, Callable[[Source], Value]]] = {22: _hash_of_valkey}
-"""After Redis 7.2, Redis and Valkey use the same type bytes for different encodings."""
+"""Readers for Valkey's own RDB types. After Redis 7.2, the two use the same type bytes for different encodings."""
 
 
 def read_value(source: Source, form: int, is_valkey: bool = False) -> Value:

@@ -12,7 +12,7 @@ from quorate.redis.rdb.values import Value
 from quorate.redis.rdb.writing import write_string
 
 VERSION: Final = 10
-"""Redis 7.0's RDB version. Older servers reject it, though they could read the values."""
+"""The RDB version that is written: that of Redis 7.0. Older servers reject it, though they could read the values."""
 NEWEST: Final = 14
 """The newest fully known RDB version, that of Redis 8.8."""
 VALKEY: Final = 80
@@ -20,7 +20,7 @@ VALKEY: Final = 80
 OF_REDIS: Final = range(NEWEST + 1)
 KNOWN: Final = frozenset({*OF_REDIS, VALKEY})
 ALL: Final = range(1 << 16)
-"""Sets of versions to accept. New versions only add encodings, so the known ones remain readable."""
+"""All possible RDB versions, for reading from newer servers. New versions only add encodings."""
 _FOOTER: Final = 10
 LIBRARY: Final = 245
 """The opcode of a function library."""
@@ -36,7 +36,7 @@ def dump(value: Value) -> bytes:
 
 
 def seal(body: bytes) -> bytes:
-    """Add the version and the checksum."""
+    """Append the RDB version and the CRC-64 to *body*, making it a DUMP payload."""
     data = body + VERSION.to_bytes(2, "little")
     return data + checksum(data).to_bytes(8, "little")
 

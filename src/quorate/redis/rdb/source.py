@@ -11,7 +11,10 @@ from quorate.redis.rdb.lzf import decompress
 
 _BLOCK: Final = 1 << 20
 _ELEMENT: Final = 16
-"""Bytes of the size limit per allowed element. Even empty elements take time to read."""
+"""Bytes that each element counts as when the element limit is derived from the size limit.
+
+Elements need a limit of their own, because even empty ones take time to read.
+"""
 _UNPACKED_A_STEP: Final = 100
 _number_of_32_bits = Struct(">I").unpack
 _number_of_64_bits = Struct(">Q").unpack

@@ -1,6 +1,6 @@
-"""Streams: their entries in listpacks, and their groups of consumers.
+"""Reads and writes streams in RDB format: the entries, stored in listpacks, and the consumer groups.
 
-A listpack begins with the fields of its first entry. Entries that have the same fields name only their values.
+A listpack begins with the field names of its first entry. Entries with the same fields store only their values.
 """
 
 from __future__ import annotations

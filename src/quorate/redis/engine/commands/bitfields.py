@@ -23,7 +23,7 @@ class _Draft:
         self._value = value
         self._changed: dict[int, int] = {}
         self.parts: list[tuple[int, bytes]] = []
-        """The changes, for `Database.overwrite`."""
+        """The buffered writes as (offset, bytes) pairs, for `Database.overwrite`."""
 
     def read(self, first: int, stop: int) -> bytes:
         """Return the bytes in [first, stop), padded with zeros past the end of the string."""
@@ -37,7 +37,7 @@ class _Draft:
 
 
 class _Field(NamedTuple):
-    """An integer in a string."""
+    """A bit field within a string: its signedness, width and bit offset."""
 
     is_signed: bool
     bits: int

@@ -37,7 +37,7 @@ class _Match(NamedTuple):
 
 
 def _rows(one: bytes, other: bytes) -> list[int]:
-    """Return a row for each prefix of *one*. Bit j is 0 if byte j of *other* lengthens the common subsequence."""
+    """Return the LCS table, with one integer per prefix of *one*. Bit j is 0 if byte j of *other* extends the LCS."""
     places: dict[int, int] = {}
     for byte in set(one) & set(other):
         bits = other.translate(bytes(b"01"[each == byte] for each in range(256)))

@@ -24,7 +24,7 @@ from quorate.redis.rdb.source import TooSlow
 
 WRONG_CHECKSUM: Final = "ERR DUMP payload version or checksum are wrong"
 _A_STEP: Final = 450
-"""Cost of one step of `rdb.Source`, chosen so that RESTORE can read whatever DUMP can write on the same budget."""
+"""Work charged per decoding step of `rdb.Source`. It lets RESTORE read whatever DUMP can write on the same budget."""
 _FORMS_OF_FORMAT_2: Final = frozenset({*range(6), *range(10, 22)})
 """The RDB value types that state format 2 accepts. It also rejects Valkey 9 payloads."""
 

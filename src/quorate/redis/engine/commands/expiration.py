@@ -26,7 +26,7 @@ SECONDS, MILLISECONDS = TimeFormat(1000, True), TimeFormat(1, True)
 UNIX_SECONDS, UNIX_MILLISECONDS = TimeFormat(1000, False), TimeFormat(1, False)
 
 DEADLINE_OPTIONS = {b"EX": SECONDS, b"PX": MILLISECONDS, b"EXAT": UNIX_SECONDS, b"PXAT": UNIX_MILLISECONDS}
-"""The options of SET and GETEX."""
+"""The expiry options of SET and GETEX, each with the format of its time argument."""
 
 
 def deadline_argument(call: Call, text: bytes, time_format: TimeFormat, command: str) -> int:

@@ -21,7 +21,7 @@ _REGISTERS: Final = 16384
 _INDEX_BITS: Final = 14
 _LONGEST_RUN: Final = 50
 _HEADER: Final = b"HYLL" + bytes(11) + b"\x80"
-"""The magic, the encoding (0: dense), and the cached cardinality, marked as stale."""
+"""Header of a dense HyperLogLog: the magic bytes, the encoding (0), and a cached cardinality marked as stale."""
 _SIZE: Final = len(_HEADER) + _REGISTERS * 6 // 8
 _DENSE: Final = b"HYLL\0"
 _SPARSE: Final = b"HYLL\1"

@@ -27,7 +27,7 @@ from quorate.redis.engine.stream import Stream
 from quorate.redis.engine.values import Entry, MemberSet, kind_of, type_name
 
 _CANDIDATES = 16
-"""Number of adjacent keys that RANDOMKEY chooses from. This reduces the bias towards keys that follow a large gap."""
+"""Number of keys, adjacent in hash order, that RANDOMKEY picks from. Taking the first would bias the choice."""
 
 
 def delete(call: Call, arguments: list[bytes]) -> bytes:

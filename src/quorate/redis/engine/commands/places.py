@@ -16,7 +16,7 @@ from quorate.redis.engine import portable_math
 from quorate.redis.engine.sorted_set import SortedSet
 
 EARTH_RADIUS: Final = 6372797.560856
-"""In metres, as Redis has it."""
+"""The Earth's radius in metres, as used by Redis."""
 LONGITUDE_MAX: Final = 180.0
 LATITUDE_MAX: Final = 85.05112878
 """Maximum storable latitude."""
@@ -37,7 +37,7 @@ class Trigonometry(NamedTuple):
 
 
 PORTABLE: Final = Trigonometry(portable_math.sin, lru_cache(4)(portable_math.cos), portable_math.asin)
-"""Gives the same results on every machine. `cos` is cached because a search repeats it for its centre."""
+"""Trigonometry with identical results on every machine. `cos` is cached, as a search repeats it for its centre."""
 OF_THE_C_LIBRARY: Final = Trigonometry(math.sin, math.cos, math.asin)
 """The platform's functions, used before state format 3."""
 
@@ -94,7 +94,7 @@ class Area(NamedTuple):
 
     centre: Place
     width: float
-    """In metres. For a circle, the diameter."""
+    """The width in metres, or a circle's diameter."""
     height: float
     is_circle: bool
     trigonometry: Trigonometry = PORTABLE

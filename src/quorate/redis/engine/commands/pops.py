@@ -27,7 +27,7 @@ class _Source(NamedTuple):
 
     kind: type[Any]
     ends: dict[bytes, bool]
-    """Maps each end's keyword to whether it means the front."""
+    """Maps each direction keyword (LEFT, RIGHT, MIN or MAX) to whether it pops from the front."""
     at_end: Callable[[Any, int, bool], list[Any]]
     remove: Callable[[Call, bytes, int, bool], None]
     one: Callable[[Call, Any], list[bytes]]

@@ -44,7 +44,7 @@ class _Options(NamedTuple):
     type_name: bytes | None = None
 
     def selected(self, names: list[bytes]) -> list[bytes]:
-        """The elements that match."""
+        """Return the *names* that match the MATCH pattern, or all if there is none."""
         matches = self.matches
         return names if matches is None else [name for name in names if matches(name)]
 

@@ -35,7 +35,7 @@ class _Request(NamedTuple):
     aggregate: Aggregate
     with_scores: bool
     limit: int
-    """The limit of ZINTERCARD. 0: there is none."""
+    """The LIMIT option of ZINTERCARD, or 0 for no limit."""
 
     def weighted(self) -> list[tuple[Scores, float]]:
         """Return (input, weight) pairs, smallest input first, which is the order in which Redis adds scores.

@@ -109,7 +109,7 @@ class _Range(NamedTuple):
     with_scores: bool
 
     def select(self, members: SortedSet) -> list[tuple[float, bytes]]:
-        """The members of the range in the wanted order."""
+        """Return the (score, member) pairs in the range, with REV and LIMIT applied."""
         start, stop = self.find(members)
         if self.offset < 0:
             return []

@@ -251,7 +251,7 @@ def decrby(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def add_long_double(present: bytes, amount: bytes, not_a_float: str) -> bytes:
-    """The decimal text of a sum, for INCRBYFLOAT and HINCRBYFLOAT."""
+    """Add two numbers given as text in long double precision, and return the sum as text (INCRBYFLOAT)."""
     numbers = []
     for text, error in ((present, not_a_float), (amount, NOT_A_FLOAT)):
         number = parse_long_double(text)

@@ -50,7 +50,7 @@ class LargeList(Paged):
         return self._pages[self._chain[at]][offset]
 
     def index(self, element: bytes) -> int:
-        """See `deque`."""
+        """Return the index of the first occurrence of *element*. Raises ValueError if it is absent."""
         return indexOf(self, element)
 
     def between(self, start: int, stop: int) -> list[bytes]:
@@ -95,21 +95,21 @@ class LargeList(Paged):
     # Changes
 
     def append(self, element: bytes) -> None:
-        """See `deque`."""
+        """Add an element at the tail."""
         if self._chain and len(page := self._pages[self._chain[-1]]) < ELEMENTS_A_PAGE:
             self._write(self._chain[-1], (*page, element))
         else:
             self._add_page(len(self._chain), (element,))
 
     def appendleft(self, element: bytes) -> None:
-        """See `deque`."""
+        """Add an element at the head."""
         if self._chain and len(page := self._pages[self._chain[0]]) < ELEMENTS_A_PAGE:
             self._write(self._chain[0], (element, *page))
         else:
             self._add_page(0, (element,))
 
     def extend(self, elements: Sequence[bytes]) -> None:
-        """See `deque`."""
+        """Add elements at the tail."""
         room = ELEMENTS_A_PAGE - len(self._pages[self._chain[-1]]) if self._chain else 0
         if room:
             self._write(self._chain[-1], (*self._pages[self._chain[-1]], *elements[:room]))
@@ -117,7 +117,7 @@ class LargeList(Paged):
             self._add_page(len(self._chain), tuple(elements[start : start + ELEMENTS_A_PAGE]))
 
     def extendleft(self, elements: Sequence[bytes]) -> None:
-        """See `deque`."""
+        """Add elements at the head one by one, which reverses their order."""
         room = ELEMENTS_A_PAGE - len(self._pages[self._chain[0]]) if self._chain else 0
         if room:
             self._write(self._chain[0], (*elements[:room][::-1], *self._pages[self._chain[0]]))
@@ -125,13 +125,13 @@ class LargeList(Paged):
             self._add_page(0, tuple(elements[start : start + ELEMENTS_A_PAGE][::-1]))
 
     def pop(self) -> bytes:
-        """See `deque`."""
+        """Remove and return the last element."""
         page = self._pages[self._chain[-1]]
         self._shorten(len(self._chain) - 1, page[:-1])
         return page[-1]
 
     def popleft(self) -> bytes:
-        """See `deque`."""
+        """Remove and return the first element."""
         page = self._pages[self._chain[0]]
         self._shorten(0, page[1:])
         return page[0]
@@ -151,7 +151,7 @@ class LargeList(Paged):
         self._write(number, (*page[:offset], element, *page[offset + 1 :]))
 
     def insert(self, place: int, element: bytes) -> None:
-        """See `deque`."""
+        """Insert an element before index *place*, splitting its page if that overflows."""
         if place == self._length:
             self.append(element)
             return
@@ -164,7 +164,7 @@ class LargeList(Paged):
             self._add_page(at + 1, page[kept:])
 
     def remove_equal(self, element: bytes, count: int) -> int:
-        """Remove elements as LREM does. Returns how many."""
+        """Remove occurrences of *element*, with *count* as in LREM. Return the number removed."""
         step, wanted, removed = -1 if count < 0 else 1, abs(count) or self._length, 0
         shortened: list[tuple[int, Page]] = []
         for passed, number in enumerate(reversed(self._chain) if count < 0 else self._chain):
@@ -241,7 +241,7 @@ class LargeList(Paged):
         return self._chain[0] if self._chain else _NO_PAGE, self._last_number, self._length
 
     def page_numbers(self) -> Iterable[int]:
-        """See `Paged`."""
+        """Return the numbers of all pages, in list order."""
         return self._chain
 
     def page(self, number: int) -> Any:
@@ -249,7 +249,7 @@ class LargeList(Paged):
         return (self._following[number], self._pages[number]) if number in self._pages else None
 
     def copy(self) -> deque[bytes]:
-        """See `Paged`."""
+        """Return an unpaged copy."""
         return deque(self)
 
     def _take_over(self, whole: deque[bytes]) -> None:

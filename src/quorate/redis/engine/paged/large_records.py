@@ -130,7 +130,7 @@ class Records(Paged):
         return len(self.names)
 
     def page_numbers(self) -> Iterable[int]:
-        """See `Paged`."""
+        """Return the numbers of all pages."""
         return range(-(-len(self.names) // RECORDS_A_PAGE))
 
     def page(self, number: int) -> Any:
@@ -163,26 +163,26 @@ class LargeHash(Records):
         self._remove(name)
 
     def get(self, name: Any, default: Any = None) -> Any:
-        """See `dict`."""
+        """Return a field's value, or *default* if it is absent."""
         return self.contents.get(name, default)
 
     def pop(self, name: Any, default: Any) -> Any:
-        """See `dict`."""
+        """Remove a field and return its value, or *default* if it is absent."""
         contents = self.contents.get(name, default)
         self._remove(name)
         return contents
 
     def update(self, pairs: Iterable[tuple[Any, Any]]) -> None:
-        """See `dict`."""
+        """Set fields from (name, value) pairs."""
         for name, contents in pairs:
             self._set(name, contents)
 
     def values(self) -> Iterator[Any]:
-        """See `dict`."""
+        """Iterate over the values, in storage order."""
         return map(self.contents.__getitem__, self.names)
 
     def items(self) -> Iterator[tuple[Any, Any]]:
-        """See `dict`."""
+        """Iterate over the (name, value) pairs, in storage order."""
         return zip(self.names, self.values(), strict=True)
 
     def between(self, start: int, stop: int) -> list[bytes]:
@@ -190,7 +190,7 @@ class LargeHash(Records):
         return self.names[start:stop]
 
     def copy(self) -> dict[Any, Any]:
-        """See `Paged`."""
+        """Return an unpaged copy."""
         return dict(self.items())
 
     def _bytes_of(self, name: bytes, contents: bytes) -> int:
@@ -211,18 +211,18 @@ class LargeSet(Records, MemberSet):
     members = same_as("names")
 
     def add(self, member: bytes) -> bool:
-        """See `MemberSet`."""
+        """Add a member, and return whether it is new."""
         if member in self.positions:
             return False
         self._set(member, None)
         return True
 
     def remove(self, member: bytes) -> bool:
-        """See `MemberSet`."""
+        """Remove a member, and return whether it was present."""
         return self._remove(member)
 
     def copy(self) -> MemberSet:
-        """See `Paged`."""
+        """Return an unpaged copy."""
         return MemberSet.copy(self)
 
     def _take_over(self, whole: MemberSet) -> None:
@@ -240,15 +240,15 @@ class LargeSortedSet(Records, SortedSet):
     scores, ordered = same_as("contents"), same_as("index")
 
     def set(self, member: bytes, score: float) -> None:
-        """See `SortedSet`."""
+        """Add a member, or update its score."""
         self._set(member, score + 0.0)
 
     def remove(self, member: bytes) -> bool:
-        """See `SortedSet`."""
+        """Remove a member, and return whether it was present."""
         return self._remove(member)
 
     def remove_range(self, start: int, stop: int) -> int:
-        """See `SortedSet`."""
+        """Remove the members with ranks in [start, stop), and return their number."""
         count = len(range(len(self))[start:stop])
         if count and self._is_quicker_to_refill(count):
             kept = self.index[:start] + self.index[stop:]
@@ -260,19 +260,19 @@ class LargeSortedSet(Records, SortedSet):
         return count
 
     def count_before(self, bound: tuple[float, bytes]) -> int:
-        """See `SortedSet`."""
+        """Count the members that sort before the (score, member) *bound*."""
         count: int = self.index.bisect_left(bound)
         return count
 
     def count_names_before(self, member: bytes) -> int:
-        """See `SortedSet`."""
+        """Count the members that sort before *member* by name. Meaningful only if all scores are equal."""
         if self.index and self.index[0][0] == self.index[-1][0]:
             return self.count_before((self.index[0][0], member))
         self.store.work.owe(_A_LOOK_BY_RANK * len(self).bit_length())
         return super().count_names_before(member)
 
     def copy(self) -> SortedSet:
-        """See `Paged`."""
+        """Return an unpaged copy."""
         twin = SortedSet()
         twin.scores, twin.ordered = self.contents.copy(), list(self.index)
         return twin

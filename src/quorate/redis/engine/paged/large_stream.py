@@ -1,4 +1,4 @@
-"""Large streams. The entries are records, and so are the pending entries and the consumers of each group."""
+"""Paged storage for large streams. Entries, pending entries and consumers are each stored as paged `Records`."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ class LargeGroup(Paged, Group):
         return iter((self, self.pending, self.consumers))
 
     def head(self) -> Any:
-        """Return the last delivered id, the read counter, and the value numbers of its two tables."""
+        """Return the header: last delivered id, read counter, and the storage ids of `pending` and `consumers`."""
         return self._last, self._read_count, self.pending.number, self.consumers.number
 
     def copy(self) -> Group:

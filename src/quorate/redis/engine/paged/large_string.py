@@ -1,4 +1,4 @@
-"""Large strings that are changed in parts, such as bitmaps. A string that is only ever set as a whole stays whole."""
+"""Paged storage for large strings that are modified in place, such as bitmaps. SET alone never pages a string."""
 
 from __future__ import annotations
 
@@ -58,15 +58,15 @@ class LargeString(Paged):
         return len(self._pages)
 
     def page_numbers(self) -> Iterable[int]:
-        """See `Paged`."""
+        """Return the numbers of all pages."""
         return range(len(self._pages))
 
     def page(self, number: int) -> Any:
-        """See `Paged`."""
+        """Return a page's bytes, or None if it does not exist."""
         return self._pages[number] if number < len(self._pages) else None
 
     def copy(self) -> bytes:
-        """See `Paged`."""
+        """Return the whole string as bytes."""
         return b"".join(self._pages)
 
     def _take_over(self, whole: bytes) -> None:
@@ -77,4 +77,4 @@ class LargeString(Paged):
 
 
 Text = bytes | LargeString
-"""A string, however it is stored. `text[:]` is all of it."""
+"""A Redis string, plain or paged. `text[:]` returns its contents as bytes."""

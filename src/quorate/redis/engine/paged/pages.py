@@ -28,7 +28,7 @@ from quorate.state import Shape, Table
 SHAPE: Final = Shape(bits=6, levels=3)
 """Tree shape of the page table.
 
-Leaves are written whole, so it has four times as many as the key table, and pages seldom share one.
+A changed leaf is rewritten in full, so this tree has four times the key table's leaves, and pages seldom share one.
 """
 
 MOST_STEPS = 100_000
@@ -48,15 +48,15 @@ class PageCodec:
     """The identity codec for pages. Rows are immutable, and share their elements with the value in memory."""
 
     def simplify(self, part: Any) -> Any:
-        """See `Codec`."""
+        """Raise TypeError: pages hold only plain data, which needs no conversion."""
         raise TypeError(f"a page cannot hold a {type(part).__name__}")
 
     def restore(self, data: Any) -> Any:
-        """See `Codec`."""
+        """Return a decoded row unchanged."""
         return data
 
     def copy(self, value: Any) -> Any:
-        """See `Codec`."""
+        """Return the row itself, as rows are immutable."""
         return value
 
 
@@ -75,7 +75,7 @@ class Pages:
         self._last_number = 0
 
     def new_number(self, value: Paged) -> int:
-        """Allocate a number for a new value."""
+        """Allocate the number that identifies a new paged value in the page table."""
         self.steps.append((self._take_number_back,))
         self._last_number += 1
         self.changed[self._last_number] = value

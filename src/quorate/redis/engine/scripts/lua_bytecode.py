@@ -28,8 +28,10 @@ class Op(IntEnum):
 
 
 Padding = tuple[tuple[int, int], ...]
-"""Pairs of a slow instruction and the no-ops inserted before it. Lua counts all instructions alike, and no-ops raise
-the count much more cheaply than a guard."""
+"""(opcode, count) pairs: the number of no-ops to insert before each slow Lua instruction.
+
+Lua counts all instructions alike, and no-ops raise an instruction's charge much more cheaply than a guard call.
+"""
 
 _JUMPS: Final = frozenset({Op.JMP, Op.FORLOOP, Op.FORPREP})
 _HEADER_BYTES: Final = 12
@@ -42,7 +44,7 @@ _REGISTERS_MAX: Final = 250
 _WIDE_MAX: Final = (1 << 18) - 1
 _NO_JUMP: Final = _WIDE_MAX >> 1
 _JOINED_MAX: Final = 4
-"""Maximum number of operands for the fast guard of `..`."""
+"""Maximum number of operands of a Lua concatenation (`..`) for which the faster `join` guard is used."""
 _NAMED_MAX: Final = 3
 """Maximum number of named parameters before `...`.
 
@@ -135,20 +137,20 @@ class _Function:
         return [*self._call(b"power", [b, c], results=1), _instruction(Op.MOVE, a, self._free)]
 
     def varargs(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """Guard `...` if it copies all its values, which is when *b* is 0."""
+        """Insert a guard that charges for Lua's `...` when it expands to all its values (*b* is 0)."""
         if b:
             return [word]
         count = _instruction(Op.VARARG, self._free + 1), _instruction(Op.CALL, self._free, 0, 1)
         return [self._load(b"values", self._free, 1), *count, word]
 
     def field(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """Track a register that is loaded with `t.call` or `t.pcall`."""
+        """Note if register *a* is loaded with `t.call` or `t.pcall`, so that `call` avoids a tail call to it."""
         if c >= _CONSTANT and self.constants[c - _CONSTANT] in _COMMAND_NAMES:
             self._raising.add(a)
         return [word]
 
     def variable(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """Track a register that is loaded with the global `error`."""
+        """Note if register *a* is loaded with the global `error`, so that `call` avoids a tail call to it."""
         if self.constants[word >> 14] == _ERROR:
             self._raising.add(a)
         return [word]

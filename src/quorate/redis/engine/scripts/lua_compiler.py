@@ -27,7 +27,7 @@ class Compiled(NamedTuple):
     """The result of compiling a script."""
 
     bytecode: bytes
-    """Empty if compilation failed."""
+    """The bytecode with guards inserted, or empty if compilation failed."""
     problem: bytes
     work: int
 
@@ -58,8 +58,11 @@ def _dump(source: bytes, name: bytes) -> tuple[bytes, bytes]:
 
 
 def _as_released(source: bytes) -> bytes:
-    """Rewrite sandbox source for formats 2 and 3, which count its instructions, so that no extra lookup changes where a
-    script stops. `PRICE.name` is inlined, and `SINCE_4 and new or old` becomes `old`. `new` must have no `or`."""
+    """Rewrite the sandbox's Lua source to the form released with state formats 2 and 3.
+
+    Those formats count the sandbox's own instructions, so an extra lookup would change where a script is stopped.
+    `PRICE.name` is inlined, and `SINCE_4 and new or old` becomes `old`. `new` must contain no `or`.
+    """
     source = re.sub(rb"SINCE_4 and .*? or ", b"", source)
     return re.sub(rb"PRICE\.(\w+)", lambda found: b"%r" % getattr(FORMAT_3, found[1].decode()), source)
 

@@ -1,4 +1,4 @@
-"""The cost of Lua operations in each state format, in units of `work`. `benchmarks.lua_prices` measures the fit.
+"""The cost of Lua operations in each state format, in work units. `benchmarks.lua_prices` compares it to real time.
 
 The Lua files get the prices as the table `PRICE`.
 """

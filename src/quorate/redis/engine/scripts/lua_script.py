@@ -179,7 +179,7 @@ class Sandbox:
         """Digests of the scripts loaded into the current Lua state."""
 
     def compile(self, source: bytes, digest: bytes, is_library: bool, work: Work) -> tuple[bytes, bytes]:
-        """Compile a script to (bytecode, error reply), one of them empty. Each is charged once per operation."""
+        """Compile a script to (bytecode, error reply), one of them empty. A script is charged once per operation."""
         compiled = self._compiled.get(digest)
         is_paid = digest in work.paid_for
         if compiled is None:

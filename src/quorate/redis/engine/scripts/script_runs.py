@@ -172,7 +172,7 @@ class _CallContext:
         return not self._call.denied.isdisjoint((command.name, f"{command.name}|{subcommand}"))
 
     def _find(self, words: list[bytes]) -> tuple[Command, bool]:
-        """The command, and whether it writes. Raises CommandError if the script may not call it."""
+        """Look up a script's command, and return (command, whether it writes). Raises CommandError if forbidden."""
         command = self._call.interpreter.find(words[0])
         if command is None:
             raise CommandError("ERR Unknown Redis command called from script")

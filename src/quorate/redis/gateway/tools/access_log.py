@@ -70,7 +70,7 @@ class AccessLog:
         self._refusals.appendleft(_Refusal(reason, name, user, client, now))
 
     def clear(self) -> None:
-        """ACL LOG RESET."""
+        """Remove all entries (ACL LOG RESET)."""
         self._refusals.clear()
 
     def describe(self, count: int, protocol: int) -> bytes:

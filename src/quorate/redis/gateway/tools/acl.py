@@ -185,7 +185,7 @@ def _log(session: Session, roster: Roster, words: list[bytes]) -> bytes:
 
 
 def _dryrun(session: Session, roster: Roster, words: list[bytes]) -> bytes:
-    """Whether a user may run a command, by the same rules as the replicas."""
+    """ACL DRYRUN: reply OK if the user may run the command, or else with the reason why not."""
     user = roster.users.get(words[0])
     if user is None:
         raise CommandError(b"ERR User '%b' not found" % words[0])

@@ -112,7 +112,7 @@ def _statuses(words: Iterable[str], protocol: int) -> bytes:
 
 
 def _described_keys(specification: KeySpecification, protocol: int) -> bytes:
-    """A key specification as nested maps, each with a type and its facts."""
+    """Encode a key specification as the nested maps of COMMAND INFO."""
     keyword, _, place = specification.begin.rpartition(":")
     if place == "?":
         begin = _typed(b"unknown", {}, protocol)

@@ -17,7 +17,7 @@ from quorate.redis.gateway.tools.information import with_gateway_facts
 from quorate.redis.gateway.tools.settings import with_settings
 
 COMPLETED: Final = {b"command": -1, b"config": -2, b"info": -1}
-"""Arities of the commands answered jointly."""
+"""The commands that the gateway and the replicas answer together, with their arities."""
 _ARITIES: Final = {b"get": -3, b"help": 2, b"resetstat": 2, b"rewrite": 2, b"set": -4}
 _HELP: Final = (
     b"CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

@@ -49,7 +49,7 @@ def with_gateway_facts(reply: bytes, roster: Roster, asked: list[bytes], protoco
 
 
 def _sections_in(text: bytes) -> dict[bytes, list[bytes]]:
-    """The lines of each section, by its title."""
+    """Parse INFO text into the lines of each section, keyed by title."""
     sections: dict[bytes, list[bytes]] = {}
     lines: list[bytes] = []
     for line in text.split(b"\r\n"):

@@ -42,7 +42,7 @@ class Journal:
         self.slow_log.shorten(self.slow_log_length)
 
     def note(self, session: Session, commands: bytes, result: bytes) -> None:
-        """Record canonical *commands* and their result."""
+        """Record RESP-encoded *commands* and their replies in the statistics and logs, and send them to monitors."""
         seconds = time.perf_counter() - session.asked_at
         names = names_of(commands)
         session.last_command = names[-1]
@@ -62,12 +62,12 @@ class Journal:
         self.note(session, commands + exec_, b"".join(parts) if parts is not None else b"")
 
     def note_own(self, session: Session, command: bytes, reply: bytes) -> None:
-        """Record a canonical command that the gateway answered itself."""
+        """Record a command that the gateway answered itself."""
         session.asked_at = time.perf_counter()
         self.note(session, command, reply)
 
     def note_refusal(self, session: Session, command: bytes, reply: bytes) -> None:
-        """Record a canonical command that the gateway rejected."""
+        """Record a command that the gateway rejected."""
         self.statistics.note_errors(names_of(command), [reply])
         self.access_log.note(session, words_of(command), [reply])
 

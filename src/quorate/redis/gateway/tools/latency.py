@@ -78,7 +78,7 @@ def _histogram(session: Session, roster: Roster, names: list[bytes]) -> bytes:
 
 
 def _graph(samples: dict[int, int]) -> bytes:
-    """A line for each second, with a bar as long as its slowest command."""
+    """Render LATENCY GRAPH: one line per sampled second, with a bar for its highest latency."""
     if not samples:
         return b"No samples available for event 'command'\n"
     most = max(samples.values()) or 1

@@ -41,7 +41,7 @@ class KeyPattern(NamedTuple):
     """Keys that a user may read, write or both."""
 
     may: bytes
-    """R, W or RW."""
+    """The permitted access: R, W or RW."""
     pattern: bytes
 
     def __bytes__(self) -> bytes:
@@ -59,7 +59,7 @@ class Rules:
     commands: frozenset[str] = frozenset()
     """The names of all commands and subcommands that are allowed."""
     wording: tuple[bytes, ...] = (b"-@all",)
-    """The ACL command rules, verbatim."""
+    """The rules on commands as written in ACL SETUSER, such as `+@read`, for display."""
     keys: tuple[KeyPattern, ...] = ()
     channels: tuple[bytes, ...] = ()
 

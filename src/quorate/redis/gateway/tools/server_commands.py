@@ -72,8 +72,10 @@ def answer_server_command(session: Session, roster: Roster, arguments: list[byte
 
 
 def _wait(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    """WAIT numreplicas timeout. Acknowledged writes have already reached a quorum, so reply with the quorum size minus
-    one for Redis's master."""
+    """WAIT numreplicas timeout: reply at once, as acknowledged writes have already reached a quorum.
+
+    The reply is the quorum size minus one, because Redis does not count the master.
+    """
     if parse_integer(arguments[1]) is None:
         raise CommandError(NOT_AN_INTEGER)
     timeout = parse_integer(arguments[2])

@@ -31,8 +31,10 @@ _NUMBERS: Final = {
     b"slowlog-max-len": _Number(128, 0, 100_000),
     b"timeout": _Number(0, 0, _LARGE),
 }
-"""The settings that can be changed. An answer of a cluster takes milliseconds where a redis-server takes microseconds,
-so a command is slow here when it takes 100 ms, not 10."""
+"""The gateway's numeric settings that CONFIG SET can change, each with its default and range.
+
+The slow log threshold is 100 ms instead of Redis's 10 ms, because even a normal reply takes milliseconds.
+"""
 
 _OF_ENCODINGS: Final = {
     b"hash-max-listpack-entries": b"512",
@@ -78,7 +80,7 @@ class GatewaySettings:
         self.when_changed: Callable[[], None] = lambda: None
         """Called after a change, to apply it."""
         self.was_set = asyncio.Event()
-        """Set after each CONFIG SET that succeeded, also of a setting that the replicas keep."""
+        """An event that is set after each successful CONFIG SET, whether of a local or a replicated setting."""
 
     def matching(self, patterns: list[bytes]) -> dict[bytes, bytes]:
         """The settings that one of the patterns matches."""

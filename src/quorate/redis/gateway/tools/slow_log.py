@@ -38,7 +38,7 @@ class SlowCommand(NamedTuple):
 
     number: int
     began_at: int
-    """Seconds since 1970."""
+    """When the command began, in Unix seconds."""
     microseconds: int
     words: list[bytes]
     address: bytes
@@ -78,7 +78,7 @@ class SlowLog:
             del self.samples[next(iter(self.samples))]
 
     def forget_samples(self) -> None:
-        """LATENCY RESET."""
+        """Discard all latency samples (LATENCY RESET)."""
         self.samples.clear()
         self.slowest = 0
 

@@ -55,7 +55,7 @@ class Statistics:
         self._names = frozenset(names)
         """The known command names. Only these are counted, which bounds memory use."""
         self._spellings: dict[bytes, Usage] = {}
-        """The `usage` entries, keyed by the client's spelling."""
+        """Cache of `usage` entries by command name as sent, in upper or lower case."""
         self.reset()
 
     def reset(self) -> None:
@@ -131,7 +131,7 @@ class Statistics:
 
 
 def names_of(commands: bytes) -> list[bytes]:
-    """The names of canonical commands, as they were written."""
+    """Return the name of each RESP-encoded command in *commands*, in its original case."""
     if b"\r\n*" not in commands:  # a single command
         start = commands.index(b"\n", commands.index(b"\n") + 1) + 1
         return [commands[start : commands.index(b"\r", start)]]
@@ -139,7 +139,7 @@ def names_of(commands: bytes) -> list[bytes]:
 
 
 def words_of(commands: bytes) -> Iterator[list[bytes]]:
-    """The arguments of each canonical command, its name first."""
+    """Yield the arguments of each RESP-encoded command in *commands*, the name first."""
     reader = hiredis.Reader()
     reader.feed(commands)
     while (words := reader.gets()) is not False:
@@ -147,7 +147,7 @@ def words_of(commands: bytes) -> Iterator[list[bytes]]:
 
 
 def results_of(result: bytes) -> Iterator[bytes]:
-    """The replies to the commands of a pipeline."""
+    """Split a pipeline's *result* into its encoded replies."""
     position = 0
     while position < len(result):
         end = replies.end_of_reply(result, position)
