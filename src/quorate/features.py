@@ -82,3 +82,4 @@ IDLE_SESSIONS_CLOSE: Final = 5  # and a checkpoint limits a client's results by 
 TIMERS_BY_OBJECT: Final = 5  # deleting an object removes its timers
 LEASE_GRACE: Final = 5  # the leases of the ready-made classes outlast an outage
 RETURNED_DELIVERIES: Final = 5  # a cancelled `take` gives its item back
+NEWCOMERS_FOLLOW_LOG: Final = 5  # a replica that can read this format answers FETCH-LOG

@@ -22,9 +22,10 @@ from support.answers import answers_of
 from support.core.group import configuration_of, key_pair
 
 
-def test_a_command_waits_for_newcomers_and_a_quorum_but_for_no_old_member(monkeypatch, tmp_path, capsys):
+@pytest.mark.parametrize("late", ["joining", "unreachable"])
+def test_a_command_waits_for_newcomers_and_a_quorum_but_for_no_old_member(late, monkeypatch, tmp_path, capsys):
     async def standing_of(client, seconds):
-        rows = [SimpleNamespace(status=status) for status in ("joining", "normal", "normal", "normal")]
+        rows = [SimpleNamespace(status=status) for status in (late, "normal", "normal", "normal")]
         return SimpleNamespace(
             configuration=configuration, report=SimpleNamespace(replicas=rows, faults_left=faults_left)
         )
@@ -35,7 +36,7 @@ def test_a_command_waits_for_newcomers_and_a_quorum_but_for_no_old_member(monkey
     monkeypatch.setattr(watching, "load_requester", lambda *_: (None, configuration))
     watcher = watching.Watcher(watching.Options(tmp_path, timeout=0, wait=0, ui=Terminal()))
     asyncio.run(watcher.until_all_vote(None, keys[3:], keys[:3]))
-    assert "replica-0 is joining" in capsys.readouterr().out
+    assert f"replica-0 is {late}" in capsys.readouterr().out
     with pytest.raises(RequestTimeout, match="waiting for replica-0"):
         asyncio.run(watcher.until_all_vote(None, keys[:1], keys[1:]))
     faults_left = -1

@@ -17,7 +17,7 @@ from quorate.core.replica import DISPATCH, Replica
 from quorate.core.state import Mode
 from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.codec import encode_batch
-from quorate.messages.protocol import Batch, FetchBackup, PrePrepare
+from quorate.messages.protocol import Batch, FetchBackup, FetchLog, PrePrepare
 from quorate.services.counter import CounterService
 from support.core.compiled import BOTH_RULES, compiled_rules
 from support.core.group import Group, configuration_of, total_of
@@ -162,7 +162,7 @@ def test_each_field_of_each_message_at_its_ends(kind):
         for message, receiver in product(dict.fromkeys(extreme_messages(kind, plain)), range(3)):
             if hasattr(message, "replica"):
                 frame = group.authenticators[3].seal(message, (), receiver)
-            elif kind is FetchBackup:
+            elif kind in (FetchBackup, FetchLog):
                 frame = client.seal_question(message, receiver)
             else:
                 frame = client.seal_read(message) if hasattr(message, "nonce") else client.seal(message)

@@ -18,6 +18,7 @@ from quorate.messages.protocol import (
     CheckpointClaim,
     Chosen,
     FetchBackup,
+    FetchLog,
     Inspect,
     Inspection,
     NewView,
@@ -127,6 +128,7 @@ def test_the_largest_question_for_a_backup_and_its_answer_fit(make_members: Call
 
     question = client.seal_question(FetchBackup(client.client_id, LARGEST, LARGEST, paths), 0)
     assert len(question) <= client_frame_bytes_max_of(members.configuration)
+    assert len(client.seal_question(FetchLog(client.client_id, LARGEST, (bytes(32),) * 64, LARGEST), 0)) < len(question)
 
     pieces = BackupPieces(client.client_id, LARGEST, LARGEST, paths, 15, 63)
     nodes = (bytes(PIECES_BYTES_MAX // BACKUP_PATHS_MAX),) * BACKUP_PATHS_MAX

@@ -25,7 +25,7 @@ ID = re.compile(
     r"|REC|REQ|RO|SEP|SPACE|SESS|ST|STAT|TENT|TIME|TIMER|VC|VOTE)-(?:\d+|A|B)\b"
 )
 KINDS = {kind.__name__: kind for kind in get_args(Message)}
-NOT_FOR_REPLICAS = {"Reply", "ReadReply", "Inspect", "Inspection", "BackupPieces"}
+NOT_FOR_REPLICAS = {"Reply", "ReadReply", "Inspect", "Inspection", "BackupPieces", "LogEntries"}
 NOT_FOR_REPLICAS |= {"Attest", "FetchEvidence", "Complaint"}
 
 

@@ -7,9 +7,11 @@ from collections import Counter
 from collections.abc import Awaitable, Mapping
 from contextlib import suppress
 from pathlib import Path
+from statistics import median_low
 from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
+from msgspec.structs import astuple
 
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import changed_settings, named_replicas, preview
@@ -102,6 +104,19 @@ class ClusterStatus:
                     membership = decode_members(bytes.fromhex(one.membership), Membership)
                     return AcceptedChange(one.since, membership, one.unready, one.border)
         return None
+
+    @property
+    def newcomer_progress(self) -> list[str]:
+        """One line for each newcomer that has reported its progress, as the median of what the replicas have heard."""
+        lines = []
+        reports = [answer.change.progress for answer in self._answers if answer.change]
+        for member in () if (change := self.change) is None else change.membership.replicas:
+            heard = [astuple(report[member.public_key]) for report in reports if member.public_key in report]
+            if len(heard) > self.report.f:
+                number, size = median_low(heard)
+                done = f"fetched {size // 10**6:,} MB of checkpoint" if size else "executed up to sequence number"
+                lines.append(f"{member.name} has {done} {number:,}")
+        return lines
 
     @property
     def coming(self) -> list[str]:

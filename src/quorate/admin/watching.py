@@ -18,7 +18,7 @@ from quorate.errors import RequestFailed, RequestTimeout
 from quorate.folders.folder import client_folder_of
 from quorate.host.own_command import own_name
 from quorate.messages.members import Membership
-from quorate.messages.report import JOINING, NORMAL
+from quorate.messages.report import NORMAL
 from quorate.monitor.divergence import compare_answers
 from quorate.net.handshake import Hello, Identity
 from quorate.net.probe import probe
@@ -26,6 +26,8 @@ from quorate.net.tls import credentials_of
 
 WAIT_SECONDS: Final = 3600.0
 LOOK_SECONDS: Final = 0.2
+PROGRESS_SECONDS: Final = 5.0
+"""Interval between the lines that show a newcomer's progress."""
 
 
 class Options(NamedTuple):
@@ -82,10 +84,15 @@ class Watcher:
 
     async def until_begun(self, client: AsyncClient, step: Membership, since: int) -> None:
         """Wait until the client has the configuration of *step*, accepted at sequence number *since*."""
+        progress_due = time.monotonic() + PROGRESS_SECONDS
         while client.configuration.number < step.number:
             standing = await standing_of(client, GLANCE_SECONDS)
             if standing.configuration.number < step.number and standing.has_given_up(since):
                 raise RequestFailed("the change was cancelled")
+            if time.monotonic() >= progress_due:
+                progress_due = time.monotonic() + PROGRESS_SECONDS
+                for line in standing.newcomer_progress:
+                    self._options.ui.tell(line)
             is_fixed = standing.change is not None and standing.change.border
             cancelling = "" if is_fixed else f", and `{own_name()} member cancel` cancels the change"
             await self._wait(_divergence(standing) or _progress(standing.change), cancelling)
@@ -95,21 +102,24 @@ class Watcher:
     async def until_all_vote(
         self, client: AsyncClient, newcomers: list[str], others: Sequence[str] = ()
     ) -> ClusterStatus:
-        """Wait until *newcomers*, and the *others* that worked before, are voting. A replica may be faulty or moving to
-        another machine, so each gets only `timeout`, except for a newcomer that is still fetching the state."""
+        """Wait until *newcomers*, and the *others* that worked before, are voting.
+
+        An old member may be faulty or moving to another machine, so it gets only `timeout`. A newcomer gets all of
+        `wait`, as it is silent while it installs a large state.
+        """
         patience = time.monotonic() + self._options.timeout
         while True:
             standing = await standing_of(client, GLANCE_SECONDS)
             rows = zip(named_replicas(standing.configuration), standing.report.replicas, strict=True)
             expected = ((one, row.status) for one, row in rows if one.public_key in (*newcomers, *others))
             late = {one: status for one, status in expected if status != NORMAL}
-            is_fetching = any(status == JOINING and one.public_key in newcomers for one, status in late.items())
-            is_over = time.monotonic() >= patience and not is_fetching
+            is_over = time.monotonic() >= patience and not any(one.public_key in newcomers for one in late)
             if standing.report.faults_left >= 0 and (is_over or not late):
                 for one, status in late.items():
                     self.tell(f"{one.name} is {status}: `{own_name()} status` says more")
                 return standing
-            why = f"waiting for {', '.join(one.name for one in late) or 'the replicas to connect'}"
+            names = ", ".join(f"{one.name} ({status})" for one, status in late.items())
+            why = f"waiting for {names or 'the replicas to connect'}"
             if is_over and not late:
                 why = "too few replicas work and reach each other: `status` says more"
             await self._wait(f"configuration {standing.configuration.number} has begun; {why}")

@@ -36,9 +36,11 @@ from quorate.messages.protocol import (
     Decided,
     FetchBackup,
     FetchBatches,
+    FetchLog,
     FetchState,
     Inspect,
     Inspection,
+    LogEntries,
     Message,
     NewConfiguration,
     NewKey,
@@ -75,10 +77,10 @@ VERIFIED_MAX: Final = 4096
 
 Check = Callable[[Any, Envelope], bool]
 """Verifies that an envelope comes from the sender named in its message."""
-Question = Inspect | FetchBackup | ForProofs
+Question = Inspect | FetchBackup | FetchLog | ForProofs
 """Messages that a client sends to a single replica."""
-_FROM_CLIENTS: Final = frozenset({Inspect, FetchBackup, Read, Await, Attest, FetchEvidence, Complaint})
-_TO_CLIENTS: Final = (Reply, ReadReply, BackupPieces)
+_FROM_CLIENTS: Final = frozenset({Inspect, FetchBackup, FetchLog, Read, Await, Attest, FetchEvidence, Complaint})
+_TO_CLIENTS: Final = (Reply, ReadReply, BackupPieces, LogEntries)
 """Message types that name the client they are addressed to."""
 
 
@@ -132,6 +134,8 @@ def policy_of(configuration: ClusterConfiguration) -> dict[type, Scheme]:
         Inspection: Scheme.SINGLE,
         FetchBackup: Scheme.SINGLE,
         BackupPieces: Scheme.SINGLE,
+        FetchLog: Scheme.SINGLE,
+        LogEntries: Scheme.SINGLE,
         Read: Scheme.VECTOR,
         Await: Scheme.VECTOR,
         ReadReply: Scheme.SINGLE,
@@ -539,7 +543,7 @@ class ClientAuthenticator:
         """Encode and authenticate a READ or AWAIT for all replicas. MACs always suffice, as it is never forwarded."""
         return _seal_for_all(encode(read), self._keys.to_replicas)
 
-    def open(self, frame: bytes) -> Reply | ReadReply | Inspection | BackupPieces:
+    def open(self, frame: bytes) -> Reply | ReadReply | Inspection | BackupPieces | LogEntries:
         """Check a message from a replica to a client. Raises MalformedMessage or AuthenticationFailed."""
         envelope = decode_envelope(frame)
         message = decode(envelope.payload)

@@ -1,7 +1,7 @@
 """The authenticator of a newcomer: a replica that is joining the cluster and is not yet a member (MEMBER-2).
 
 A newcomer runs the ordinary state transfer, but has no replica id and connects as a client. So its FETCH is sent as
-FETCH-BACKUP, and the response arrives as BACKUP-PIECES.
+FETCH-BACKUP, and the response arrives as BACKUP-PIECES. DECIDED and BATCHES arrive as LOG-ENTRIES.
 """
 
 from __future__ import annotations
@@ -15,8 +15,12 @@ from quorate.messages.protocol import (
     BACKUP_PATHS_MAX,
     BackupAnswer,
     BackupPieces,
+    Batches,
+    Decided,
     FetchBackup,
+    FetchLog,
     FetchState,
+    LogEntries,
     Message,
     StatePieces,
 )
@@ -34,16 +38,22 @@ class NewcomerAuthenticator(ReplicaAuthenticator):
 
         State tree paths beyond `BACKUP_PATHS_MAX` are dropped, and requested again later.
         """
+        if isinstance(message, FetchLog) and receiver is not None:
+            return self._as_client.seal_question(message, receiver)
         if not isinstance(message, FetchState) or receiver is None:
             return super().seal(message, attachments, receiver)
         question = FetchBackup(self.public_key, 0, message.sequence_number, message.paths[:BACKUP_PATHS_MAX])
         return self._as_client.seal_question(question, receiver)
 
     def open(self, frame: bytes, digest: bytes = b"") -> Opened:
-        """Open a frame, turning BACKUP-PIECES into `StatePieces`. Its MAC is not checked, as signatures and digests
-        prove all its contents."""
+        """Open a frame, translating a response into the message that a member would get. The MAC of BACKUP-PIECES is
+        not checked, as signatures and digests prove all its contents."""
         envelope = decode_envelope(frame)
         message = decode(envelope.payload)
+        if isinstance(message, LogEntries):
+            self._as_client.open(frame)
+            translated = Decided(message.entries, message.replica) if message.entries else Batches(message.replica)
+            return Opened(translated, envelope, frame)
         if not isinstance(message, BackupPieces):
             return super().open(frame, digest)
         if message.answer != BackupAnswer.GIVEN:  # its sender lags, and does not know this newcomer yet

@@ -423,7 +423,7 @@ def write_storage(replica: ReplicaFolder, number: int, state: State, records: li
 
 def read_back(replica: ReplicaFolder, number: int, digest: bytes) -> None:
     """Load a replica from its storage. Raises BackupRefused unless it holds exactly this checkpoint."""
-    gc.collect()  # the service that executed the batches is in a reference cycle
+    gc.collect()  # the previously loaded state may be in a reference cycle, and two need not fit in memory
     found = find(replica)
     try:
         rules = Replica(

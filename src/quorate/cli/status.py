@@ -91,7 +91,7 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     report, notes = standing.report, standing.report.notes
     if calls := [*(one.with_remedy(directory) for one in diverged), *_stuck_calls(directory, standing)]:
         report = report._replace(healthy=False, problems=[*calls, *report.problems])
-    notes += [f"under way: {line}" for line in standing.coming]
+    notes += [f"under way: {line}" for line in standing.coming + standing.newcomer_progress]
     notes += [
         f"replica {one} cannot replace its cluster.toml, as a change needs: mount its whole folder, writable"
         for one in standing.read_only

@@ -50,6 +50,7 @@ from quorate.errors import AuthenticationFailed
 from quorate.messages.protocol import (
     BackupPieces,
     Commit,
+    LogEntries,
     Message,
     Reply,
 )
@@ -306,10 +307,12 @@ class Core:
         """Forward a frame unchanged."""
         self.outbox.append(Send(receiver, message, frame))
 
-    def reply(self, message: Reply | ReadReply | BackupPieces, attachments: tuple[bytes, ...] = ()) -> None:
-        """Answer a client. A recovering replica answers nobody (REC-2), and nobody can answer a client whose key is
-        good for signatures but not for a session key."""
-        if self.mode is Mode.RECOVERING:
+    def reply(
+        self, message: Reply | ReadReply | BackupPieces | LogEntries, attachments: tuple[bytes, ...] = ()
+    ) -> None:
+        """Send a reply to a client. Recovering replicas (REC-2) and newcomers (MEMBER-2) send none. Neither is one sent
+        to a client whose key is valid for signatures but not for deriving a session key."""
+        if self.mode is Mode.RECOVERING or self.mode is Mode.LEARNING:
             return
         try:
             frame = self.auth.seal(message, attachments)

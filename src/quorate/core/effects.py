@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from quorate.config import ClusterConfiguration
-from quorate.messages.protocol import BackupPieces, Message, PrePrepare, Reply
+from quorate.messages.protocol import BackupPieces, LogEntries, Message, PrePrepare, Reply
 from quorate.messages.reads import ReadReply
 from quorate.messages.records import Record
 
@@ -38,7 +38,7 @@ class Send(NamedTuple):
 class SendReply(NamedTuple):
     """Send this frame to the client named in `message`."""
 
-    message: Reply | ReadReply | BackupPieces
+    message: Reply | ReadReply | BackupPieces | LogEntries
     frame: bytes
 
 

@@ -34,6 +34,7 @@ def notice(core: Core) -> None:
     for key in core.succession.newcomers:
         if key not in newcomers:
             core.waiting.forget(key)
+            core.succession.progress.pop(key, None)
             core.outbox.append(CloseLinks(key))
     core.succession.newcomers = newcomers
 

@@ -95,7 +95,8 @@ def report_of_change(core: Core) -> ChangeReport | None:
     if (change := core.tables.members.change) is None:
         return None
     unready = [row.key.hex() for row in change.newcomers if not row.time]
-    return ChangeReport(change.since, change.membership.hex(), unready, change.border)
+    progress = {key.hex(): one for key, one in core.succession.progress.items()}
+    return ChangeReport(change.since, change.membership.hex(), unready, change.border, progress)
 
 
 def signed_checkpoints(core: Core) -> dict[int, dict[int, str]]:

@@ -7,6 +7,7 @@ DECIDED claims: f + 1 equal ones let a replica execute a slot, though they add n
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from quorate.core import (
@@ -254,16 +255,17 @@ def help_with_decisions(core: Core, message: Status) -> None:
     also gets the claim after that checkpoint, which tells it that the log is kept from there (ST-9)."""
     first = message.last_executed + 1
     last = min(core.last_executed, message.last_executed + DECIDED_MAX)
-    entries: list[Chosen] = []
     numbers = list(range(first, last + 1))
     if (lease := core.backlog.leases.get(message.replica)) is not None and last <= lease.after < core.last_executed:
         numbers[-1:] = [lease.after + 1]
-    for sequence_number in numbers:
-        digest = core.log.decided_digest(sequence_number) or core.backlog.digests.get(sequence_number)
-        if digest is not None:
-            entries.append(Chosen(sequence_number, digest))
-    if entries:
-        core.send(message.replica, Decided(tuple(entries), core.replica_id))
+    if entries := decided_claims(core, numbers):
+        core.send(message.replica, Decided(entries, core.replica_id))
+
+
+def decided_claims(core: Core, numbers: Iterable[int]) -> tuple[Chosen, ...]:
+    """Return the decided digests of those sequence *numbers* that are in the log or the backlog."""
+    digests = ((number, core.log.decided_digest(number) or core.backlog.digests.get(number)) for number in numbers)
+    return tuple(Chosen(number, digest) for number, digest in digests if digest is not None)
 
 
 def help_with_votes(core: Core, message: Status) -> None:
@@ -402,7 +404,13 @@ def on_fetch_batches(core: Core, opened: Opened) -> None:
 
 
 def send_batches(core: Core, receiver: int, digests: tuple[bytes, ...]) -> None:
-    """Send BATCHES with as many of the held batches among *digests* as fit."""
+    """Send BATCHES with the held batches among *digests*."""
+    if bodies := look_up_batches(core, receiver, digests):
+        core.send(receiver, Batches(core.replica_id), bodies)
+
+
+def look_up_batches(core: Core, receiver: int, digests: tuple[bytes, ...]) -> tuple[bytes, ...]:
+    """Return as many of the held batches among *digests* as fit one response, and charge them to *receiver*."""
     room = answer_bytes_max(core)
     bodies: list[bytes] = []
     for digest in digests:
@@ -416,7 +424,7 @@ def send_batches(core: Core, receiver: int, digests: tuple[bytes, ...]) -> None:
         bodies.append(kept if batch is None else batch.data)
     if bodies:
         allowance.charge(core, receiver, len(bodies), sum(map(len, bodies)))
-        core.send(receiver, Batches(core.replica_id), tuple(bodies))
+    return tuple(bodies)
 
 
 def on_batches(core: Core, opened: Opened) -> None:

@@ -18,6 +18,7 @@ from quorate.core.vouchers import Target, Vouchers
 from quorate.errors import require
 from quorate.messages.protocol import Checkpoint, NewConfiguration, NewKey, NewView, Request, ViewChange
 from quorate.messages.recoveries import Recovery
+from quorate.messages.report import NewcomerProgress
 from quorate.messages.tree import Path
 
 if TYPE_CHECKING:
@@ -162,7 +163,13 @@ class Learning:
 
     def __init__(self) -> None:
         self.recent_until = 0
-        """The time until which the last fetched checkpoint counts as recent."""
+        """The time until which this newcomer counts as caught up."""
+        self.round_target = 0
+        """The newest certified checkpoint when the current catch-up round began."""
+        self.round_deadline = 0
+        """The time by which reaching `round_target` counts as having caught up."""
+        self.busy_until: dict[int, int] = {}
+        """For each member with an unanswered request for batches: when it may be asked again."""
         self.ready_due = 0
         self.timestamp = 0
         """The timestamp of its last ready request."""
@@ -181,6 +188,8 @@ class Succession:
         self.newcomers: tuple[bytes, ...] = ()
         self.lingering: dict[int, int] = {}
         """Expiry times of the checkpoints below the low watermark that are kept for newcomers."""
+        self.progress: dict[bytes, NewcomerProgress] = {}
+        """The progress that each newcomer last reported, by its key."""
         self.learning = Learning()
         self.signed: dict[int, tuple[NewConfiguration, bytes]] = {}
         """The newest NEW-CONFIGURATION of each replica."""

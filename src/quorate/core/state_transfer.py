@@ -84,7 +84,7 @@ def settle(core: Core) -> None:
 
 def is_needed(core: Core) -> bool:
     """Whether this replica needs a state transfer to make progress."""
-    if core.mode in (Mode.LEARNING, Mode.JOINING):
+    if core.mode is Mode.JOINING or (core.mode is Mode.LEARNING and not checkpoints.is_catching_up(core)):
         return True
     pending = core.views.pending_new_view
     if pending is not None and pending[1].checkpoint.sequence_number > core.last_executed:
@@ -240,13 +240,17 @@ def on_fetch_state(core: Core, opened: Opened) -> None:
         admission.refuse(core, message, admission.TOO_MUCH)
         return
     pin(core, message.replica, message.sequence_number)
-    until = core.now + PIN_INTERVALS_MAX * core.status_interval
-    core.backlog.leases[message.replica] = Lease(message.sequence_number, until)  # GC-2
+    grant_lease(core, message.replica, message.sequence_number)
     found = pieces.look_up(
         core, message.replica, message.sequence_number, message.paths, lambda: pieces.root_entry_of(held)
     )
     allowance.charge(core, message.replica, NODE_CHARGE * len(message.paths), found.size)
     core.send(message.replica, StatePieces(message.sequence_number, found.paths, core.replica_id), found.pieces)
+
+
+def grant_lease(core: Core, peer: int, after: int) -> None:
+    """GC-2: keep the decided batches above sequence number *after* for a peer, for a bounded time."""
+    core.backlog.leases[peer] = Lease(after, core.now + PIN_INTERVALS_MAX * core.status_interval)
 
 
 def pin(core: Core, peer: int, sequence_number: int) -> None:

@@ -261,6 +261,24 @@ class BackupPieces(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
     replica: ReplicaId
 
 
+class FetchLog(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=27):
+    """FETCH-LOG: a newcomer asks for the batches with these `digests`, or without any, for the DECIDED claims above
+    sequence number `after`. `fetched_bytes` is the progress of its state transfer, or 0 if none is running."""
+
+    client: ClientId
+    after: Natural
+    digests: Annotated[tuple[Digest, ...], Meta(max_length=64)]
+    fetched_bytes: Natural
+
+
+class LogEntries(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=28):
+    """LOG-ENTRIES: the response to FETCH-LOG. It has either DECIDED claims, or batches as attachments."""
+
+    client: ClientId
+    entries: Annotated[tuple[Chosen, ...], Meta(max_length=WINDOW_MAX)]
+    replica: ReplicaId
+
+
 class NewConfiguration(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=23):
     """NEW-CONFIGURATION: the last checkpoint of this configuration is stable at its sender, and the transition with
     this digest follows (`messages.members`). Signed."""
@@ -288,9 +306,10 @@ FromReplica = (
     | NewKey
     | NewConfiguration
     | BackupPieces
+    | LogEntries
     | ReadReply
 )
-FromClient = Request | Inspect | FetchBackup | Read | Await | ForProofs
+FromClient = Request | Inspect | FetchBackup | FetchLog | Read | Await | ForProofs
 Message = FromReplica | FromClient
 
 

@@ -38,6 +38,15 @@ class Progress(Struct, frozen=True):
     """Number of nodes known to be missing. Their descendants may add to it."""
 
 
+class NewcomerProgress(Struct, frozen=True):
+    """How far a replica that is being added has caught up, by its own report."""
+
+    sequence_number: Natural
+    """The checkpoint that it is fetching, or else the last batch that it has executed."""
+    fetched_bytes: Natural
+    """Bytes of that checkpoint received so far, or 0 if it follows the log."""
+
+
 class ChangeReport(Struct, frozen=True):
     """A change of members or settings that is under way."""
 
@@ -47,6 +56,8 @@ class ChangeReport(Struct, frozen=True):
     unready: list[str]
     """The public keys of the newcomers that have never been ready."""
     border: Natural
+    progress: dict[str, NewcomerProgress] = {}
+    """The progress of each newcomer, by its public key."""
 
 
 class Refused(Struct, frozen=True):

@@ -18,7 +18,7 @@ from quorate.core.effects import (
     Trace,
     begins_with_proposal,
 )
-from quorate.messages.protocol import BackupPieces
+from quorate.messages.protocol import BackupPieces, LogEntries
 from quorate.messages.records import Record
 from quorate.runtime.disk.disk_writer import Keeper
 from quorate.runtime.open_links import Roster
@@ -97,7 +97,7 @@ class Outlet:
                     self._send(link, effect.frame)
             elif isinstance(effect, SendReply):
                 reply, frame = effect
-                if isinstance(reply, BackupPieces):
+                if isinstance(reply, (BackupPieces, LogEntries)):
                     links = self._roster.backing_up(reply.client)
                 else:
                     links = self._roster.receivers(reply)

@@ -12,7 +12,7 @@ from typing import Final, Protocol
 from quorate.core.effects import Effect
 from quorate.core.ports import Opened
 from quorate.messages.proofs import ForProofs
-from quorate.messages.protocol import FetchBackup, Inspect, Status
+from quorate.messages.protocol import FetchBackup, FetchLog, Inspect, Status
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import Heard
 from quorate.net.alarm import Alarm
@@ -295,7 +295,7 @@ class Node:
             self._roster.learn_route(link, opened.message)
         if peer.replica_id is None:
             self._roster.takes_part(link)
-        if peer.replica_id is None and isinstance(opened.message, FetchBackup):
+        if peer.replica_id is None and isinstance(opened.message, (FetchBackup, FetchLog)):
             self._roster.backs_up(link)
         if isinstance(opened.message, Status):
             self._colleagues.hear(opened.message, now)

@@ -13,8 +13,10 @@ from quorate.messages.protocol import (
     BackupPieces,
     Checkpoint,
     FetchBackup,
+    FetchLog,
     Inspect,
     Inspection,
+    LogEntries,
     Message,
     NewKey,
     NewView,
@@ -32,7 +34,7 @@ from quorate.runtime.ports import Link, Peer
 FORWARDABLE: Final = (PrePrepare, ViewChange, Checkpoint, NewView, NewKey)
 """The messages that a replica may pass on for another one, whose authentication they carry. Retransmission by any
 peer needs that."""
-_OF_CLIENTS: Final = frozenset({Inspect, FetchBackup, Read, Await, Attest, FetchEvidence, Complaint})
+_OF_CLIENTS: Final = frozenset({Inspect, FetchBackup, FetchLog, Read, Await, Attest, FetchEvidence, Complaint})
 REFUSALS_MAX: Final = 256
 """Maximum number of (peer, reason) counters. Further pairs share one."""
 OTHERS: Final = "others"
@@ -109,7 +111,7 @@ def may_bring(peer: Peer, message: Message) -> bool:
         return peer.replica_id is not None or message.client == peer.public_key  # type: ignore[union-attr]
     if kind in _OF_CLIENTS:
         return message.client == peer.public_key  # type: ignore[union-attr]
-    if kind is Reply or kind is ReadReply or kind is Inspection or kind is BackupPieces:
+    if kind is Reply or kind is ReadReply or kind is Inspection or kind is BackupPieces or kind is LogEntries:
         return False
     sender = message.replica  # type: ignore[union-attr]
     return peer.replica_id is not None and (sender == peer.replica_id or kind in FORWARDABLE)

@@ -25,6 +25,7 @@ from quorate.lab.sim.timeliness import Timeliness
 from quorate.lab.sim.votes import Votes
 from quorate.messages.codec import encode_batch
 from quorate.messages.digests import NULL_BATCH, NULL_DIGEST
+from quorate.messages.fields import REPLICAS_MAX
 from quorate.messages.protocol import Checkpoint, Message, ViewChange
 from quorate.messages.reads import ReadReply
 from quorate.messages.records import Record
@@ -437,7 +438,7 @@ def sizes_of(core: Core) -> list[tuple[str, int, int]]:
         ("P", len(log.prepared_claims), window),
         ("Q", sum(map(len, log.pre_prepared_claims.values())), window * digests),
         ("history", len(log.history), window),
-        ("leases", len(core.backlog.leases), replicas - 1),
+        ("leases", len(core.backlog.leases), replicas - 1 + REPLICAS_MAX),
         ("bytes of the backlog", backlog_bytes, backlog.BYTES_MAX if core.backlog.leases else 0),
         ("checkpoints held", len(core.checkpoints.held), window // core.settings.checkpoint_interval + 1 + kept),
         ("CHECKPOINTs", sum(map(len, core.checkpoints.votes.values())), window * replicas),

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from quorate.core.effects import Effect, Send
+from quorate.core.effects import Effect, Send, SendReply
 from quorate.core.ports import Opened
 from quorate.lab.adversary.traitor import Strategy, Tools
 from quorate.messages.digests import NULL_DIGEST
-from quorate.messages.protocol import Chosen, Decided, Status
+from quorate.messages.protocol import Chosen, Decided, LogEntries, Status
 
 
 class LyingDecided(Strategy):
@@ -34,12 +34,14 @@ class LyingDecided(Strategy):
         return opened
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """Replace the digests in outgoing DECIDED messages with random ones."""
-        if isinstance(effect, Send) and isinstance(effect.message, Decided):
-            message = effect.message
-            entries = tuple(Chosen(entry.sequence_number, self.tools.digest()) for entry in message.entries)
-            return (self.tools.send(effect.receiver, replace(message, entries=entries)),)
-        return (effect,)
+        """Replace the digests in outgoing DECIDED and LOG-ENTRIES messages with random ones."""
+        if not isinstance(effect, Send | SendReply) or not isinstance(effect.message, Decided | LogEntries):
+            return (effect,)
+        entries = tuple(Chosen(entry.sequence_number, self.tools.digest()) for entry in effect.message.entries)
+        lie = replace(effect.message, entries=entries)
+        if isinstance(effect, Send):
+            return (self.tools.send(effect.receiver, lie),)
+        return (effect._replace(frame=self.tools.authenticator.seal(lie)),)
 
     def adds(self, now: int) -> Sequence[Effect]:
         """Send the queued false DECIDED messages."""

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 
 from quorate.core.effects import Effect, Send, SendReply
 from quorate.lab.adversary.traitor import Strategy, attachments_of
-from quorate.messages.protocol import BackupPieces, Batches, StatePieces
+from quorate.messages.protocol import BackupPieces, Batches, LogEntries, StatePieces
 
-BODIES = (Batches, StatePieces, BackupPieces)
+BODIES = (Batches, StatePieces, BackupPieces, LogEntries)
 """Message types whose attachments carry fetched data."""
 
 
 class WrongBodies(Strategy):
-    """Corrupts, swaps or omits the attachments of BATCHES, STATE-PIECES and BACKUP-PIECES."""
+    """Corrupts, swaps or omits the attachments of BATCHES, STATE-PIECES, BACKUP-PIECES and LOG-ENTRIES."""
 
     row = "B15"
 
