@@ -65,6 +65,6 @@ Effect = Persist | Broadcast | Send | SendReply | CloseLinks | Move | Trace
 
 
 def begins_with_proposal(effects: Sequence[Effect]) -> bool:
-    """EARLY-4: whether the first effect of a turn is a PRE-PREPARE. Drivers write a turn's records together before they
-    send anything of it, but this one depends on none of them and does not wait."""
+    """EARLY-4: whether the first effect is a PRE-PREPARE broadcast. It depends on none of the records that follow, so
+    the driver may send it before syncing them."""
     return bool(effects) and isinstance(effects[0], Broadcast) and isinstance(effects[0].message, PrePrepare)

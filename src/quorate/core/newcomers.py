@@ -53,8 +53,11 @@ BUSY_INTERVALS: Final = 20
 
 
 def on_fetch_backup(core: Core, opened: Opened) -> None:
-    """Handle FETCH-BACKUP. A newcomer is served as a peer is (ST-2), so several can fetch at once, and beside a backup.
-    For sequence number 0 it gets the CHECKPOINTs that vouch for the stable checkpoint."""
+    """Handle FETCH-BACKUP, from an administrator or from a replica that is being added.
+
+    Such replicas are served like peers (ST-2), so several can fetch at once, even during a backup. For sequence number
+    0 they get the stable checkpoint's certificate.
+    """
     message = opened.message
     assert isinstance(message, FetchBackup)
     if message.client not in core.succession.newcomers:
@@ -234,7 +237,7 @@ def has_caught_up(core: Core) -> bool:
 def say_ready(core: Core) -> None:
     """Submit a ready request, if the fetched checkpoint lists this newcomer. The checkpoint is persisted first.
 
-    One that may have lost votes is never ready (MEMBER-11): its recovery would need a quorum without it."""
+    A replica that may have lost votes is never ready (MEMBER-11): its recovery would need a quorum without it."""
     learning, key, change = core.succession.learning, core.auth.public_key, core.tables.members.change
     row = core.tables.members.readiness(key)
     if change is None or row is None or change.border or core.diverged_at is not None:

@@ -1,7 +1,8 @@
 """The end of one configuration, and the beginning of the next (docs/internals/protocol.md).
 
-n never changes inside a core, and no vote counts across the border. A configuration ends at a sequence number above
-which no correct replica can have voted. The next one has a core of its own, which begins with that checkpoint.
+n never changes inside a core, and no vote counts across configurations. A configuration ends at its *border*, a
+sequence number above which no correct replica can have voted. The next one has a core of its own, which begins with
+that checkpoint.
 
 Example: four replicas, K = 128, and a change whose newcomer is ready at number 300. Requests and null requests fill the
 numbers up to 512. When that checkpoint is stable at a replica, it signs NEW-CONFIGURATION. Three of these make the
@@ -23,10 +24,10 @@ from quorate.messages.protocol import NewConfiguration
 
 
 def notice(core: Core) -> None:
-    """MEMBER-4: apply the committed membership table.
+    """MEMBER-4: update the core from the committed membership table.
 
-    If it has a border, the window ends there: nothing above it is proposed, accepted or voted for. Newcomers whose
-    change is gone are disconnected.
+    If the configuration's final sequence number is fixed, the window ends there: nothing above it is proposed, accepted
+    or voted for. Joining replicas whose change is no longer pending are disconnected.
     """
     change = core.tables.members.change
     core.log.border = None if change is None else change.border or None
@@ -47,7 +48,8 @@ def on_new_configuration(core: Core, opened: Opened) -> None:
 
 
 def due_transition(core: Core) -> Transition | None:
-    """Return the unsigned transition if the border's checkpoint is stable here, or else None."""
+    """Return the unsigned transition to the next configuration, or None until this one's final checkpoint is stable
+    here."""
     change, border = core.tables.members.change, core.log.low_watermark
     if change is None or border != core.log.border:
         return None
@@ -55,8 +57,8 @@ def due_transition(core: Core) -> Transition | None:
 
 
 def settle(core: Core) -> None:
-    """MEMBER-6: sign the transition once the border's checkpoint is stable here, and so on disk. With a quorum of
-    signatures, f + 1 correct replicas keep that checkpoint over any crash. Then this configuration ends."""
+    """MEMBER-6: sign the transition once the configuration's final checkpoint is stable here, and so on disk. End the
+    configuration when a quorum has signed: f + 1 correct replicas then keep that checkpoint through any crash."""
     transition, succession = due_transition(core), core.succession
     if transition is None:
         return
@@ -76,7 +78,8 @@ def settle(core: Core) -> None:
 
 
 def end(core: Core, successor: ClusterConfiguration) -> None:
-    """Stop this core for a proven successor. The runtime starts the next core, or lets the replica leave (MEMBER-12).
+    """Stop this core in favour of the verified configuration *successor*. The runtime starts the next core, or lets the
+    replica leave (MEMBER-12).
 
     MEMBER-11: a newcomer that has no checkpoint has not said that it is ready. If it is a member all the same,
     another folder with its key has said so, and may have voted since.

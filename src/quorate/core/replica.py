@@ -192,8 +192,8 @@ class Replica:
     def introduce(self, replica: int) -> None:
         """After `greet`, send the peer a STATUS if nothing has been executed here yet.
 
-        The next regular STATUS may follow the first requests, and a new cluster would then look used to the very
-        replicas that executed them.
+        The next regular STATUS may follow the first requests, and the peer would then mistake a new cluster for one
+        that had been used before it started.
         """
         core = self._core
         if core.last_executed == 0 and core.mode is Mode.NORMAL:
@@ -337,7 +337,7 @@ def conclude(core: Core) -> None:
 
 
 def reconsider_parked(core: Core) -> None:
-    """Mark the parked proposals that are due to be checked again."""
+    """Queue the slots whose deferred PRE-PREPAREs are due to be checked again."""
     for number in core.parked:
         slot = core.log.slots.get(number)
         due = slot.parked.reconsider_at if slot is not None and slot.parked is not None else None

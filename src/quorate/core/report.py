@@ -51,9 +51,9 @@ class ReplicaReport(Struct, frozen=True):
     disk_alarm: bool = False
     """Whether low disk space blocks growth (SPACE-2)."""
     is_catching_up: bool = False
-    """Whether it executes the batches that were decided during its state transfer (ST-9)."""
+    """Whether the replica is executing the batches that were decided during its state transfer (ST-9)."""
     backlog_bytes: int = 0
-    """Size of the batches that it keeps for such peers (GC-2)."""
+    """Bytes of batches kept for peers that are catching up after a state transfer (GC-2)."""
 
 
 def report_of(core: Core) -> ReplicaReport:

@@ -115,7 +115,8 @@ def want_ahead(core: Core, count: int) -> None:
 
 
 def lacks_something(core: Core) -> bool:
-    """Whether this replica waits for anything."""
+    """Whether this replica may need retransmissions: it has unfinished work, lags behind a peer, or is not in normal
+    mode."""
     return (
         core.mode is not Mode.NORMAL
         or bool(core.missing)
@@ -190,7 +191,8 @@ def on_status(core: Core, opened: Opened) -> None:
 
 
 def advance_lease(core: Core, message: Status) -> bool:
-    """GC-2: stop keeping what a peer has executed. Return whether it has a lease, and has made progress."""
+    """GC-2: advance a peer's backlog lease past the batches that its STATUS reports as executed. Return whether the
+    lease moved."""
     lease = core.backlog.leases.get(message.replica)
     if lease is None or message.last_executed <= lease.after:
         return False
@@ -378,7 +380,8 @@ def likely_holder(core: Core, digests: tuple[bytes, ...]) -> int:
 
 
 def claimants(core: Core, digests: tuple[bytes, ...]) -> list[int]:
-    """Return the peers that claim DECIDED for those of the batches that were not proposed here, the primary last."""
+    """Return the peers that sent DECIDED for all of these batches, the primary last. Only batches decided without a
+    PRE-PREPARE here are considered; if there are none, return an empty list."""
     holders = set(state_transfer.others(core))
     unproposed = [slot for slot in core.log.slots.values() if slot.decided in digests and slot.digest is None]
     for slot in unproposed:
@@ -456,7 +459,8 @@ def on_batches(core: Core, opened: Opened) -> None:
 
 
 def ask_anew(core: Core, peer: int) -> None:
-    """Reset the attempt counts after a full response. The peer has not failed, so there is no need to ask all."""
+    """Reset the attempt counts of the batches requested from a peer whose response was cut off by the size limit. The
+    peer has not failed, so there is no need to ask all replicas."""
     for digest in core.missing:
         if pings.may_still_answer(core, peer, digest):
             core.missing[digest] = 0

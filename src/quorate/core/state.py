@@ -35,7 +35,7 @@ class Mode(Enum):
     RECOVERING = "recovering"
     """The replica restarted without its votes, and does not vote until its recovery point is stable (REC-2)."""
     LEARNING = "learning"
-    """It is a newcomer: not yet a member, and fetching the state (MEMBER-2)."""
+    """The replica is not a member yet, and is fetching the state in order to join (MEMBER-2)."""
     JOINING = "joining"
     """The replica is fetching its configuration's initial checkpoint (MEMBER-9)."""
     ENDED = "ended"
@@ -92,8 +92,8 @@ class Checkpoints:
         self.stable_certificate: tuple[bytes, ...] = ()
         """The frames of the CHECKPOINTs that made the low watermark stable."""
         self.lost: Target | None = None
-        """A checkpoint that was fetched before a restart, and for which this replica vouched, but whose state was
-        lost. It is fetched once more if nothing else helps."""
+        """A checkpoint that this replica fetched and signed, but whose state was lost in a restart. It is fetched again
+        if execution stalls."""
 
 
 class Views:
@@ -123,9 +123,9 @@ class HandOvers:
         self.waiting_since: dict[int, int] = {}
         """When each replica first reported, in this view, that it is waiting for a later one."""
         self.count = 0
-        """Number of hand-overs for such replicas since startup."""
+        """Number of hand-overs since startup to rejoin a replica that left the view alone."""
         self.paused_until = 0
-        """Earliest time for the next one."""
+        """Earliest time for the next hand-over to rejoin such a replica."""
         self.proposing: int | None = None
         """The view for which this process has persisted a `ProposingRecord` (EARLY-3)."""
         self.crashed: int | None = None
@@ -182,7 +182,8 @@ class Succession:
 
     def __init__(self, first: Target) -> None:
         self.first: Final = first
-        """The configuration's initial checkpoint. Its number is 0 if there is none, or if it has a certificate."""
+        """The initial checkpoint, as proved by the transition. Its number is 0 if there is none, or if it has its own
+        certificate."""
         self.has_lost_votes = False
         """Whether this replica has to recover before it votes, in this configuration or a later one (MEMBER-11)."""
         self.newcomers: tuple[bytes, ...] = ()
@@ -211,9 +212,9 @@ class Timers:
         self.lagged_at = 0
         """`last_executed` when the timer was last extended because this replica lags (TIMER-8)."""
         self.lagged_since: int | None = None
-        """When the running timer was first extended, for lag or under TIMER-12."""
+        """When the running timer was first extended, for lag or for lack of a quorum (TIMER-12)."""
         self.waits_for_quorum = True
-        """Whether TIMER-12 and TIMER-13 hold. They are not in the paper, so lessons do without them."""
+        """Whether timeouts allow for silent replicas (TIMER-12, TIMER-13). Off in lessons, which follow the paper."""
         self.heard_at: dict[int, int] = {}
         """When each peer's last STATUS arrived."""
         self.lacked_quorum = False
@@ -235,7 +236,7 @@ class Timers:
         self.executed_at_status = -1
         """`last_executed` when the last STATUS was due, to detect a stall."""
         self.delayed_until = 0
-        """Until when this replica may be reading messages that waited for it (TIMER-4)."""
+        """Time until which incoming messages may be old because this replica stalled (TIMER-4)."""
         self.wrong_since: int | None = None
         """Time since which the primary's clock has appeared wrong (TIMER-4)."""
         self.wrong_until = 0
@@ -245,9 +246,9 @@ class Timers:
 GAPS: Final = 13
 """Number of gaps (proposal delays) kept per client, and required before the primary is judged."""
 HITCHES: Final = 3
-"""Number of longest gaps that are discarded as outliers."""
+"""Number of longest proposal delays that are discarded as outliers."""
 CLIENTS_MAX: Final = 64
-"""Maximum number of clients whose gaps are kept. The least recently active is evicted."""
+"""Maximum number of clients whose proposal delays are kept. The least recently active is evicted."""
 
 
 class Sample(NamedTuple):
@@ -275,13 +276,13 @@ class Pace:
         self.ordered: list[Ordered] = []
         """Sampled requests that are proposed, but follow a missing proposal."""
         self.gaps: dict[bytes, deque[int]] = {}
-        """Each client's recent gaps: how long its samples waited while the primary was idle."""
+        """Each client's recent proposal delays: how long its sampled requests waited while the primary was idle."""
         self.agreements: deque[int] = deque(maxlen=GAPS)
         """Proposal-to-execution latency of recent sampled requests."""
         self.proposed: tuple[int, int] | None = None
         """The last sampled request's sequence number, and the earliest start of agreement on it."""
         self.pending_gaps: dict[bytes, int] = {}
-        """Each client's gap before that proposal. Whether it counts is decided when the batch is executed."""
+        """Each client's latest proposal delay. Whether it counts is decided when the batch is executed."""
         self.was_agreeing = False
         """Whether the last turn ended with a proposal or a vote for a batch that was not executed yet."""
         self.busy_until = 0
@@ -289,13 +290,14 @@ class Pace:
         self.worked_until = 0
         """Time until which peers may still be executing work that was slow here (TIMER-9)."""
         self.shown: dict[int, int] = {}
-        """The typical gap of each replica when it was last the primary."""
+        """The typical proposal delay of each replica when it was last the primary."""
         self.began = 0
         """Start of the current view, taken as the end of the previous one."""
         self.left: set[int] = set()
         """The other replicas that have left the present view."""
         self.hurried = 0
-        """Remaining samples for which the allowed gap is halved, because another replica has left the view."""
+        """Remaining samples for which the allowed proposal delay is halved, because another replica has left the
+        view."""
         self.is_slow = False
 
     def note_gap(self, client: bytes, gap: int) -> None:
@@ -313,7 +315,8 @@ class Pace:
         return [sum(gaps) // len(gaps) for gaps in shown]
 
     def note_left(self, replica: int) -> None:
-        """Record that a replica has left this view. The first time, halve the allowed gap for the next samples."""
+        """Record that a replica has left this view. The first time, halve the allowed proposal delay for the next
+        samples."""
         if replica not in self.left:
             self.left.add(replica)
             self.hurried = GAPS
@@ -404,7 +407,7 @@ class Execution(NamedTuple):
     revoked: tuple[bytes, ...] = ()
     """Clients revoked by the request."""
     recovery: Recovery | None = None
-    """The recovery that it started."""
+    """The replica recovery that the request started, if any."""
 
 
 class Tentative(NamedTuple):

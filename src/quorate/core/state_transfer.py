@@ -1,10 +1,10 @@
 """Fetching a checkpoint from other replicas (facts 4.3, 4.4; decisions).
 
 A replica fetches the newest checkpoint that a quorum vouches for in two cases: it lags so far that the others have
-forgotten what it needs, or f + 1 others vouch for another state than its own. It checks each node of the tree
-against the digest in the parent node, from the root down. So a liar can only cause a delay. Only subtrees that
-differ are fetched, from all peers at once. Each peer rests between two questions, and one that does not answer in
-time is passed over (B15). Meanwhile nothing is executed, and the view-change timer rests. Views may change.
+forgotten what it needs, or f + 1 others vouch for another state than its own. It checks each node of the tree against
+the digest in the parent node, from the root down. So a liar can only cause a delay. Only subtrees that differ are
+fetched, from all peers at once. Requests to each peer are spaced out, and a peer that does not answer in time is
+skipped (B15). Meanwhile nothing is executed, and the view-change timer is suspended. Views may change.
 
 A NEW-VIEW may name a checkpoint for which only f + 1 replicas vouch. It is fetched too, as the view cannot be
 entered without it. But the low watermark stays, with P, Q and all slots above it, until a quorum vouches. Otherwise
@@ -61,7 +61,7 @@ NODE_CHARGE: Final = 8
 PIN_INTERVALS: Final = 50
 """Status intervals for which a checkpoint stays pinned after a peer's last request."""
 PIN_INTERVALS_MAX: Final = 3000
-"""Maximum status intervals for which it stays pinned after the first request (B15, B21)."""
+"""Maximum status intervals for which a checkpoint stays pinned after a peer's first request (B15, B21)."""
 WRONG_PIECE: Final = "a piece of state does not have the digest that is vouched for"
 WRONG_PARTS: Final = "the parts of a node do not make the node that is vouched for"
 
@@ -93,8 +93,8 @@ def is_needed(core: Core) -> bool:
 
 
 def lost_checkpoint(core: Core) -> Target | None:
-    """DISK-1: a checkpoint that was fetched before a restart, and for which this replica vouched, but whose state
-    was lost. None while execution goes on and may reach that checkpoint by itself.
+    """DISK-1: return a checkpoint that this replica fetched and signed, but lost in a restart. Return None if there is
+    none, or while execution is progressing and may reach it anyway.
 
     Another replica's low watermark may have moved to the checkpoint because of this vote. Then the next view may
     need this replica to have the checkpoint."""
@@ -161,9 +161,8 @@ def believed_checkpoint(core: Core) -> Target | None:
 
 
 def ask(core: Core, transfer: Transfer) -> None:
-    """ST-5: ask for the root entry, then for nodes. Each node is asked of one peer, and of another one if that is
-    late. A peer whose answer may still come is asked nothing more (LINK-4).
-    """
+    """ST-5: request the checkpoint's root entry, then its missing nodes. Each node is requested from one peer, and from
+    another if the first is late. A peer whose response may be in flight gets no further request (LINK-4)."""
     for peer, due in list(transfer.questions.items()):
         is_late = core.now >= due + pings.time_earned(core, peer, pings.STATE)
         if is_late or (core.links.measured(peer) and not pings.may_still_answer(core, peer, pings.STATE)):
@@ -187,7 +186,7 @@ def ask(core: Core, transfer: Transfer) -> None:
 
 
 def question(core: Core, transfer: Transfer, peer: int) -> None:
-    """Request the next nodes from a peer, then leave it alone for `REST`, as it serves others too."""
+    """Request the next nodes from a peer, and ask it nothing more for `REST` microseconds, to limit its load."""
     paths = transfer.take(peer, share_of(core, transfer, peer))
     if paths:
         core.transfer_turn += 1
@@ -197,7 +196,8 @@ def question(core: Core, transfer: Transfer, peer: int) -> None:
 
 
 def time_for_answer(core: Core, peer: int) -> int:
-    """Return the network delay for a full-size response from a peer. This replica's own id gives the usual delay."""
+    """Return the network delay for a full-size response from a peer. Pass this replica's own id for the delay of the (f
+    + 1)-th slowest link."""
     return core.links.to(peer).answering(pieces.PIECES_BYTES_MAX)
 
 
@@ -379,7 +379,8 @@ def add_root(core: Core, transfer: Transfer, entry: tuple[bytes, bytes]) -> Reas
 
 
 def local_digest(core: Core, transfer: Transfer) -> bytes | None:
-    """The digest of this replica's own subtree, if its root is an inner node."""
+    """Return the root digest of the local service tree, assuming that the root is an inner node, or None if it is
+    unavailable."""
     data = guard.fetch(core, transfer.base, ())
     return None if data is None else inner_digest((), data)
 
@@ -474,7 +475,7 @@ def keep_claims(core: Core, fetched: int) -> None:
 
 
 def adopt_checkpoint(core: Core, sequence_number: int, transfer: Transfer) -> None:
-    """Persist a fetched checkpoint and broadcast CHECKPOINT. Make it stable only if a quorum vouches for it (CP-3)."""
+    """Persist a fetched checkpoint and broadcast CHECKPOINT. Make it stable only if a quorum has signed it (CP-3)."""
     assert transfer.tables is not None
     tables = encode_snapshot(transfer.tables)
     core.persist(CheckpointRecord(sequence_number, transfer.digest, transfer.service_digest, tables))
