@@ -239,7 +239,7 @@ BackupPaths = Annotated[tuple[TreePath, ...], Meta(max_length=BACKUP_PATHS_MAX)]
 class FetchBackup(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=18):
     """FETCH-BACKUP: an administrator asks for nodes of a checkpoint. Without paths it asks for the root entry.
 
-    Sequence number 0 means the stable checkpoint. All questions of one backup have the same nonce."""
+    Sequence number 0 means the stable checkpoint. All requests of one backup have the same nonce."""
 
     client: ClientId
     nonce: Natural
@@ -251,7 +251,7 @@ class BackupPieces(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
     """BACKUP-PIECES: tree nodes, attached in the order of `paths` and authenticated by their digests.
 
     Without paths it is the root entry: the core's tables, the digest of the service's tree, and the CHECKPOINTs that
-    vouch for them. `answer` is a `BackupAnswer`. Nothing travels beside a refusal."""
+    certify them. `answer` is a `BackupAnswer`. A refusal has no attachments."""
 
     client: ClientId
     nonce: Natural

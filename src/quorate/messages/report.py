@@ -54,7 +54,7 @@ class ChangeReport(Struct, frozen=True):
     membership: str
     """The encoded `Membership`, in hex."""
     unready: list[str]
-    """The public keys of the newcomers that have never been ready."""
+    """The public keys of the joining replicas that have not reported ready yet."""
     border: Natural
     progress: dict[str, NewcomerProgress] = {}
     """The progress of each newcomer, by its public key."""
@@ -85,8 +85,8 @@ class Heard(Struct, frozen=True):
     """None if the peer is changing view, is recovering, or has sent no STATUS yet."""
     last_executed: Natural | None
     executed_earlier: Natural | None = None
-    """Its `last_executed` of `LAG_SECONDS` ago. On a younger link, the first value reported, which may be of any
-    age."""
+    """The peer's `last_executed` as of `LAG_SECONDS` ago. If the link is younger, this is the first value reported,
+    which may be of any age."""
     round_trip_seconds: _Seconds | None = None
     brings_bytes: bool = False
 
@@ -161,7 +161,7 @@ class Report(Struct, frozen=True, kw_only=True):
     complaints: dict[_Digits, dict[str, Natural]] = {}
     """Replica -> client key -> recent complaints that the replica's reply was outvoted."""
     evidence: Annotated[list[EvidenceName], Meta(max_length=EVIDENCE_MAX)] = []
-    """Names of the evidence files that it claims to hold. Only the files themselves are proof."""
+    """Names of the evidence files that the replica claims to hold. Only the files themselves are proof."""
     version: str | None = None
     python: str | None = None
     core: str | None = None
