@@ -39,7 +39,7 @@ class TurnTaker(Protocol):
         links."""
 
     def set_alarm(self, deadline: int) -> None:
-        """Schedule a turn no later than *deadline*."""
+        """Schedule an event loop turn no later than *deadline*."""
 
     def settle_accounts(self) -> None:
         """Charge recent work to the clients' accounts."""
@@ -139,7 +139,7 @@ class CompiledDriver(Outlet):
         self._switchboard.work(received)
 
     def set_alarm(self, deadline: int) -> None:
-        """Schedule a turn no later than *deadline*."""
+        """Schedule an event loop turn no later than *deadline*."""
         self.node.set_alarm(deadline)
 
     def settle_accounts(self) -> None:

@@ -26,7 +26,7 @@ from quorate.runtime.ports import Journal, Link
 from quorate.storage.memory import MemoryJournal
 
 TURNS_AHEAD_MAX: Final = 16
-"""Maximum number of turns whose effects may be waiting for the disk."""
+"""Maximum number of event loop turns whose effects may be waiting for the disk."""
 REVOKED: Final = "its client was revoked"
 
 
@@ -38,7 +38,7 @@ class _Answer(NamedTuple):
 
 
 def records_of(effects: Sequence[Effect]) -> list[Record]:
-    """The records that a turn has to write."""
+    """Return the records of the `Persist` effects."""
     return [effect.record for effect in effects if isinstance(effect, Persist)]
 
 
@@ -51,26 +51,27 @@ class Outlet:
         self.dropped_frames = 0
         """Frames that found no open link, or a full queue. The protocol retransmits as needed."""
         self.when_free: Callable[[], None] = lambda: None
-        """Called when a postponed turn can run."""
+        """Called when the disk backlog or failure status changes, so that a postponed event loop turn can run."""
         self.when_moved: Callable[[ClusterConfiguration], None] = lambda configuration: None
         """Called when the configuration has ended, and all its records are written."""
 
     def perform(self, effects: Sequence[Effect]) -> None:
-        """Carry out the effects of a turn."""
+        """Perform the effects of one event loop turn."""
         raise NotImplementedError
 
     def send_when_written(self, link: Link, frame: bytes) -> None:
-        """Send a frame once the records of all turns so far are written."""
+        """Send a frame once all records queued so far are written."""
         self.perform([cast(Effect, _Answer(link, frame))])
 
     @property
     def is_behind(self) -> bool:
-        """Whether the disk backlog is too long for another turn."""
+        """Whether the disk backlog is too long for another event loop turn."""
         return False
 
     @property
     def turn_counts(self) -> tuple[int, int] | None:
-        """The total number of turns, and the number run entirely in native code; None without it."""
+        """The total number of event loop turns, and the number run entirely in native code. None for a Python
+        driver."""
         return None
 
     @property
@@ -161,7 +162,7 @@ class PatientDriver(Outlet):
 
     @property
     def is_behind(self) -> bool:
-        """Whether the disk backlog is too long for another turn."""
+        """Whether the disk backlog is too long for another event loop turn."""
         return len(self._waiting) >= TURNS_AHEAD_MAX
 
     @property

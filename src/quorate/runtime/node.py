@@ -33,7 +33,7 @@ from quorate.runtime.telemetry import Telemetry
 from quorate.runtime.throttle import CHARGED, Throttle
 
 TURN_FRAMES_MAX: Final = 256
-"""Maximum frames per turn, so that a flood of bad signatures delays other work by only milliseconds."""
+"""Maximum frames per event loop turn, so that a flood of bad signatures delays other work by only milliseconds."""
 COUNT_INTERVAL: Final = 50_000
 """Minimum interval between reports of received byte counts to the core, in microseconds."""
 
@@ -136,12 +136,13 @@ class Node:
         self._schedule()
 
     def with_next_time(self, name: str, action: Callable[[int, int], None]) -> None:
-        """Call *action* with both clocks in the next turn. It replaces a waiting action of this name."""
+        """Call *action* with the monotonic and wall times in the next event loop turn. It replaces a pending action of
+        the same name."""
         self._timed_actions[name] = action
         self._schedule()
 
     def stop(self) -> None:
-        """Stop running turns."""
+        """Stop running event loop turns."""
         self._call_soon = None
         self._alarm.stop()
         self._release_alarm.stop()
@@ -193,7 +194,8 @@ class Node:
     # -------------------------------------------------------------------------------------------- the turn
 
     def go_on(self, users: Iterable[Link], began: int) -> None:
-        """Continue in Python a native turn that started at *began*. *users* are newly active client links."""
+        """Finish in Python an event loop turn that native code started at *began*. *users* are newly active client
+        links."""
         for link in users:
             self._roster.takes_part(link)
         self._began = began
@@ -201,7 +203,7 @@ class Node:
         self._schedule()
 
     def set_alarm(self, deadline: int) -> None:
-        """Schedule a turn no later than *deadline*."""
+        """Schedule an event loop turn no later than *deadline*."""
         self._alarm.set(deadline)
 
     def settle_accounts(self) -> None:

@@ -48,7 +48,7 @@ class Refusals:
         self._counts: dict[tuple[str, Reason], int] = {}
 
     def count(self, peer: str, reason: Reason, number: int = 1) -> None:
-        """Count a refusal and report it: peer, reason, and how many there were."""
+        """Count *number* refused frames, and pass the peer, reason and new total to the report callback."""
         key = (peer, reason)
         if key not in self._counts and len(self._counts) >= REFUSALS_MAX:
             key = (OTHERS, Reason(OTHERS))
@@ -72,7 +72,7 @@ class Reception:
         self.refusals = refusals
 
     def open(self, link: Link, frame: bytes) -> Opened | None:
-        """The message in *frame*; None: it was refused."""
+        """Decode and authenticate a frame. If it is refused, count that and return None."""
         try:
             opened = self._authenticator.open(frame)
         except MalformedMessage:
