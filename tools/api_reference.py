@@ -48,6 +48,7 @@ SECTIONS: Final = {
     "Replicated classes": (
         *("replicated", "reads", "migration", "Map", "Log", "now", "random", "caller", "next_token"),
         *("open_object", "name_of", "call_at", "call_later", "cancel_call", "pretend"),
+        *("caller_owner", "allows", "keeps"),
     ),
     "Receipts": ("Receipt", "verify_receipt", "VerifiedReceipt"),
     "Testing": ("testing.LocalCluster", "testing.TimerFailed"),

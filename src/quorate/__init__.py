@@ -50,10 +50,12 @@ if TYPE_CHECKING:
     from quorate.objects.classes import migration, reads, replicated
     from quorate.objects.containers import Log, Map
     from quorate.objects.opened import aio, call
+    from quorate.objects.permissions import allows, keeps
     from quorate.objects.surroundings import (
         call_at,
         call_later,
         caller,
+        caller_owner,
         cancel_call,
         name_of,
         next_token,
@@ -108,13 +110,16 @@ __all__ = [
     "VerifiedReceipt",
     "WatchTimeout",
     "aio",
+    "allows",
     "call",
     "call_at",
     "call_later",
     "caller",
+    "caller_owner",
     "cancel_call",
     "connect",
     "connect_sync",
+    "keeps",
     "migration",
     "name_of",
     "next_token",
@@ -153,6 +158,9 @@ _MODULES = {
     "aio": "quorate.objects.opened",
     "call": "quorate.objects.opened",
     "caller": "quorate.objects.surroundings",
+    "caller_owner": "quorate.objects.surroundings",
+    "allows": "quorate.objects.permissions",
+    "keeps": "quorate.objects.permissions",
     "connect": "quorate.client.aio",
     "connect_sync": "quorate.client.sync",
     "next_token": "quorate.objects.surroundings",

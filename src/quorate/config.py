@@ -18,6 +18,7 @@ from quorate.messages.access import (
     AccessRow,
     ClientName,
     Grant,
+    Owner,
     encode_access,
 )
 from quorate.messages.approvals import ApprovalCount
@@ -83,6 +84,7 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
     operation_work_ms: Annotated[int, Meta(ge=1, le=600_000)] = OPERATION_WORK_MS
     checkpoint_bytes: Annotated[int, Meta(ge=1024)] = CHECKPOINT_BYTES
     early_proposals: bool = False
+    multi_party: bool = False
 
     @property
     def window(self) -> int:
@@ -127,6 +129,7 @@ SETTING_COMMENTS: Final = {
     "operation_work_ms": "work budget of a Redis command, script or transaction; any request is split at a tenth of it",
     "checkpoint_bytes": "take a checkpoint early after this many bytes of requests, which bounds their memory",
     "early_proposals": "the primary proposes before its own sync, so a write waits for two syncs in a row, not three",
+    "multi_party": "no organisation can delete shared objects, erase data or change another's clients on its own",
 }
 """The description of each setting, for `cluster.toml` and the manual."""
 
@@ -164,6 +167,7 @@ SETTING_CLASSES: Final[dict[str, SettingClass]] = {
     "operation_work_ms": "fixed",
     "checkpoint_bytes": "local",
     "early_proposals": "fixed",
+    "multi_party": "fixed",
 }
 """How each setting can be changed by editing `cluster.toml`.
 
@@ -171,6 +175,10 @@ SETTING_CLASSES: Final[dict[str, SettingClass]] = {
 votes or their execution, so a replica accepts a new value only if it has no affected votes on disk
 (`runtime.disk.changed_settings`).
 """
+
+
+NEWER_SWITCHES: Final = {"early_proposals": features.EARLY_PROPOSALS, "multi_party": features.ORGANISATIONS}
+"""Settings that older releases do not know, with the state format that each needs."""
 
 
 def stated_settings(settings: Settings) -> dict[str, object]:
@@ -181,9 +189,8 @@ def stated_settings(settings: Settings) -> dict[str, object]:
 
 
 def shared_settings(settings: Settings) -> dict[str, bool | int | str]:
-    """Return the settings as stored in a `Membership`. Versions with state format 3 do not know `early_proposals`, so
-    it is left out while it is off."""
-    return {name: value for name, value in structs.asdict(settings).items() if name != "early_proposals" or value}
+    """Return the settings as stored in a `Membership`. `NEWER_SWITCHES` are left out while they are off."""
+    return {name: value for name, value in structs.asdict(settings).items() if name not in NEWER_SWITCHES or value}
 
 
 def new_settings(**changes: Any) -> Settings:
@@ -230,7 +237,7 @@ def settings_in(membership: Membership, state_format: int = STATE_FORMAT) -> Set
     """Decode and validate a membership's settings. Raises ConfigurationError, whose message is the same in every
     release that supports *state_format*."""
     unknown = ConfigurationError("a setting is unknown, or has a wrong value")
-    if "early_proposals" in membership.settings and state_format < features.EARLY_PROPOSALS:
+    if any(state_format < NEWER_SWITCHES.get(name, 0) for name in membership.settings):
         raise unknown
     try:
         settings = convert(membership.settings, Settings)
@@ -249,11 +256,19 @@ class ClientEntry(Struct, frozen=True, forbid_unknown_fields=True):
     administrator: bool = False
     read_only: bool = False
     prefixes: Annotated[tuple[KeyPrefix, ...], Meta(max_length=PREFIXES_MAX)] = ()
+    owner: Owner = ""
+    auditor: bool = False
+
+    def stated(self) -> dict[str, object]:
+        """Return the fields as written to files. Unused newer ones are omitted, so that older releases can read it."""
+        fields = structs.asdict(self)
+        return {name: value for name, value in fields.items() if value or name not in ("owner", "auditor")}
 
     def grant(self) -> Grant:
         """Return the client's entry for the initial access table."""
         prefixes = tuple(prefix.encode() for prefix in self.prefixes)
-        return Grant(bytes.fromhex(self.public_key), self.name, self.administrator, self.read_only, prefixes)
+        key, is_read_only = bytes.fromhex(self.public_key), self.read_only or self.auditor
+        return Grant(key, self.name, self.administrator, is_read_only, prefixes, self.owner, self.auditor)
 
 
 class Beginning(Struct, frozen=True, forbid_unknown_fields=True):
@@ -460,6 +475,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         """Encode the configuration for a backup. Fields that older versions lack are left out while they have their
         defaults."""
         fields = structs.asdict(self) | {"settings": stated_settings(self.settings)}
+        fields["clients"] = [client.stated() for client in self.clients]
         del fields["endorsements"], fields["founded_with"]
         newer = {"chain": (), "approvals": 1, "has_dealer": True, "beginning": None}
         return json.encode({name: value for name, value in fields.items() if (name, value) not in newer.items()})

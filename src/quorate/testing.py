@@ -26,10 +26,11 @@ from quorate import batteries
 from quorate.client.request_sizes import check_operation
 from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, checked, seconds_left
 from quorate.config import ClusterConfiguration, Settings
+from quorate.contract.authority import Authority
 from quorate.core.execution import limit_result
 from quorate.core.ports import Context
 from quorate.errors import OperationFailed, RequestFailed, WatchTimeout
-from quorate.messages.access import STATE_FORMAT
+from quorate.messages.access import STATE_FORMAT, Grant
 from quorate.messages.members import Member
 from quorate.objects.classes import NAMES, kind_of, kinds_in
 from quorate.objects.code.environment import environment
@@ -105,7 +106,11 @@ class _Service(ObjectsService):
 
     def find_differences(self, steps: list[Step]) -> list[str]:
         """Replay steps to find non-determinism, unless all classes are built in."""
-        return [] if all(kind.is_built_in for kind in self._kinds.values()) else find_differences(self._kinds, steps)
+        return (
+            []
+            if all(kind.is_built_in for kind in self._kinds.values())
+            else find_differences(self._kinds, steps, self.authority)
+        )
 
     def allow_patches(self) -> None:
         """Accept changes made to classes since the last call, such as a test's monkeypatches."""
@@ -120,6 +125,8 @@ class _Replica:
         members = tuple(Member("localhost", number, f"{number:064x}") for number in range(1, 5))
         self._configuration: Final = ClusterConfiguration("0" * 32, "0" * 32, "objects", members, (), settings)
         self.service: Final = _Service()
+        self.grants: Final[dict[bytes, Grant]] = {}
+        self.service.authority = Authority(settings.multi_party, self.grants.get)
         self.service.reply_bytes_max = settings.reply_bytes_max
         self.service.on_timer_failure = lambda title, error: self._failures.append((title, error))
         self.time = time
@@ -261,13 +268,16 @@ class LocalCluster:
         """The value of `quorate.caller()` in this client's calls."""
         return self._key.hex()
 
-    def client(self, name: str) -> Self:
-        """Return another client of the same cluster, with a `caller` derived from *name*.
+    def client(self, name: str, *, owner: str | None = None) -> Self:
+        """Return another client of the same cluster, with a `caller` derived from *name*. *owner* assigns its key to an
+        organisation, for `quorate.caller_owner()`.
 
         Example: `cluster.client("bob").open(Auction, "vase").bid(5)`
         """
         other = copy(self)
         other._key, other._is_closed = sha256(name.encode()).digest(), False
+        if owner is not None:
+            self.clock.grants[other._key] = Grant(other._key, name, owner=owner)
         return other
 
     def open(self, cls: type[_Class], name: str, *, timeout: float | None = INVOKE_SECONDS) -> _Class:

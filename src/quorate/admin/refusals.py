@@ -8,7 +8,7 @@ from typing import Final
 
 from quorate import features
 from quorate.admin.standing import ClusterStatus
-from quorate.config import Member, Settings, settings_in
+from quorate.config import NEWER_SWITCHES, Member, Settings, settings_in
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.host.own_command import own_name
@@ -102,11 +102,12 @@ def refuse_dead_links(standing: ClusterStatus, step: Membership) -> None:
 
 def _refuse_newer_setting(standing: ClusterStatus, wanted: Settings) -> None:
     """Raise RequestFailed for a setting that some replicas may not know yet."""
-    if wanted.early_proposals and (state_format := standing.report.state_format or 0) < features.EARLY_PROPOSALS:
-        raise RequestFailed(
-            f"nothing was changed: the state has format {state_format}, and early_proposals needs 4. Install this "
-            f"version at all replicas and clients, and run `{own_name()} upgrade`"
-        )
+    for name, needed in NEWER_SWITCHES.items():
+        if getattr(wanted, name) and (state_format := standing.report.state_format or 0) < needed:
+            raise RequestFailed(
+                f"nothing was changed: the state has format {state_format}, and {name} needs {needed}. Install this "
+                f"version at all replicas and clients, and run `{own_name()} upgrade`"
+            )
 
 
 def _refuse_lower_limits(standing: ClusterStatus, wanted: Settings) -> None:

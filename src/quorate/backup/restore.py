@@ -459,9 +459,8 @@ def _list_clients(tables: TablesSnapshot) -> tuple[tuple[ClientEntry, ...], list
         if any(len(prefix) > KEY_PREFIX_MAX for prefix in prefixes):
             left_out.append(grant.name)
             continue
-        entries.append(
-            ClientEntry(grant.name, grant.public_key.hex(), grant.is_administrator, grant.is_read_only, prefixes)
-        )
+        rights = grant.is_administrator, grant.is_read_only, prefixes, grant.owner, grant.is_auditor
+        entries.append(ClientEntry(grant.name, grant.public_key.hex(), *rights))
     return tuple(entries), left_out
 
 

@@ -36,7 +36,15 @@ from quorate.folders.folder import (
 )
 from quorate.folders.member_folders import NO_KEY, prepare_client
 from quorate.host.own_command import own_name
-from quorate.messages.access import CLIENT_NAME, NAME_RULE, PREFIXES_MAX, AccessRow, conflicts
+from quorate.messages.access import (
+    ASSIGNED_MAX,
+    CLIENT_NAME,
+    NAME_RULE,
+    PREFIXES_MAX,
+    AccessRow,
+    AssignOwner,
+    conflicts,
+)
 
 _Answer = TypeVar("_Answer")
 KEY_DIGITS: Final = 16
@@ -88,6 +96,8 @@ def client() -> None:
     help="Restrict the client to keys with this prefix; may be repeated.",
 )
 @click.option("--admin", is_flag=True, help="Make it an administrator, who may add and revoke clients.")
+@click.option("--auditor", is_flag=True, help="Allow only reads, also of the audit log, the client list and backups.")
+@click.option("--owner", metavar="NAME", help="Its organisation.  [default: as in --key; else yours, unless --admin]")
 @click.option(
     "--monitor",
     is_flag=True,
@@ -114,6 +124,8 @@ def add(
     read_only: bool,
     prefixes: tuple[str, ...],
     admin: bool,
+    auditor: bool,
+    owner: str | None,
     monitor: bool,
     encrypt_keys: bool,
     authority: Path | None,
@@ -132,14 +144,11 @@ def add(
     5 the change awaits approvals.
     """
     _, configuration = load_client(directory, ask_passphrase)
-    _need_name(name)
-    if monitor and (admin or read_only or prefixes):
-        raise ConfigurationError(
-            "a monitor sees no data and changes nothing: leave out --admin, --read-only and --prefix"
-        )
-    wanted = ClientEntry(name, NO_KEY, admin, read_only, _checked(prefixes))
+    wanted = ClientEntry(name, NO_KEY, admin, read_only, _checked(prefixes), _checked_owner(owner), auditor)
+    _check_role(wanted, monitor=monitor)
     if key is not None and not (out or monitor or encrypt_keys or authority):
-        entry = replace(wanted, public_key=load_client_file(key).public_key)
+        prepared = load_client_file(key)
+        entry = replace(wanted, public_key=prepared.public_key, owner=owner or prepared.owner)
         done = _submit(directory, entry, None, timeout, is_new=False)
         done.show(as_json, f"  send it a {CLUSTER_FILE}; its owner runs: {own_name()} join FOLDER {CLUSTER_FILE}")
         return
@@ -149,6 +158,23 @@ def add(
         directory, configuration, wanted, out, authority, timeout, monitor=monitor, encrypt_keys=encrypt_keys
     )
     done.show(as_json, f"  {out}  its folder; for example: {own_name()} status {out}")
+
+
+def _check_role(wanted: ClientEntry, *, monitor: bool) -> None:
+    _need_name(wanted.name)
+    if monitor and wanted != ClientEntry(wanted.name, NO_KEY):
+        raise ConfigurationError(
+            "a monitor sees no data and changes nothing: leave out --admin, --read-only and --prefix, "
+            "as well as --auditor and --owner"
+        )
+    if wanted.auditor and (wanted.administrator or wanted.prefixes):
+        raise ConfigurationError("an auditor reads all data and changes nothing: leave out --admin and --prefix")
+
+
+def _checked_owner(owner: str | None) -> str:
+    if owner is not None and not re.match(CLIENT_NAME, owner):
+        raise ConfigurationError(f"invalid organisation name {owner!r}: {NAME_RULE}")
+    return owner or ""
 
 
 def _add_with_folder(
@@ -222,11 +248,14 @@ def prepare(folder: Path, name: str | None, encrypt_keys: bool, as_json: bool) -
 
 def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: float, *, is_new: bool) -> _ChangedClient:
     """Add a client to the access table. If the cluster refuses, remove the client's folder *out* if *is_new*."""
-    grant = entry.grant()
+    grant, own_key = entry.grant(), load_client(directory, ask_passphrase)[0].public_key
 
     async def submit(access: Administration) -> int:
-        rows = await access.rows() if grant.is_administrator else []
-        for line in describe_conflicts(rows, {grant.public_key}, grant.name):
+        nonlocal grant
+        rows = await access.rows()
+        if not grant.owner and not grant.is_administrator:
+            grant = replace(grant, owner=next(row.grant.owner for row in rows if row.grant.public_key == own_key))
+        for line in describe_conflicts(rows if grant.is_administrator else [], {grant.public_key}, grant.name):
             click.echo(f"WARNING: if several administrators approve, {line}", err=True)
         return await access.add(grant)
 
@@ -317,6 +346,38 @@ def revoke(directory: Path, name_or_key: str, as_json: bool, timeout: float) -> 
     _ChangedClient(name, key, number, [line]).show(as_json)
 
 
+@client.command(cls=ClusterCommand)
+@directory_argument
+@click.argument("clients", nargs=-1, required=True)
+@click.option("--owner", required=True, metavar="NAME", help="The organisation.")
+@json_option
+@timeout_option
+@passphrase_option
+def assign(directory: Path, clients: tuple[str, ...], owner: str, as_json: bool, timeout: float) -> None:
+    """Assign existing clients or administrators to an organisation. Give their names, or the first digits of keys.
+
+    \b
+    Example:  quorate client assign admin oslo oslo-shop --owner oslo
+
+    Exit codes: 0 done; 1 it was refused, or the request timed out; 2 there is no such client; 5 the change awaits
+    approvals.
+    """
+    _checked_owner(owner)
+    if len(clients) > ASSIGNED_MAX:
+        raise ConfigurationError(f"name at most {ASSIGNED_MAX} clients at a time")
+
+    async def change(access: Administration) -> int:
+        rows = await access.rows()
+        keys = sorted({find_client(rows, one).grant.public_key for one in clients})
+        return await access.approve(AssignOwner(tuple(keys), owner))
+
+    number = administer(directory, timeout, change)
+    if as_json:
+        print_json({"clients": clients, "owner": owner, "sequence_number": number})
+    else:
+        say(f"{owner} owns {', '.join(clients)} since sequence number {number}")
+
+
 def find_client(rows: list[AccessRow], name_or_key: str) -> AccessRow:
     """Find an active client by name, or else any client by key prefix."""
     found = [row for row in rows if row.grant.name == name_or_key and not row.revoked_at]
@@ -339,7 +400,8 @@ def describe(row: AccessRow) -> str:
         what += " keys that begin with " + ", ".join(
             prefix.decode(errors="backslashreplace") for prefix in grant.prefixes
         )
-    return what + ("; administrator" if grant.is_administrator else "")
+    role = "; administrator" if grant.is_administrator else "; auditor" if grant.is_auditor else ""
+    return what + role + (f"; owned by {grant.owner}" if grant.owner else "")
 
 
 def describe_conflicts(rows: list[AccessRow], keys: Container[bytes], name: str | None = None) -> list[str]:
@@ -357,6 +419,8 @@ def _as_object(row: AccessRow) -> dict[str, object]:
         "name": grant.name,
         "public_key": grant.public_key.hex(),
         "administrator": grant.is_administrator,
+        "auditor": grant.is_auditor,
+        "owner": grant.owner or None,
         "read_only": grant.is_read_only,
         "prefixes": [prefix.decode(errors="backslashreplace") for prefix in grant.prefixes],
         "revoked_at": row.revoked_at or None,

@@ -35,8 +35,11 @@ from quorate.messages.access import (
     AccessOperation,
     AccessRow,
     AddClient,
+    AssignOwner,
     CancelChange,
     ChangeMembers,
+    Grant,
+    PermitAction,
     PermitVersion,
     RaiseStateFormat,
     RequireApprovals,
@@ -61,6 +64,11 @@ class _Describer:
     def names(self, keys: tuple[bytes, ...]) -> list[str]:
         return [self._names.get(key, key.hex()[:KEY_DIGITS]) for key in keys]
 
+    def _client(self, key: bytes) -> str:
+        grant = next((row.grant for row in self._rows if row.grant.public_key == key), Grant(key, "(unknown)"))
+        role, owner = "administrator" if grant.is_administrator else "client", grant.owner and f" of {grant.owner}"
+        return f"the {role} {grant.name}{owner}, key {key.hex()[:KEY_DIGITS]}…"
+
     def lines(self, operation: AccessOperation) -> list[str]:
         match operation:
             case ChangeMembers(encoded):
@@ -75,10 +83,14 @@ class _Describer:
                 return lines + describe_conflicts(self._rows, newcomers)
             case AddClient(grant):
                 line = f"add {grant.name}, key {grant.public_key.hex()[:KEY_DIGITS]}…: {_rights(operation)}"
-                rows = self._rows if grant.is_administrator else []
+                rows = self._rows if grant.is_administrator or self._settings.multi_party else []
                 return [line, *describe_conflicts(rows, {grant.public_key}, grant.name)]
             case RevokeClient(key):
-                return [f"revoke the administrator {self.names((key,))[0]}, key {key.hex()[:KEY_DIGITS]}…"]
+                return [f"revoke {self._client(key)}"]
+            case AssignOwner(keys, owner):
+                return [f"assign to {owner}: {self._client(key)}" for key in keys]
+            case PermitAction(key, action):
+                return [f"permit `{action}` once to {self._client(key)}"]
             case RequireApprovals(count, lifetime):
                 return [f"require {count} approvals, within {lifetime / HOUR:g} hours"]
             case PermitVersion(version):

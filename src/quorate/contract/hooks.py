@@ -11,6 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, fields
 from typing import Any, Final
 
+from quorate.contract.authority import Authority
 from quorate.contract.budget import Budget
 from quorate.contract.headroom import Headroom
 from quorate.contract.service import Context, Service, StoredTree
@@ -49,6 +50,7 @@ class Hooks:
 
     # State that the service shares with the core
 
+    authority: Authority | None
     request_budget: Budget | None
     disk_headroom: Headroom | None
     read_tracker: Tracker | None

@@ -11,6 +11,8 @@ from __future__ import annotations
 from collections.abc import Container, Iterable
 from hashlib import sha256
 
+from msgspec.structs import replace
+
 from quorate.errors import MalformedMessage
 from quorate.messages.access import (
     ACCESS_BYTES_MAX,
@@ -48,6 +50,34 @@ class AccessTable:
         """Return the client's permissions, or None if it is unknown or revoked."""
         row = self._rows.get(client)
         return None if row is None or row.revoked_at else row.grant
+
+    def find(self, key: bytes) -> Grant | None:
+        """Like `grant`, but also for a revoked key."""
+        row = self._rows.get(key)
+        return None if row is None else row.grant
+
+    def count_parties(self, keys: Iterable[bytes]) -> int:
+        """ACCESS-9: count the organisations of these known keys. A key without one counts by itself."""
+        return len({self._rows[key].grant.owner or key for key in keys})
+
+    def has_used_share(self, owner: str) -> bool:
+        """ACCESS-9: whether an organisation has filled its equal share of half the table."""
+        rows = tuple(row for row in self._rows.values() if row.grant.owner == owner)
+        shares = 2 * self.count_parties(self.administrators())
+        return shares * len(rows) >= CLIENTS_MAX or shares * len(encode_access(rows)) >= ACCESS_BYTES_MAX
+
+    def assign(self, keys: tuple[bytes, ...], owner: str, sequence_number: int) -> AccessResult:
+        """Set the organisation of existing keys."""
+        if not all(map(self.knows, keys)):
+            return Refused("there is no client with this key")
+        before = self._encoded
+        for key in keys:
+            self._rows[key] = replace(self._rows[key], grant=replace(self._rows[key].grant, owner=owner))
+        self._encoded = self._encode()
+        if len(self._encoded) > ACCESS_BYTES_MAX:
+            self.restore(before)
+            return Refused(f"the table would exceed {ACCESS_BYTES_MAX} bytes: choose a shorter name, or fewer keys")
+        return Accepted(sequence_number)
 
     def knows(self, key: bytes) -> bool:
         """Whether a key is or was a client's."""

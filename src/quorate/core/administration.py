@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from quorate import features
 from quorate.core.access import AccessTable
 from quorate.core.agreed_time import SECOND, AgreedTime
-from quorate.core.approvals import ORDINARY, Approvals, Policy
+from quorate.core.approvals import Approvals, Policy
 from quorate.core.members import Members
 from quorate.errors import MalformedMessage
 from quorate.messages.access import (
@@ -23,10 +23,14 @@ from quorate.messages.access import (
     AccessOperation,
     AccessResult,
     AddClient,
+    AssignOwner,
+    AuditorOperation,
     CancelChange,
     ChangeMembers,
+    Grant,
     ListAudit,
     ListProposals,
+    PermitAction,
     PermitVersion,
     RaiseStateFormat,
     Refused,
@@ -36,8 +40,11 @@ from quorate.messages.access import (
     Withdraw,
     decode_operation,
     encode_access,
+    needs_organisations,
 )
 from quorate.messages.approvals import DIGITS, subject_of_membership
+
+_KEYS_LOGGED: Final = 8
 
 
 class Tables(Protocol):
@@ -45,6 +52,7 @@ class Tables(Protocol):
 
     state_format: int
     agreed_time: AgreedTime
+    is_multi_party: bool
 
     @property
     def access(self) -> AccessTable:
@@ -82,6 +90,10 @@ def administer(tables: Tables, client: bytes, operation: bytes, sequence_number:
         return Refused(str(error))
     if isinstance(decoded, ResetTime) and tables.state_format < features.TIME_RESET:
         return Refused(NO_OPERATION)  # same result as on older replicas, which cannot decode it
+    if tables.state_format < features.ORGANISATIONS and needs_organisations(decoded, operation):
+        return Refused(NO_OPERATION)
+    if not tables.may_administer(client) and not isinstance(decoded, AuditorOperation):
+        return Refused("an auditor changes nothing: ask an administrator")
     if tables.state_format < features.APPROVALS:
         is_format = isinstance(decoded, RaiseStateFormat)
         return (
@@ -100,24 +112,47 @@ def administer(tables: Tables, client: bytes, operation: bytes, sequence_number:
 
 
 def change_if_approved(tables: Tables, client: bytes, operation: AccessOperation, number: int) -> AccessResult:
-    """ACCESS-6: apply an operation once enough administrators have approved it.
-
-    Adding or revoking an ordinary client needs no approvals. The exception is adding one once the access table is half
-    full: rows are permanent, and a full table has no room for a new administrator.
-    """
-    before = _governed(tables)
-    action, result = _action_of(tables, operation), _apply(tables, operation, number)
+    """ACCESS-6: apply an operation once enough administrators have approved it."""
+    before, access, encoded = _governed(tables), tables.access, encode_access(operation)
+    action, is_ordinary = _action_of(tables, operation), decides_alone(tables, client, operation)
+    result = _apply(tables, operation, number, is_ordinary=is_ordinary)
     if (after := _governed(tables)) == before:
         return result
+    parties = access.count_parties(access.administrators())
     _become(tables, before)
-    is_ordinary = action in ORDINARY and not (isinstance(operation, AddClient) and tables.access.is_half_full())
-    approvers = (client,) if is_ordinary else tables.approvals.approve(client, encode_access(operation), tables.time)
+    if tables.state_format >= features.ORGANISATIONS:
+        if parties < (needed := after.policy.needed):
+            return Refused(f"{needed} approvals need administrators of as many organisations, not {parties}")
+        if is_ordinary:  # another organisation may have proposed it
+            tables.approvals.close(encoded)
+    approvers = (
+        (client,) if is_ordinary else tables.approvals.approve(client, encoded, tables.time, access.count_parties)
+    )
     if not isinstance(approvers, tuple):
         return approvers
     tables.approvals.record(number, tables.time, approvers, action, _subject_of(tables, operation))
     _become(tables, after)
     tables.approvals.time_set_back(before.agreed_time.now - tables.time)
     return result
+
+
+def decides_alone(tables: Tables, client: bytes, operation: AccessOperation) -> bool:
+    """ACCESS-9: whether an operation needs no approvals, because it adds or revokes an ordinary client. With
+    `multi_party`, that client must belong to the administrator's organisation.
+
+    Rows are permanent, so half of the table is reserved for approved additions, such as a new administrator.
+    """
+    access, sender = tables.access, tables.access.grant(client)
+    own = "" if sender is None else sender.owner
+    match operation:
+        case AddClient(grant) if not grant.is_administrator and not access.is_half_full():
+            if tables.is_multi_party:
+                return bool(own) and grant.owner == own and not access.has_used_share(own)
+            return grant.owner in ("", own)
+        case RevokeClient(key) if (revoked := access.grant(key)) is not None and not revoked.is_administrator:
+            return not tables.is_multi_party or (bool(own) and revoked.owner == own)
+        case _:
+            return False
 
 
 def _governed(tables: Tables) -> _Governed:
@@ -138,7 +173,9 @@ def _become(tables: Tables, governed: _Governed) -> None:
     tables.agreed_time = governed.agreed_time
 
 
-def _apply(tables: Tables, operation: AccessOperation, sequence_number: int) -> AccessResult:
+def _apply(
+    tables: Tables, operation: AccessOperation, sequence_number: int, *, is_ordinary: bool = False
+) -> AccessResult:
     policy, administrators = tables.approvals.policy, tables.access.administrators()
     match operation:
         case RaiseStateFormat(state_format):
@@ -147,10 +184,12 @@ def _apply(tables: Tables, operation: AccessOperation, sequence_number: int) -> 
             return _change_members(tables, membership, sequence_number)
         case CancelChange(since):
             return tables.members.cancel(since, sequence_number)
-        case AddClient(grant) if tables.members.is_taken(grant.public_key):
-            return Refused("this key is a replica's: make another")
-        case AddClient(grant) if grant.is_administrator and overrides_clients(tables):
-            return tables.access.add_despite_conflicts(grant, sequence_number)
+        case AddClient(grant):
+            return _add_client(tables, grant, sequence_number, is_ordinary=is_ordinary)
+        case AssignOwner(keys, owner):
+            return tables.access.assign(keys, owner, sequence_number)
+        case PermitAction():
+            return tables.approvals.permit(operation, tables.time, sequence_number)
         case RevokeClient(key) if key in administrators and len(administrators) == policy.needed > 1:
             return Refused(f"too few administrators would be left for {policy.needed} approvals: add one first")
         case RequireApprovals(count) if count > len(administrators):
@@ -164,6 +203,18 @@ def _apply(tables: Tables, operation: AccessOperation, sequence_number: int) -> 
         case _:
             return tables.access.execute(encode_access(operation), sequence_number)
     return Accepted(sequence_number)
+
+
+def _add_client(tables: Tables, grant: Grant, sequence_number: int, *, is_ordinary: bool) -> AccessResult:
+    if tables.members.is_taken(grant.public_key):
+        return Refused("this key is a replica's: make another")
+    if grant.is_auditor and (grant.is_administrator or grant.prefixes or not grant.is_read_only):
+        return Refused("an auditor is read-only, has no prefixes, and is no administrator")
+    if tables.is_multi_party and grant.is_administrator and not grant.owner:
+        return Refused("with multi_party an administrator needs an organisation: name it with --owner")
+    if overrides_clients(tables) and (grant.is_administrator or (tables.is_multi_party and not is_ordinary)):
+        return tables.access.add_despite_conflicts(grant, sequence_number)
+    return tables.access.execute(encode_access(AddClient(grant)), sequence_number)
 
 
 def overrides_clients(tables: Tables) -> bool:
@@ -202,6 +253,8 @@ _ACTIONS: Final[dict[type, str]] = {
     RequireApprovals: "require-approvals",
     PermitVersion: "permit-version",
     ResetTime: "reset-time",
+    AssignOwner: "assign-owner",
+    PermitAction: "permit-action",
 }
 
 
@@ -218,7 +271,12 @@ def _action_of(tables: Tables, operation: AccessOperation) -> str:
 def _subject_of(tables: Tables, operation: AccessOperation) -> str:
     match operation:
         case AddClient(grant):
-            return f"{grant.name} {grant.public_key.hex()[:DIGITS]}"
+            return f"{grant.name} {grant.public_key.hex()[:DIGITS]}" + (f" of {grant.owner}" if grant.owner else "")
+        case AssignOwner(keys, owner):
+            more = f" and {len(keys) - _KEYS_LOGGED} more" if len(keys) > _KEYS_LOGGED else ""
+            return f"{owner}: {' '.join(key.hex()[:DIGITS] for key in keys[:_KEYS_LOGGED])}{more}"
+        case PermitAction(key, action):
+            return f"{key.hex()[:DIGITS]}: {action}"
         case RevokeClient(key):
             revoked = tables.access.grant(key)
             assert revoked is not None

@@ -158,7 +158,7 @@ def may_wait(core: Core, message: Request, frame: bytes) -> Reason:
         return core.tables.members.doubt_request(message)
     if not core.tables.may_use(message.client):
         return "of an unknown client"
-    if message.session == 0 and message.operations and not core.tables.may_administer(message.client):
+    if message.session == 0 and message.operations and not core.tables.may_audit(message.client):
         return NO_ADMINISTRATOR
     return None
 

@@ -12,10 +12,10 @@ from typing import Final
 
 import msgspec
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from quorate.errors import MalformedMessage
-from quorate.messages.access import Accepted, AccessResult, Audited, Proposals, Proposed, Refused
+from quorate.messages.access import Accepted, AccessResult, Audited, PermitAction, Proposals, Proposed, Refused
 from quorate.messages.approvals import OPEN_MAX, PROPOSAL_SECONDS, AuditEntry, Proposal
 
 SECOND: Final = 1_000_000
@@ -27,6 +27,7 @@ LOG_MAX: Final = 500
 A single administrator can create the first kind, and must not be able to evict the second.
 """
 ORDINARY: Final = frozenset({"add-client", "revoke-client"})
+PERMITS_MAX: Final = 64
 PROPOSALS_LISTED: Final = 4
 ENTRIES_LISTED: Final = 64
 
@@ -38,6 +39,8 @@ class Policy(Struct, frozen=True, array_like=True):
     lifetime: int = PROPOSAL_SECONDS
     version: str = ""
     """The version of the replicated classes that was permitted last."""
+    permits: tuple[tuple[PermitAction, int], ...] = ()
+    """The approved actions that are still unused, each with its expiry in agreed time."""
 
 
 class _Rows(Struct, frozen=True, array_like=True):
@@ -68,15 +71,39 @@ class Approvals:
 
     def prune(self, time: int, stands: Callable[[bytes], bool]) -> None:
         """Drop expired proposals, and the approvals of keys for which *stands* is false (former administrators)."""
+        self._keep_permits([(one, expires) for one, expires in self.policy.permits if expires > time])
         live = (one for one in self._rows.proposals if one.expires > time)
         self._keep([replace(one, approvers=tuple(filter(stands, one.approvers))) for one in live])
 
     def time_set_back(self, microseconds: int) -> None:
         """TIME-4: move the proposals' expiry times back along with the agreed time, so that they keep their remaining
         lifetime."""
+        self._keep_permits([(one, expires - microseconds) for one, expires in self.policy.permits])
         self._keep([replace(one, expires=one.expires - microseconds) for one in self._rows.proposals])
 
-    def approve(self, client: bytes, operation: bytes, time: int) -> tuple[bytes, ...] | Proposed | Refused:
+    def permit(self, action: PermitAction, time: int, sequence_number: int) -> AccessResult:
+        """ACCESS-11: store a permit, which lasts as long as a proposal."""
+        if action not in dict(permits := self.policy.permits):
+            if len(permits) >= PERMITS_MAX:
+                return Refused(f"{PERMITS_MAX} permits are unused: use one, or wait until one expires")
+            self._keep_permits([*permits, (action, time + self.policy.lifetime * SECOND)])
+        return Accepted(sequence_number)
+
+    def use_permit(self, client: bytes, action: str, time: int) -> bool:
+        """ACCESS-11: consume a permit. Returns False if there is none, or it has expired."""
+        permits = dict(self.policy.permits)
+        if permits.pop(PermitAction(client, action), 0) <= time:
+            return False
+        self._keep_permits(list(permits.items()))
+        return True
+
+    def close(self, operation: bytes) -> None:
+        """Remove the proposal of an operation, if there is one."""
+        self._keep([one for one in self._rows.proposals if one.operation != operation])
+
+    def approve(
+        self, client: bytes, operation: bytes, time: int, count: Callable[[tuple[bytes, ...]], int] = len
+    ) -> tuple[bytes, ...] | Proposed | Refused:
         """ACCESS-6: record a client's approval of an operation.
 
         With enough approvals, close the proposal and return the approvers' keys. Otherwise return `Proposed`, or
@@ -87,7 +114,7 @@ class Approvals:
         fresh = Proposal(rows.proposed + 1, operation, time + rows.policy.lifetime * SECOND, ())
         proposal = next((one for one in rows.proposals if one.operation == operation), fresh)
         approvers = tuple(dict.fromkeys((*proposal.approvers, client)))
-        if len(approvers) >= rows.policy.needed:
+        if count(approvers) >= rows.policy.needed:
             self._keep(others)
             return approvers
         own = [len(one.operation) for one in others if client in one.approvers]
@@ -95,7 +122,7 @@ class Approvals:
             return Refused("you have approved too many open proposals: withdraw from one first")
         self._rows = replace(rows, proposed=max(rows.proposed, proposal.number))
         self._keep(sorted((*others, replace(proposal, approvers=approvers)), key=lambda one: one.number))
-        return Proposed(proposal.number, len(approvers), rows.policy.needed)
+        return Proposed(proposal.number, count(approvers), rows.policy.needed)
 
     def withdraw(self, client: bytes, number: int, sequence_number: int) -> AccessResult:
         """Withdraw a client's approval. A proposal without approvals is removed."""
@@ -142,9 +169,13 @@ class Approvals:
     def _keep(self, proposals: list[Proposal]) -> None:
         self._put(replace(self._rows, proposals=tuple(one for one in proposals if one.approvers)))
 
+    def _keep_permits(self, permits: list[tuple[PermitAction, int]]) -> None:
+        self.policy = replace(self.policy, permits=tuple(permits))
+
     def _put(self, rows: _Rows) -> None:
         self._rows = rows
-        self._encoded = b"" if rows == _Rows() else msgspec.msgpack.encode(rows)
+        policy = rows.policy if rows.policy.permits else astuple(rows.policy)[:-1]  # the layout of format 4
+        self._encoded = b"" if rows == _Rows() else msgspec.msgpack.encode((policy, *astuple(rows)[1:]))
         self.permitted_version = None if rows.policy.needed == 1 else rows.policy.version
 
 

@@ -21,10 +21,10 @@ READER: Final = -1
 
 
 def on_fetch_backup(core: Core, opened: Opened) -> None:
-    """BACKUP-1: serve a checkpoint if the local access table lists the client as an administrator, else refuse."""
+    """BACKUP-1: serve a checkpoint if the local access table lists the client as an administrator or auditor."""
     message = opened.message
     assert isinstance(message, FetchBackup)
-    if not core.tables.may_administer(message.client):
+    if not core.tables.may_audit(message.client):
         admission.note_refusal(core, "FetchBackup", admission.NO_ADMINISTRATOR, message.client.hex()[:8])
         refuse(core, message, BackupAnswer.NO_ADMINISTRATOR)
         return

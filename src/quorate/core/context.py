@@ -107,6 +107,7 @@ class Core:
             access, sessions, recoveries, configuration.state_format, members, needed, self.hooks.disk_headroom
         )
         self.succession = Succession(Target(*configuration.first_checkpoint))
+        self.tables.govern(self.hooks.authority, is_multi_party=self.settings.multi_party)
         self.log = MessageLog(self.settings.window, self.quorums, self.settings.early_proposals)
         room = (
             self.settings.waiting_requests_max,

@@ -15,6 +15,7 @@ import msgspec
 from msgspec import Struct
 
 from quorate import features
+from quorate.contract.authority import Authority
 from quorate.contract.headroom import Headroom
 from quorate.core.access import AccessTable, access_digest
 from quorate.core.administration import administer
@@ -142,6 +143,7 @@ class ReplicatedTables:
     ) -> None:
         """Create the tables. Without *members* they cannot execute reconfigurations."""
         self._members = members
+        self.is_multi_party = False
         self.approvals: Final = Approvals(approvals_needed)
         self.access: Final = access
         self.recoveries: Final = recoveries or Recoveries()
@@ -196,6 +198,18 @@ class ReplicatedTables:
         """Whether the client may change the access table (ACCESS-1)."""
         grant = self.access.grant(client)
         return grant is not None and grant.is_administrator
+
+    def may_audit(self, client: bytes) -> bool:
+        """ACCESS-10: whether the client may read these tables and make backups."""
+        grant = self.access.grant(client)
+        return grant is not None and (grant.is_administrator or grant.is_auditor)
+
+    def govern(self, authority: Authority | None, *, is_multi_party: bool) -> None:
+        """Apply the setting `multi_party`, and connect the service's *authority* to these tables."""
+        self.is_multi_party = is_multi_party
+        if authority is not None:
+            authority.is_multi_party = is_multi_party
+            authority.find, authority.use_permit = self.access.find, self.approvals.use_permit
 
     def session(self, client: bytes, session: int) -> SessionRow | None:
         """The row of a session."""
@@ -300,7 +314,7 @@ class ReplicatedTables:
 
         *room* is how many bytes the results may have. Results beyond it are left out. A revoked client's sessions
         are closed and its row is dropped. Its key never comes back (ACCESS-2)."""
-        if not self.may_administer(request.client):
+        if not self.may_audit(request.client):
             return Verdict(False, Outcome.DENIED, ()), []
         verdict = self.judge_opening(request)
         if verdict is not None:
@@ -308,7 +322,7 @@ class ReplicatedTables:
         before = self.access.revoked()
         results: list[bytes | None] = []
         for operation in request.operations:
-            if self.may_administer(request.client):
+            if self.may_audit(request.client):
                 encoded = encode_access(administer(self, request.client, operation, sequence_number))
             else:
                 encoded = encode_access(Refused("this client revoked itself"))

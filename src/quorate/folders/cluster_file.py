@@ -9,7 +9,7 @@ import msgspec
 import tomli_w
 
 from quorate import features
-from quorate.config import SETTING_COMMENTS, ClusterConfiguration, shared_settings, stated_settings
+from quorate.config import NEWER_SWITCHES, SETTING_COMMENTS, ClusterConfiguration, stated_settings
 
 
 def render_configuration(configuration: ClusterConfiguration) -> str:
@@ -37,7 +37,7 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         lines.append(tomli_w.dumps(msgspec.to_builtins(member)))
     for client in configuration.clients:
         lines.append("\n[[clients]]  # from the beginning; who is let in later stands in the replicated access table\n")
-        lines.append(tomli_w.dumps(msgspec.structs.asdict(client)))
+        lines.append(tomli_w.dumps(client.stated()))
     if configuration.beginning is not None:
         lines.append("\n# The restored state that it begins with, and who of the old cluster has signed for that.")
         lines.append(tomli_w.dumps({"beginning": msgspec.to_builtins(configuration.beginning)}))
@@ -50,10 +50,10 @@ def _settings_in_file(configuration: ClusterConfiguration) -> Mapping[str, objec
 
     While older releases can still open the cluster, settings unknown to them are omitted if at their default.
     """
-    if configuration.state_format >= features.EARLY_PROPOSALS:
-        return msgspec.structs.asdict(configuration.settings)
-    is_new = configuration.state_format >= features.ALL_SETTINGS_IN_FILE
-    return (shared_settings if is_new else stated_settings)(configuration.settings)
+    if (state_format := configuration.state_format) < features.ALL_SETTINGS_IN_FILE:
+        return stated_settings(configuration.settings)
+    values = msgspec.structs.asdict(configuration.settings)
+    return {name: value for name, value in values.items() if value or state_format >= NEWER_SWITCHES.get(name, 0)}
 
 
 def _render_state_format(configuration: ClusterConfiguration) -> list[str]:

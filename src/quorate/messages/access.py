@@ -37,6 +37,11 @@ CLIENT_NAME: Final = r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,62}\Z"
 NAME_RULE: Final = "use 1 to 63 ASCII letters, digits, `_`, `.` and `-`, and do not begin with `.` or `-`"
 """`CLIENT_NAME` in words, for error messages. Replica names follow the same rule."""
 ClientName = Annotated[str, Meta(pattern=CLIENT_NAME)]
+Owner = Annotated[str, Meta(pattern=rf"^\Z|{CLIENT_NAME}")]
+ACTION: Final = r"^[ -~]{1,256}\Z"
+ASSIGNED_MAX: Final = 256
+"""Maximum number of keys in one `AssignOwner`."""
+_FORMAT_4_GRANT_FIELDS: Final = 5
 Prefix = Annotated[bytes, Meta(min_length=1, max_length=512)]
 Prefixes = Annotated[tuple[Prefix, ...], Meta(max_length=PREFIXES_MAX)]
 
@@ -52,6 +57,10 @@ class Grant(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """Whether the client is restricted to read-only operations."""
     prefixes: Prefixes = ()
     """The key prefixes that the client may access. Empty: all keys."""
+    owner: Owner = ""
+    """The organisation that the key belongs to, or empty. This field and the next need state format 5."""
+    is_auditor: bool = False
+    """Whether this read-only client may read all that an administrator can."""
 
 
 class AccessRow(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
@@ -144,6 +153,21 @@ class ResetTime(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     """Set the agreed time back to the replicas' clocks. It needs format 4."""
 
 
+class AssignOwner(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=14):
+    """Assign existing keys to an organisation. It needs format 5."""
+
+    keys: Annotated[tuple[ClientId, ...], Meta(min_length=1, max_length=ASSIGNED_MAX)]
+    owner: ClientName
+
+
+class PermitAction(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=15):
+    """Allow a client one use of a service operation that `multi_party` restricts. It needs format 5."""
+
+    client: ClientId
+    action: Annotated[str, Meta(pattern=ACTION)]
+    """The operation as the service names it, such as `FLUSHDB 0`."""
+
+
 AccessOperation = (
     AddClient
     | RevokeClient
@@ -158,7 +182,10 @@ AccessOperation = (
     | ListProposals
     | ListAudit
     | ResetTime
+    | AssignOwner
+    | PermitAction
 )
+AuditorOperation = ListClients | ListProposals | ListAudit | Mark
 NO_OPERATION: Final = "not an operation on the access table"
 
 
@@ -212,7 +239,29 @@ _tables: msgspec.msgpack.Decoder[tuple[AccessRow, ...]] = msgspec.msgpack.Decode
 
 def encode_access(value: AccessOperation | AccessResult | tuple[AccessRow, ...]) -> bytes:
     """Encode an operation, a result, or the rows of an access table."""
-    return msgspec.msgpack.encode(value)
+    return msgspec.msgpack.encode(_compatible(value))
+
+
+def _compatible(value: object) -> object:
+    """Omit the unused newer fields of each grant, which preserves the encoding and digests of older formats."""
+    match value:
+        case Grant(owner="", is_auditor=False):
+            return msgspec.structs.astuple(value)[:_FORMAT_4_GRANT_FIELDS]
+        case AccessRow(grant, revoked_at):
+            return _compatible(grant), revoked_at
+        case AddClient(content) | Listed(content):
+            return value.__struct_config__.tag, _compatible(content)
+        case tuple():
+            return list(map(_compatible, value))
+        case _:
+            return value
+
+
+def needs_organisations(operation: AccessOperation, encoded: bytes) -> bool:
+    """Whether replicas that know only state format 4 fail to decode this operation."""
+    if isinstance(operation, AddClient):
+        return len(msgspec.msgpack.decode(encoded)[1]) > _FORMAT_4_GRANT_FIELDS
+    return isinstance(operation, AssignOwner | PermitAction)
 
 
 def decode_operation(data: bytes) -> AccessOperation:

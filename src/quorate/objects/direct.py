@@ -23,7 +23,7 @@ from quorate.objects.calls import Call
 from quorate.objects.checks.class_values import Baseline
 from quorate.objects.containers.base import Container
 from quorate.objects.evolution.outdated import as_one_call
-from quorate.objects.execution import BYTE_WORK, ROW_WORK
+from quorate.objects.execution import BYTE_WORK, ROW_WORK, Service
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.lock_queues import Queued
 from quorate.objects.methods import Method
@@ -91,8 +91,9 @@ class DirectHost:
     setting a timer, aborts the call so that Python runs it again.
     """
 
-    def __init__(self, token_floor: Callable[[], int]) -> None:
-        self.token_floor: Final = token_floor
+    def __init__(self, service: Service) -> None:
+        self.token_floor: Final = service.token_floor
+        self.owner_of: Final = service.authority.owner_of
         self.was_needed = False
 
     def leave(self, *_: Any, **__: Any) -> NoReturn:
@@ -116,13 +117,13 @@ class Request(NamedTuple):
     refuse_changes: Callable[[], None]
 
 
-def begin_request(served: Served, context: Context, token_floor: Callable[[], int], reply_bytes_max: int) -> Request:
+def begin_request(served: Served, context: Context, service: Service) -> Request:
     """Create the state that the native fast-path calls of one context share."""
-    host, guard = DirectHost(token_floor), served.class_values
+    host, guard = DirectHost(service), served.class_values
     surroundings = Surroundings(context, host)
     guard.begin_call()
     return Request(
-        context, surroundings, host, context.prefixes, reply_bytes_max, guard.baseline(), guard.refuse_changes
+        context, surroundings, host, context.prefixes, service.reply_bytes_max, guard.baseline(), guard.refuse_changes
     )
 
 
@@ -133,7 +134,7 @@ def plans_of(served: Served, state_format: int) -> dict[str, dict[str, Plan]]:
             name: _plan(served, stored, method, state_format) for name, method in stored.kind.methods.items()
         }
         for stored in served.classes.values()
-        if served.is_the_only_one(stored) and _is_ordinary(stored)
+        if served.is_the_only_one(stored) and _is_ordinary(stored) and stored.kind.full_name not in served.kept
     }
 
 

@@ -15,6 +15,7 @@ from zlib import crc32
 import msgspec
 
 from quorate import features
+from quorate.contract.authority import Authority
 from quorate.core.ports import Context
 from quorate.objects import calls, timers
 from quorate.objects.arguments import read_arguments
@@ -30,6 +31,7 @@ from quorate.objects.inspection import CLASSES, OF_NO_CLASS, READ_CATALOGUE, SHO
 from quorate.objects.lock_queues import QUEUE, WAIT, QueueRow, has_queue, is_disposable
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
+from quorate.objects.permissions import BuiltIn
 from quorate.objects.rows import ChangedRows, Rows, next_number
 from quorate.objects.served import Served
 from quorate.objects.stored import Fields, Loaded, StoredClass, shapes_in
@@ -48,6 +50,7 @@ _NOT_MADE: Final = (
     "{kind} {name!r} does not exist yet, and `{field}` gets its value when it is created: first call a method "
     "without `@quorate.reads`"
 )
+_NEEDS_CHECK: Final = 'the administrators can approve a version with `@quorate.allows("delete")`'
 _DUE_MAX: Final = 1 << 62
 ROW_WORK: Final = 10_000
 BYTE_WORK: Final = 50
@@ -58,6 +61,7 @@ _Step = Callable[[StoredClass, Rows, bytes, bytes], bytes]
 class Service(Protocol):
     """The service state that outlives an operation."""
 
+    authority: Authority
     objects_opened: int
     reply_bytes_max: int
 
@@ -126,6 +130,7 @@ class Execution:
         """The current call's lock queue ticket, if any, by object key."""
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
         self.reply_bytes_max: Final = service.reply_bytes_max
+        self.owner_of = service.authority.owner_of
         self._load_work = 0
 
     @property
@@ -153,6 +158,8 @@ class Execution:
         prefixes = self._context.prefixes
         if prefixes and not stored.key_of(call.name).startswith(prefixes):
             raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
+        if self._served.kept and call.method not in (NAMES, SHOW.name):
+            self._refuse_if_kept(stored, call.name)
         self._tickets = {}
         arguments, result = stored.codecs_of(method) if has_types else NO_CODECS
         if (bound := arguments.read(call.arguments)) is UNHANDLED:
@@ -166,14 +173,34 @@ class Execution:
             write = self._served.write_for_any_client
         return as_one_call(self._run, stored, call.name, method, bound, write)
 
+    def _refuse_if_kept(self, stored: StoredClass, name: str) -> None:
+        for prefix, keeper in self._served.kept.get(stored.kind.full_name, {}).items():
+            if name.startswith(prefix):
+                raise PermissionError(f"{keeper} keeps {stored.kind.name} {name!r} from direct use: call {keeper}")
+
+    def _refuse_unless_allowed(self, stored: StoredClass, name: str, operation: BuiltIn) -> None:
+        checks = self._served.checks_of(stored.kind.cls, operation)
+        refusal = f"this client may not {operation} {stored.kind.name} {name!r}"
+        if not checks and operation == "delete" and self._service.authority.is_multi_party:
+            remedy = "no ready-made class does" if stored.kind.is_built_in else _NEEDS_CHECK
+            raise PermissionError(f"{refusal}: with multi_party the class must allow it, and {remedy}")
+        for check in checks:
+            if as_one_call(self._run, stored, name, check, {}, codec.write) != codec.write(True):
+                raise PermissionError(
+                    f"{refusal}: {check.title} does not allow it. Only a class upgrade changes that rule"
+                )
+
     def _call_of_every_class(self, stored: StoredClass, call: Call, bound: dict[str, Any], has_types: bool) -> Any:
         if call.method == NAMES:
             return Names(self._rows, stored.name).after(bound["after"], bound["count"])
         if call.method == DELETE:
+            if self._rows.get(stored.key_of(call.name)) is not None:
+                self._refuse_unless_allowed(stored, call.name, "delete")
             return self._delete(stored, call.name)
         if call.method == FIELDS:
+            self._refuse_unless_allowed(stored, call.name, "read")
             return as_one_call(self._fields, stored, call.name, has_types)
-        if not self._context.is_administrator:
+        if not self._context.is_administrator and not self._service.authority.is_auditor(self._context.client):
             _ = self._context.sequence_number  # a query does not know the client's role, so it is ordered instead
             raise PermissionError("only an administrator may see what an object stores")
         return show_object(stored, self._rows, call.name, bound["field"], bound["cursor"], bound["limit"])

@@ -40,12 +40,20 @@ def served_parameters(function: Callable[..., Any]) -> list[inspect.Parameter]:
 class Method:
     """A replicated class's method that clients or timers can call. *given* binds the class's type variables."""
 
-    def __init__(self, owner: type, name: str, function: Callable[..., Any], given: Given | None = None) -> None:
+    def __init__(
+        self,
+        owner: type,
+        name: str,
+        function: Callable[..., Any],
+        given: Given | None = None,
+        *,
+        only_reads: bool = False,
+    ) -> None:
         self.owner: Final = owner
         self.name: Final = name
         self.title: Final = f"{owner.__name__}.{name}"
         self.function: Final = function
-        self.only_reads: Final[bool] = getattr(function, READS, False)
+        self.only_reads: Final[bool] = getattr(function, READS, only_reads)
         self.is_async: Final = inspect.iscoroutinefunction(function)
         parameters = served_parameters(function)
         if any(one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD) for one in parameters):

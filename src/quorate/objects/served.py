@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import cache, cached_property
 from typing import Any, Final
 
 from quorate.errors import NotReady
@@ -12,6 +13,7 @@ from quorate.objects.checks.decimal_context import CHANGED_CONTEXT, note_context
 from quorate.objects.classes import Kind
 from quorate.objects.evolution.conversions import Stage
 from quorate.objects.evolution.migrations import Catalogue, Declared, Migration, history_of_built_in
+from quorate.objects.permissions import checks_of, kept_by
 from quorate.objects.stored import StoredClass
 from quorate.objects.values import codec
 from quorate.objects.values.instances import layout_of
@@ -26,6 +28,7 @@ class Served:
     ) -> None:
         self.catalogue: Final = catalogue
         self._use: Final = use
+        self.checks_of: Final = cache(checks_of)
         self.began_in_format_2: Final = catalogue.lenient is not None
         self._version = catalogue.version or ""
         """The version whose modules are currently loaded."""
@@ -60,6 +63,15 @@ class Served:
             if key not in self.classes:
                 module, _, name = key.rpartition(":")
                 self._removed.setdefault(name, set()).update({module, history.module, *history.former_modules})
+
+    @cached_property
+    def kept(self) -> dict[str, dict[str, str]]:
+        """The prefixes reserved by `quorate.keeps`, each with its keeper's name, by the kept class's full name."""
+        kept: dict[str, dict[str, str]] = {}
+        for _, keeper in sorted(self.classes.items()):
+            for name, prefix in kept_by(keeper.kind.cls):
+                kept.setdefault(name, {})[prefix] = keeper.kind.name
+        return kept
 
     def named(self, called: str) -> StoredClass:
         """Look up the class named in a call. The module matters only if several classes share the name. Raises

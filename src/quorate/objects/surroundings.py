@@ -41,7 +41,8 @@ class Host(Protocol):
 
 
 class _PretendedHost:
-    def __init__(self) -> None:
+    def __init__(self, owner: str) -> None:
+        self.owner_of = lambda client: owner
         self._objects: dict[tuple[type, str], Any] = {}
         self._timers: list[bool] = []
 
@@ -197,6 +198,23 @@ def caller() -> str:
     return _ask("caller").caller()
 
 
+def caller_owner() -> str:
+    """Return the name of the calling client's organisation, which stays the same when keys are replaced. In a timer it
+    is that of the client that set it.
+
+    Raises PermissionError if the key has no organisation, and RuntimeError outside a replicated method.
+
+    Example: `if quorate.caller_owner() != self.owner: raise PermissionError("not your account")`
+    """
+    surroundings = _ask("caller_owner")
+    owner_of = getattr(surroundings.host, "owner_of", None)
+    if owner_of is None or not (owner := owner_of(surroundings.context.client)):
+        raise PermissionError(
+            "this key has no organisation: the administrators give it one with `quorate client assign`"
+        )
+    return str(owner)
+
+
 def next_token(last: int) -> int:
     """Return the fencing token after *last*, inside a replicated method. It is `last + 1`, except after a restore from
     a backup: then it leaps beyond all tokens that the lost history can have given out.
@@ -264,9 +282,9 @@ def cancel_call(timer: int) -> bool:
 
 
 @contextmanager
-def pretend(time: datetime | None = None, seed: int = 0, caller: str = "") -> Iterator[None]:
+def pretend(time: datetime | None = None, seed: int = 0, caller: str = "", owner: str = "") -> Iterator[None]:
     """For unit tests: let `now`, `random` and `caller` answer as they would at a replica. Other objects live as long as
-    the block, and timers never run.
+    the block, and timers never run. *owner* is the result of `caller_owner`.
 
     Example: `with quorate.pretend(time=datetime(2030, 1, 1, tzinfo=UTC)): assert Account().is_closed()`"""
     present = datetime.now(UTC) if time is None else time
@@ -274,7 +292,7 @@ def pretend(time: datetime | None = None, seed: int = 0, caller: str = "") -> It
         raise ValueError("the time needs a time zone: datetime(2030, 1, 1, tzinfo=UTC)")
     microseconds = (present - _BEGINNING) // timedelta(microseconds=1)
     context = Context(bytes.fromhex(caller), microseconds, b"%d" % seed, 0)
-    before = surround(Surroundings(context, _PretendedHost()))
+    before = surround(Surroundings(context, _PretendedHost(owner)))
     try:
         yield
     finally:

@@ -23,6 +23,7 @@ from multiprocessing import Pipe
 from typing import Any, Final, NamedTuple, NoReturn, TypeVar
 from unittest.mock import patch
 
+from quorate.contract.authority import Authority
 from quorate.core.ports import Context
 from quorate.objects.classes import Kind
 from quorate.objects.code.environment import set_portable
@@ -45,13 +46,13 @@ class Step(NamedTuple):
     context: Context
 
 
-def find_differences(kinds: dict[str, Kind], steps: Iterable[Step]) -> list[str]:
+def find_differences(kinds: dict[str, Kind], steps: Iterable[Step], authority: Authority | None = None) -> list[str]:
     """Replay *steps* from an empty state. Returns the first difference of each method."""
     reader, writer = Pipe(duplex=False)
     with reader, writer, warnings.catch_warnings(action="ignore"):  # Python warns of a fork if there are threads
         if not (child := os.fork()):
             try:
-                writer.send(_replay(kinds, steps))
+                writer.send(_replay(kinds, steps, authority or Authority()))
             finally:
                 os._exit(0)
         try:
@@ -64,11 +65,11 @@ def find_differences(kinds: dict[str, Kind], steps: Iterable[Step]) -> list[str]
             os.waitpid(child, 0)
 
 
-def _replay(kinds: dict[str, Kind], steps: Iterable[Step]) -> list[str]:
+def _replay(kinds: dict[str, Kind], steps: Iterable[Step], authority: Authority) -> list[str]:
     _isolate()
     set_portable(True)
     signal.signal(signal.SIGALRM, signal.SIG_DFL)
-    service = _Twice(kinds)
+    service = _Twice(kinds, authority)
     for operation, context in steps:
         signal.setitimer(signal.ITIMER_REAL, _STEP_SECONDS_MAX)
         with suppress(Exception, SystemExit):  # as at a replica (GUARD-1)
@@ -82,8 +83,9 @@ def _replay(kinds: dict[str, Kind], steps: Iterable[Step]) -> list[str]:
 class _Twice(ObjectsService):
     """A service that runs each operation and timer twice, first as a dry run, and records any differences."""
 
-    def __init__(self, kinds: dict[str, Kind]) -> None:
+    def __init__(self, kinds: dict[str, Kind], authority: Authority) -> None:
         super().__init__(kinds)
+        self.authority = authority
         self.differences: Final[dict[tuple[tuple[str, str], ...], str]] = {}
         self._is_dry = False
         self._written: dict[bytes, Any] = {}

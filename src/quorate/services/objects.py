@@ -17,6 +17,7 @@ import msgspec
 
 from quorate import features, native
 from quorate.config import Settings
+from quorate.contract.authority import Authority
 from quorate.contract.budget import new_budget
 from quorate.contract.call_log import TIMER
 from quorate.contract.nesting import call_nested
@@ -95,6 +96,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self.stored_checksums = array("I", [0])
         """Running checksum of all writes. A replay must reproduce it (DISK-7)."""
         self.reply_bytes_max = Settings().reply_bytes_max
+        self.authority = Authority()
         self.request_budget = new_budget()
         self.objects_opened = 0
         """How often a method has opened another object."""
@@ -194,7 +196,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _begin_direct_calls(self, context: Context) -> Request | None:
         if self._served is None or self._format_in_force != context.state_format or context.is_disk_full:
             return None
-        return begin_request(self._served[1], context, self.token_floor, self.reply_bytes_max)
+        return begin_request(self._served[1], context, self)
 
     def _raised_directly(self, error: Exception, context: Context) -> bytes | None:
         """Encode a direct call's exception. Return None to fall back to `Execution`, if the method may have caught the

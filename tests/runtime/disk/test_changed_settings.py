@@ -38,6 +38,7 @@ OTHER = {
     "operation_work_ms": 500,
     "checkpoint_bytes": 1024,
     "early_proposals": True,
+    "multi_party": True,
     "waiting_requests_max": 16,
     "waiting_bytes_per_client_max": 2 << 20,
     "client_requests_per_second": 10,

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from quorate.config import OPERATION_WORK_MS, Settings
+from quorate.config import NEWER_SWITCHES, OPERATION_WORK_MS, Settings
 from quorate.core.tables import decode_snapshot
 from quorate.errors import ConfigurationError, MalformedMessage
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder
@@ -95,6 +95,7 @@ DEPENDS_ON: Final[dict[str, Callable[[Stored], bool]]] = {
     "checkpoint_interval": lambda stored: _has_votes(stored) or stored.has_recoveries,
     "replica_authentication": _has_votes,
     "early_proposals": _has_votes,
+    "multi_party": _has_votes,
     "batch_requests_max": _has_log,
     "batch_bytes_max": _has_log,
     "request_bytes_max": _has_log,
@@ -124,7 +125,7 @@ def values_of(folder: ReplicaFolder) -> dict[str, str]:
     }
     clients = sorted(configuration.clients, key=lambda client: client.public_key)
     names = ", ".join(client.name for client in clients[:8])
-    digest = sha256(msgspec.json.encode(clients)).hexdigest()[:16]
+    digest = sha256(msgspec.json.encode([client.stated() for client in clients])).hexdigest()[:16]
     shown = {name: msgspec.json.encode(value).decode() for name, value in values.items()}
     return shown | {"clients": f"[{names}] (digest of their keys and rights: {digest})"}
 
@@ -143,7 +144,7 @@ def refuse_unsafe_changes(folder: ReplicaFolder, before: Mapping[str, str], stor
     if transition is not None and (stored.stable < transition.border or (before and stored_number < number)):
         return  # it has cast no vote in this configuration
     if before:  # versions that did not record these settings had no other values
-        before = {"operation_work_ms": str(OPERATION_WORK_MS), "early_proposals": "false", **before}
+        before = {"operation_work_ms": str(OPERATION_WORK_MS), **dict.fromkeys(NEWER_SWITCHES, "false"), **before}
     if folder.configuration.settings.durability == "memory" and not stored.is_empty:
         old = before.get("durability", '"sync" or "async"')
         raise _refusal(folder, "durability", old, "and what it holds would be lost", _TO_MEMORY)

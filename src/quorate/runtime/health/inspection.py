@@ -259,11 +259,12 @@ class Inspector:
 def settings_of(configuration: ClusterConfiguration) -> dict[str, object]:
     """The settings that have to be equal at all members, so that `quorate status` can name those that differ. For
     the addresses and clients, which are many, there is a digest."""
+    clients = [client.stated() for client in configuration.clients]
     return {
         **asdict(configuration.settings),
         "service": configuration.service,
         "replicas": _digest_of(configuration.replicas),
-        "clients": _digest_of(() if configuration.chain else configuration.clients),  # a newcomer may list others
+        "clients": _digest_of(() if configuration.chain else clients),  # a newcomer may list others
     }
 
 

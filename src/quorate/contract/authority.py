@@ -1,0 +1,35 @@
+"""A service's view of the replicated access and approvals tables (ACCESS-9 to ACCESS-11)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from quorate.messages.access import Grant
+
+
+@dataclass(slots=True)
+class Authority:
+    """The core sets the fields of a service's attribute `authority`. The defaults describe a single owner.
+
+    Unlike a `Context`, it knows all keys, such as the one that set a timer, and is complete in queries too.
+    """
+
+    is_multi_party: bool = False
+    find: Callable[[bytes], Grant | None] = field(default=lambda client: None)
+    """Look up a key, even a revoked one."""
+    use_permit: Callable[[bytes, str, int], bool] = field(default=lambda client, action, time: False)
+
+    def owner_of(self, client: bytes) -> str:
+        """Return the organisation of a key, or an empty string."""
+        grant = self.find(client)
+        return "" if grant is None else grant.owner
+
+    def is_auditor(self, client: bytes) -> bool:
+        """Whether a key is an auditor's."""
+        grant = self.find(client)
+        return grant is not None and grant.is_auditor
+
+    def authorise(self, client: bytes, action: str, time: int) -> bool:
+        """Return whether a restricted action may proceed. This consumes its permit, so check all else first."""
+        return not self.is_multi_party or self.use_permit(client, action, time)

@@ -1,0 +1,103 @@
+"""`caller_owner`, `allows` and `keeps`."""
+
+import pytest
+
+import quorate
+from quorate.testing import LocalCluster
+
+
+@quorate.keeps(quorate.Counter, "safe/")
+@quorate.replicated
+class Safe:
+    owner: str = ""
+
+    def claim(self) -> int:
+        self.owner = quorate.caller_owner()
+        return quorate.open_object(quorate.Counter, "safe/claims").add()
+
+    def claim_later(self) -> None:
+        quorate.call_later(1, self.claim)
+
+    @quorate.allows("read")
+    @quorate.allows("delete")
+    def _is_mine(self) -> bool:
+        return self.owner == quorate.caller_owner()
+
+
+@quorate.replicated
+class Sealed(Safe):
+    def _is_mine(self) -> bool:
+        return False
+
+
+@quorate.replicated
+class Meddling(Safe):
+    def _is_mine(self) -> bool:
+        self.owner = "nobody"
+        return True
+
+
+@pytest.fixture(params=[False, True], ids=["single", "multi_party"])
+def oslo(request):
+    return LocalCluster(Safe, settings={"multi_party": request.param}).client("shop", owner="oslo")
+
+
+def test_the_class_decides_who_deletes_and_watches(oslo):
+    riga = oslo.client("other", owner="riga")
+    oslo.open(Safe, "a").claim()
+    with pytest.raises(PermissionError, match=r"may not delete Safe 'a': Safe\._is_mine"):
+        riga.delete(riga.open(Safe, "a"))
+    with pytest.raises(PermissionError, match="may not read"):
+        next(riga.watch(riga.open(Safe, "a")))
+    successor = oslo.client("new key", owner="oslo")
+    assert next(successor.watch(successor.open(Safe, "a"))).owner == "oslo"
+    assert [successor.delete(successor.open(Safe, "a")) for _ in range(2)] == [True, False]
+    assert oslo.find_nondeterminism() == []
+
+
+@pytest.mark.parametrize(("cls", "error"), [(Sealed, PermissionError), (Meddling, TypeError)])
+def test_an_override_decides_and_changes_nothing(oslo, cls, error):
+    (safe := oslo.open(cls, "a")).claim()
+    with pytest.raises(error):
+        oslo.delete(safe)
+    assert oslo.show(safe)["fields"] == {"owner": "oslo"}
+
+
+def test_multi_party_refuses_deleting_by_default():
+    cluster = LocalCluster(settings={"multi_party": True})
+    (counter := cluster.open(quorate.Counter, "a")).add()
+    with pytest.raises(PermissionError, match="the class must allow it"):
+        cluster.delete(counter)
+    assert counter.value() == 1
+
+
+def test_a_kept_object_is_reserved_before_and_after_its_first_use(oslo):
+    counter = oslo.open(quorate.Counter, "safe/claims")
+    for claims in (1, 2):
+        for use in (counter.add, counter.value, lambda: oslo.delete(counter), lambda: next(oslo.watch(counter))):
+            with pytest.raises(PermissionError, match=r"keeps quorate\.Counter 'safe/claims'"):
+                use()
+        assert oslo.open(Safe, "a").claim() == claims
+    assert oslo.open(quorate.Counter, "free").add() == 1
+
+
+def test_a_timer_has_the_owner_of_the_key_that_set_it(oslo):
+    (safe := oslo.open(Safe, "a")).claim_later()
+    oslo.advance(1)
+    assert oslo.show(safe)["fields"] == {"owner": "oslo"}
+
+
+def test_a_key_without_an_organisation_is_told_the_remedy(quorate_cluster):
+    with pytest.raises(PermissionError, match="quorate client assign"):
+        quorate_cluster.open(Safe, "a").claim()
+    with quorate.pretend(owner="oslo"):
+        assert quorate.caller_owner() == "oslo"
+
+
+def test_misused_decorators_fail_at_once():
+    with pytest.raises(TypeError, match="name the operation"):
+        quorate.allows("remove")
+    with pytest.raises(TypeError, match="takes only `self`"):
+        quorate.allows("read")(lambda self, other: True)
+    with pytest.raises(TypeError, match="no replicated class"):
+        quorate.keeps(dict)
