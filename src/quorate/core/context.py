@@ -79,7 +79,7 @@ class Core:
         entropy: Entropy | None = None,
     ) -> None:
         self.replica_id: Final = replica_id
-        """This replica's id, or n for a newcomer."""
+        """This replica's id, or n if it is not a member yet."""
         self.configuration: Final = configuration
         members = Members(configuration)
         self.replica_count: Final = len(members.keys)
@@ -164,7 +164,8 @@ class Core:
         """Checkpoints pinned for state transfers, by peer: (sequence number, start time, expiry time)."""
         self.backlog = Backlog()
         self.log_sources: dict[int, int] = {}
-        """The peers that keep the batches after the checkpoint that this replica fetches, with its number (ST-9)."""
+        """The peers that retain the batches after the checkpoint being fetched, each mapped to that checkpoint's
+        sequence number (ST-9)."""
         self.parted: dict[int, SplitNode] = {}
         """The large state node that each peer is fetching in parts."""
         self.backup: tuple[bytes, int] | None = None
@@ -229,8 +230,8 @@ class Core:
     def needed_checkpoint(self) -> int:
         """MEMBER-4: the sequence number of the checkpoint that a membership change is waiting for.
 
-        This is the border, or the checkpoint from which newcomers learn of the change, or the first checkpoint of a new
-        configuration, as no earlier one is certified by its replicas.
+        This is the configuration's final checkpoint, or the one from which joining replicas learn of the change, or the
+        first checkpoint of a new configuration, as no earlier one is certified by its replicas.
         """
         change, interval = self.tables.members.change, self.settings.checkpoint_interval
         if change is not None:
@@ -259,9 +260,12 @@ class Core:
 
     @property
     def patience(self) -> int:
-        """How long a replica waits for something that may simply be late, such as a large request that its client sends
-        to all replicas (SEP-3). The time is short: the whole batch waits for it, and only a primary that is asked for
-        the request learns that the client is late (SEP-1)."""
+        """Microseconds to wait for a message that may merely be late, such as a large request that its client
+        broadcasts (SEP-3).
+
+        The wait is short because it delays the whole batch, and because the primary learns that a client is late only
+        when a backup fetches the request (SEP-1).
+        """
         return self.status_interval // 10 + self.network.round_trip
 
     def ask_soon(self) -> None:
