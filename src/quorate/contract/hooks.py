@@ -21,7 +21,7 @@ from quorate.messages.tree import Path
 
 @dataclass(frozen=True, slots=True)
 class Hooks:
-    """Each field is the service's attribute of the same name, or None if it has none."""
+    """A service's optional methods and attributes. Each field is None if the service has no attribute of that name."""
 
     # Methods that the core calls during execution. They must be deterministic.
 
@@ -33,7 +33,8 @@ class Hooks:
     fit_to_disks: Callable[[int], None] | None
     """Fit the limits of a new cluster to the agreed disk capacity, in bytes (SPACE-5)."""
     skip_tick: Callable[[Context], None] | None
-    """Replaces `tick` in a skipped batch. It puts aside what is due, which may have caused the crash (GUARD-4)."""
+    """Replaces `tick` in a skipped batch. It sets aside the work that is due, as that may have caused the crash
+    (GUARD-4)."""
     time_set_back: Callable[[int], None] | None
     """Move stored deadlines after the agreed time was set back by this many microseconds (TIME-4)."""
     state_was_repaired: Callable[[], None] | None
@@ -63,7 +64,8 @@ class Hooks:
     compiled: object
     """Native Redis commands. They bypass `execute`, so a wrapper that must see every operation clears this field."""
     execution: object
-    """The native `runtime.logged_service.Execution`, which records those commands in case the process dies."""
+    """The native `runtime.logged_service.Execution`, which records the native Redis commands in case the process
+    dies."""
 
 
 class ServiceWrapper:
@@ -75,7 +77,8 @@ class ServiceWrapper:
 
 
 _NOT_PROXIED: Final = ("request_budget", "read_tracker")
-"""A user's proxy may have a cache, which would make these wrong. So its `__getattr__` is not asked for them."""
+"""Hooks that are never looked up through `__getattr__`. A user's proxy service may cache reads, which would make the
+wrapped service's counts wrong."""
 
 
 def hooks_of(service: Service) -> Hooks:
