@@ -52,7 +52,8 @@ class Stored(NamedTuple):
     has_views: bool
     """Whether a VIEW-CHANGE or NEW-VIEW is kept. It is sent again to replicas that lack it, and they check it."""
     has_recoveries: bool
-    """Whether a replica has recovered in this incarnation. Its recovery point follows from the checkpoint interval."""
+    """Whether any replica has recovered in this incarnation. The sequence number at which a recovery ends depends on
+    the checkpoint interval."""
 
     @property
     def is_empty(self) -> bool:
