@@ -77,7 +77,7 @@ class Wanted(NamedTuple):
     passphrase: str | None
     """Encrypts all private keys, if given."""
     authority: FilePath | None = None
-    """With TLS the folder of the old cluster's authority, which becomes the new one's. None: a new one is made."""
+    """The folder of the old cluster's TLS certificate authority, for reuse. If None, a new one is created."""
 
 
 class Choices(NamedTuple):
@@ -136,7 +136,7 @@ class Restorer:
         self._time = self._choices.time or time.time_ns() // 1000
         self._configuration = configuration_after(reader.description.sequence_number, reader.configuration)
         self.different: Sequence[Difference] = ()
-        """The batches that had other results in `state` than at the replicas."""
+        """The batches whose results, when `state` executed them, differed from the replicas'."""
         self.on_batch: Callable[[int], None] = lambda number: None
         """Called with each batch's sequence number before it is executed."""
 
@@ -294,7 +294,7 @@ class Restorer:
 
 
 def restored_until(state: State) -> str:
-    """For the audit log: where the restored history ends."""
+    """Return the audit log text that says at which sequence number the restored history ends."""
     return f"anything after sequence number {state.sequence_number} was dropped"
 
 
@@ -325,7 +325,8 @@ def _refuse_other_results(differences: Sequence[Difference], choices: Choices) -
 
 
 def _chosen_part(summary: Summary, choices: Choices, name: str) -> Summary:
-    """The summary of what is restored. Raises an error if the choices do not fit the backup."""
+    """Return *summary* reduced to the part that *choices* restore. Raises an error if the choices do not fit the
+    backup."""
     if choices.is_certified_only:
         if not summary.is_certified:
             raise BackupRefused(f"{name}: no quorum has signed its checkpoint, so nothing of it is certified")
