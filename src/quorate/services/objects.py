@@ -77,7 +77,7 @@ _SWEPT_A_TICK: Final = 2000
 
 
 class ObjectsService(TableService, format_2.NoLaterFeatures):
-    """Replicated objects of the given classes."""
+    """A service that hosts replicated objects of the given classes."""
 
     def __init__(self, kinds: dict[str, Kind], versions: Versions | None = None) -> None:
         self._kinds = kinds
@@ -185,8 +185,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _raise_own_trouble(self, error: Exception | None) -> None:
         """Re-raise a failure local to this replica, which must not become a result.
 
-        The exception is MemoryError in a query: that answer is not stored, a client accepts it only from a quorum, and
-        ordering the operation would stop all those replicas (GUARD-2).
+        A MemoryError in a query is not re-raised: that answer is not stored, a client accepts it only from a quorum,
+        and ordering the operation would stop all those replicas (GUARD-2).
         """
         if self._served is not None and (served := self._served[1]).trouble is not None:
             error, served.trouble = served.trouble, None
@@ -199,8 +199,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return begin_request(self._served[1], context, self)
 
     def _raised_directly(self, error: Exception, context: Context) -> bytes | None:
-        """Encode a direct call's exception. Return None to fall back to `Execution`, if the method may have caught the
-        error: its later work must be charged."""
+        """Encode an exception raised on the native fast path. Return None to rerun the call in `Execution` if the
+        method may have caught the error, since its later work must be charged."""
         return None if is_outdated(error) else call_nested(self._raised, error, 0, True, context.state_format)
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
@@ -294,7 +294,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     @property
     def read_tracker(self) -> Tracker | None:
-        """See `quorate.contract.tracking`."""
+        """Tracks the keys that watches read (`quorate.contract.tracking`). None if a subclass keeps state outside the
+        table."""
         return None if has_own_state(self, ObjectsService) else self.table.tracker
 
     def revert(self) -> None:
@@ -359,14 +360,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return self._served[1]
 
     def _version_of_format_2(self) -> str | None:
-        """Return the active version if it stored data before the catalogue existed. A restore names a version in an
-        empty state too."""
+        """Return the active code version if objects were stored before the class catalogue existed (state format 2), or
+        else None. A recorded version alone does not show that, as a restore records one even in an empty state."""
         has_stored = len(self.table) > sum(key in self.table for key in (VERSION_KEY, _TOKENS, timers.OFFSET))
         return self.version_in_force if has_stored else None
 
     def _note_force(self, state_format: int) -> None:
-        """Mark the loaded classes as active under *state_format* (0: unknown). Only active classes may be called
-        directly."""
+        """Mark the loaded classes as active under *state_format* (0: unknown). Only active classes may be called on the
+        native fast path."""
         self._format_in_force = state_format
         if not state_format:  # other classes may give other answers
             self.table.tracker.change(EVERYTHING)
