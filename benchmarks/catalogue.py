@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from benchmarks.parts import (
     attacks,
     calls,
+    catching_up,
     fairness,
     files,
     gateway,
@@ -38,8 +39,18 @@ PARTS: Final = {
     for part in (
         Part("Writes", "Redis SETs and calls of classes, beside etcd and CometBFT.", [peers.writes, peers.connections]),
         Part("Reads", "Linearizable reads, beside etcd.", [peers.reads]),
-        Part("Large state", "Many keys with values of 100 bytes, beside etcd.", [large_state.many_keys]),
-        Part("Classes", "Calls beside PySyncObj, and the cost of fields.", [calls.beside_pysyncobj, calls.fields]),
+        Part(
+            "Large state",
+            "Many keys with values of 100 bytes, beside etcd.",
+            [large_state.many_keys],
+            [catching_up.restart_under_load],
+        ),
+        Part(
+            "Classes",
+            "Calls beside PySyncObj, and the cost of fields.",
+            [calls.beside_pysyncobj, calls.fields],
+            [calls.slow_read],
+        ),
         Part("Settings", "64 writes in flight, with one change from the defaults.", [settings.variants]),
         Part("Gateway", "Redis clients, beside one redis-server.", [gateway.beside_redis, gateway.large_value]),
         Part("Files", "A FUSE mount.", [files.mounted], [many_files.many_files]),

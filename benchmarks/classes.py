@@ -54,6 +54,16 @@ class Book:
         return sum(self.balances.values())
 
 
+@quorate.replicated
+class Report:
+    def in_order(self, steps: int) -> int:
+        return sum(step % 7 for step in range(steps))
+
+    @quorate.reads
+    def as_read(self, steps: int) -> int:
+        return sum(step % 7 for step in range(steps))
+
+
 class Status(Enum):
     OPEN = "open"
     PAID = "paid"

@@ -8,15 +8,18 @@ from itertools import cycle
 from typing import Any, Final
 
 import quorate
-from benchmarks.classes import ORDERS, PRICE, Account, Shop
+from benchmarks.classes import ORDERS, PRICE, Account, Report, Shop
 from benchmarks.load.operations import Operations
 from benchmarks.load.threads import in_threads
+from benchmarks.machine import Snapshot
 from benchmarks.measurement import Metric, Sample
 from benchmarks.rounds import Options, Rows, alternate
 from benchmarks.systems.pysyncobj import pysyncobj
-from benchmarks.systems.quorate import CLASSES, cluster_of, loaded
+from benchmarks.systems.quorate import CLASSES, cluster_of, loaded, status_of
 
 _NUMBERS: Final = cycle(range(ORDERS))
+_REPORT_STEPS: Final = 4_000_000
+"""Enough for a read to outlast the time for which a client waits for quick ones."""
 _FIELDS: Final = {
     "Account": "one `int`",
     "Flagged": "an `int` and a `bool`",
@@ -62,3 +65,19 @@ def fields(options: Options) -> Rows:
     for name, declared in _FIELDS.items():
         ratio = None if name == "Account" else (name, "Account")
         yield found.row(f"a call of {name}, with {declared}", name, Metric.CPU, ratio)
+
+
+def slow_read(options: Options) -> Rows:
+    """A replica's CPU time for one slow method, with and without `quorate.reads`."""
+    with cluster_of(CLASSES) as cluster, quorate.connect_sync(cluster.client) as client:
+        report, pids = client.open(Report, "measured"), list(cluster.pids.values())
+
+        def turn(method: Callable[[int], int]) -> Sample:
+            before = Snapshot.take(pids)
+            method(_REPORT_STEPS)
+            status_of(cluster.client)  # waits for the slowest replica
+            return Snapshot.take(pids).since(before, 1)
+
+        turns = {"in order": partial(turn, report.in_order), "read": partial(turn, report.as_read)}
+        found = alternate(turns, options.rounds)
+    yield found.row("a slow read", "read", Metric.CPU, ("read", "in order"))
