@@ -26,6 +26,7 @@ impl<'py> Memory<'py> {
         let memory = get!(keyspace, memory);
         if get!(keyspace, events).is_truthy()?
             || !get!(memory, frequencies).is_none()
+            || !get!(memory, cursor).is_none()
             || !get!(memory, counts_all).is_truthy()?
         {
             return Ok(None);

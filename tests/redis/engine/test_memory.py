@@ -57,6 +57,38 @@ def test_the_estimate_follows_from_the_contents(family: str, subject: Subject) -
     assert _used(subject) == _sum(subject) == _used(other)
 
 
+@pytest.mark.parametrize("family", TEMPLATES)
+def test_existing_keys_are_counted_in_steps_while_they_change(family, subject, monkeypatch):
+    """Also through a rollback and a state transfer."""
+    monkeypatch.setattr("quorate.redis.engine.memory.COUNTED_A_STEP", 5)
+    random = Random(family)
+    for key in KEYS:
+        subject.ask("SET", key, "x" * 100, database=random.randrange(2))
+    subject.ask("CONFIG", "SET", "maxmemory", "1gb")
+    assert _used(subject) < _sum(subject) / 10
+
+    other = subject.successor()
+    subject.service.tick(subject.context())
+    subject.service.revert()
+    while subject.service.next_deadline() == 0:
+        words, key = random_command(random.choice, family), random.choice(KEYS)
+        for replica in (subject, other):
+            replica.ask(*[word.encode("latin-1") for word in words])
+            replica.ask("SET", key, "short")
+            replica.service.tick(replica.context())
+        assert _used(other) == _used(subject)
+    assert _used(subject) == _sum(subject)
+
+
+def test_format_4_counts_existing_keys_at_once(monkeypatch):
+    monkeypatch.setattr("quorate.redis.engine.memory.COUNTED_A_STEP", 5)
+    subject = Subject(state_format=4)
+    for key in KEYS:
+        subject.ask("SET", key, "x")
+    subject.ask("CONFIG", "SET", "maxmemory", "1gb")
+    assert _used(subject) == _sum(subject)
+
+
 LARGE = "0" * 100_000
 TYPES = {
     "list": ("RPUSH k {0}", "LPUSH k {0}", "LTRIM k 700 -1"),

@@ -32,7 +32,7 @@ from quorate.redis.engine.script_cache import ScriptCache
 from quorate.redis.engine.settings import EVENTS, LONGEST, SharedSettings
 from quorate.redis.engine.sizes import stored_size
 from quorate.redis.engine.splitting import A_SPLIT_ELEMENT, LARGE, MOST_WHOLE, LargeKeys, elements_in, has_outgrown
-from quorate.redis.engine.values import Entry, EntryCodec
+from quorate.redis.engine.values import KEYS_SHAPE, Entry, EntryCodec
 from quorate.redis.engine.watcher import Watcher, wanted_events
 from quorate.redis.engine.work import A_LOOK_AT_A_DEADLINE, LONG_STRING, Work
 from quorate.state import Forest, PlainCodec, Shape, Table
@@ -44,7 +44,6 @@ _A_REMEMBERED_KEY: Final = 1500
 """Work charged per key for the undo log, when a script or transaction empties a database."""
 _PAGES: Final = DATABASES + 3
 """The number of the table that holds the pages of large values."""
-_KEYS_SHAPE: Final = Shape()
 _copy: Final = EntryCodec().copy
 
 
@@ -67,7 +66,7 @@ class Database:
         tracker: Tracker,
     ) -> None:
         self.number = number
-        self.table: Table[Entry] = Table(EntryCodec(), _KEYS_SHAPE, prefix=(number,))
+        self.table: Table[Entry] = Table(EntryCodec(), KEYS_SHAPE, prefix=(number,))
         self.deadlines: dict[bytes, int] = {}
         """The expiry time of each key that has one: an index derived from the table."""
         self.large = LargeKeys(pages)
@@ -499,7 +498,7 @@ class Keyspace:
         """Apply the state tree *leaves* from a state transfer, making the result checkpoint *sequence_number*."""
         self.whole.put(self._VERSION, self.clock.version)
         self._pages.write()
-        keys_below = partial(self._forest.keys_below, _KEYS_SHAPE, leaves)
+        keys_below = partial(self._forest.keys_below, KEYS_SHAPE, leaves)
         is_whole = () in leaves or sum(len(database.table) for database in self._tables) <= len(leaves)
         indexed = [each for each in self._tables if not is_whole and (each.deadlines or each.large.values)]
         replaced = {database: list(keys_below(database.number)) for database in indexed}
@@ -529,7 +528,7 @@ class Keyspace:
         """Reload all deadlines, and the large values that have a part whose number is in *changed*."""
         unchanged = self._unchanged_values(changed)
         for database in self._tables:
-            database.learn(self._forest.keys_below(_KEYS_SHAPE, [(database.number,)], database.number), unchanged)
+            database.learn(self._forest.keys_below(KEYS_SHAPE, [(database.number,)], database.number), unchanged)
         self.deadlines.watch(self._tables)
 
     def _learn_whole(self) -> None:

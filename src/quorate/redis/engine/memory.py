@@ -10,7 +10,7 @@ one key many times counts it only twice. Since state format 3 the total includes
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Final
 
@@ -23,7 +23,7 @@ from quorate.redis.engine.paged.pages import Paged
 from quorate.redis.engine.settings import MEMORY, POLICY, SAMPLES, SharedSettings
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Stream
-from quorate.redis.engine.values import MemberSet, kind_of
+from quorate.redis.engine.values import KEYS_SHAPE, MemberSet, kind_of
 from quorate.redis.engine.work import UNLIMITED, Work
 
 if TYPE_CHECKING:
@@ -58,6 +58,9 @@ _LOOKED_AT: Final = 5
 
 _LOOKED_AT_IN_ALL: Final = 256
 """Number of keys sampled to estimate a database's size when there is no limit."""
+
+COUNTED_A_STEP: Final = 5_000
+"""Number of existing keys counted per batch after `maxmemory` is turned on."""
 
 REMOVED_AN_OPERATION: Final = 10_000
 """Maximum number of keys evicted after one operation (about 0.1 seconds). The next operation evicts more."""
@@ -143,6 +146,8 @@ class Memory:
         """The keys changed since the last count, with their previous sizes."""
         self.counts_all = False
         """Whether sizes come from `counted_size_of` rather than from sampling."""
+        self.cursor: list[int] | None = None
+        """The table and leaf from which existing keys are not counted yet, or None if all are."""
         self.frequencies: Frequencies | None = None
         """Recent write counts per key, under an LFU policy."""
 
@@ -152,7 +157,9 @@ class Memory:
         had_limit, self.limit = bool(self.limit), int(settings.get(MEMORY))
         self._policy = settings.get(POLICY)
         self._samples = min(int(settings.get(SAMPLES)), MOST_SAMPLES)
-        if self.limit and not had_limit:
+        if not self.limit:
+            self.cursor = None
+        elif not had_limit:
             self._count_anew()
         if not (self.limit and self._policy.endswith(b"lfu")):
             self.frequencies = None
@@ -166,11 +173,24 @@ class Memory:
 
     def _count_anew(self) -> None:
         self.counts_all = self._clock.state_format >= features.STRICT_MAXMEMORY
-        self._sizes = [sum(self._sizes_in(database)) for database in self._tables]
+        self._sizes, self.cursor = [0] * len(self._tables), [0, 0]
+        self.count_some()
+        while self.cursor is not None and self._clock.state_format < features.INCREMENTAL_MEMORY_COUNT:
+            self.count_some()
 
-    def _sizes_in(self, database: Database) -> Iterator[int]:
-        get, size = database.table.get, counted_size_of if self.counts_all else size_of
-        return (size(key, entry.value) for key in database.table if (entry := get(key)) is not None)
+    def count_some(self) -> None:
+        """Add the sizes of the next `COUNTED_A_STEP` uncounted keys, if there are any."""
+        self.settle()
+        left, size = COUNTED_A_STEP, counted_size_of if self.counts_all else size_of
+        while self.cursor is not None and left > 0:
+            number, leaf = self.cursor
+            table = self._tables[number].table
+            leaf, keys = table.scan(leaf, left)
+            self._sizes[number] += sum(size(key, entry.value) for key in keys if (entry := table.get(key)) is not None)
+            left -= len(keys)
+            if not leaf:
+                number += 1
+            self.cursor = [number, leaf] if number < len(self._tables) else None
 
     def note(self, database: Database, key: bytes) -> None:
         """Record a key's size before it is changed or removed."""
@@ -185,7 +205,7 @@ class Memory:
 
     def _count(self, database: Database, key: bytes) -> int:
         entry = database.table.get(key)
-        if entry is None:
+        if entry is None or (self.cursor is not None and [database.number, KEYS_SHAPE.leaf_of(key)] >= self.cursor):
             return 0
         if not self.counts_all:
             return size_of(key, entry.value)
@@ -197,12 +217,13 @@ class Memory:
         """The accounting state as plain data for a checkpoint, or None without a limit."""
         self.settle()
         frequencies = None if self.frequencies is None else self.frequencies.plain
-        return [self._sizes.copy(), frequencies, *[True] * self.counts_all] if self.limit else None
+        more = [True, *(self.cursor or ())] if self.counts_all else []
+        return [self._sizes.copy(), frequencies, *more] if self.limit else None
 
     def restore(self, plain: list[Any] | None) -> None:
         """Load the accounting state from a checkpoint."""
         sizes, frequencies, *more = plain or ([0] * len(self._tables), None)
-        self.counts_all = bool(more)
+        self.counts_all, self.cursor = bool(more), more[1:] or None
         self.limit = int(plain is not None)  # `apply` sets the real limit
         self._sizes = list(sizes)
         self._changed.clear()
@@ -210,13 +231,13 @@ class Memory:
 
     @property
     def used(self) -> int:
-        """The memory that all keys take. Only known if there is a limit."""
+        """The memory of the keys counted so far. Only known if there is a limit."""
         self.settle()
         return sum(self._sizes)
 
     def estimate(self) -> int:
-        """Estimate the memory use of all keys, by sampling if there is no limit."""
-        return self.used if self.limit else sum(map(_estimate, self._tables))
+        """Estimate the memory use of all keys, by sampling unless all are counted."""
+        return self.used if self.limit and self.cursor is None else sum(map(_estimate, self._tables))
 
     @property
     def is_full(self) -> bool:

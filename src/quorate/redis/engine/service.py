@@ -231,11 +231,12 @@ class RedisService:
             call.work.owe(A_WATCHED_ARGUMENT * sum(map(len, executed)))
 
     def tick(self, context: Context) -> None:
-        """Remove keys that expired."""
+        """Remove expired keys, and continue to count keys for `maxmemory`."""
         self._keyspace.begin(context.time, context.state_format)
         if context.state_format >= features.INCREMENTAL_EXPIRY:
             self._keyspace.purge(EXPIRED_KEYS_A_STEP)
             self._keyspace.pieces.purge(self._keyspace.clock.milliseconds)
+            self._keyspace.memory.count_some()
         self._keyspace.end(b"", context.seed)
 
     def time_set_back(self, microseconds: int) -> None:
@@ -349,9 +350,9 @@ class RedisService:
         self._keyspace.install(sequence_number, leaves)
 
     def next_deadline(self) -> int | None:
-        """Return the agreed time of the next expiry, or 0 if keys must be evicted now."""
+        """Return the agreed time of the next expiry, or 0 if keys must be evicted or counted now."""
         clock = self._keyspace.clock
-        if self._keyspace.memory.has_to_remove:
+        if self._keyspace.memory.has_to_remove or self._keyspace.memory.cursor is not None:
             return 0  # not the clock's time, which a rollback does not restore
         deadlines = (self._keyspace.deadlines.next(), self._keyspace.pieces.next_deadline())
         deadline = min((each for each in deadlines if each is not None), default=None)

@@ -19,6 +19,10 @@ import msgspec
 from quorate.redis.engine.paged.pages import Paged
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Stream
+from quorate.state import Shape
+
+KEYS_SHAPE: Final = Shape()
+"""The shape of the hash tree over a database's keys."""
 
 String = bytes
 Hash = dict[bytes, bytes]
