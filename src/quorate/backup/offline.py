@@ -460,8 +460,10 @@ class _Skip(NamedTuple):
 
     @property
     def holds(self) -> bool:
-        """Whether the backup skips the batch. The majority decides, as clients were told its results: one replica may
-        have survived the batch, or skipped it alone. If the majority is wrong, the restore finds other checksums."""
+        """Whether the backup skips the batch: it does unless more replicas executed it than skipped it.
+
+        Clients got the results of the majority. If this choice is wrong, the restore reports different checksums.
+        """
         return len(self.skipped_by) >= len(self.executed_by)
 
 

@@ -33,7 +33,7 @@ class Stopping:
             asyncio.get_running_loop().add_signal_handler(number, self.ask)
 
     def ask(self) -> None:
-        """Begin a graceful stop, or stop at once if one is already under way."""
+        """Stop the replica. A primary first hands over its role, unless this is the second call."""
         if self._task is not None or self._end.done() or not self._replica.core.is_primary:
             self._stop()
             return

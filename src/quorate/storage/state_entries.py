@@ -17,7 +17,7 @@ from quorate.messages.tree import Path
 from quorate.storage.sectors import Extent
 
 _LEAF_TO_PENDING_RATIO: Final = 4
-"""A leaf is rebuilt once its pending rows reach this fraction of it. That bounds both memory and time per row."""
+"""A leaf is rebuilt once its pending rows reach its size divided by this. That bounds memory and time per row."""
 
 
 class Leaf(Struct, frozen=True, array_like=True, tag=1, gc=False):

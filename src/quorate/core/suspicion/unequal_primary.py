@@ -125,7 +125,7 @@ def proposed(core: Core, message: PrePrepare) -> None:
 
 
 def accepted(core: Core, sequence_number: int, excused: int) -> int:
-    """End the wait for an accepted proposal. Return when f + 1 others had it, or else the current time.
+    """End the wait for an accepted proposal. Return the time at which f + 1 others had it, or else now.
 
     *excused* is the delay that late requests may have caused.
     """
