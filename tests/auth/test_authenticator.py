@@ -99,7 +99,7 @@ def test_every_type_has_a_scheme() -> None:
     policy = policy_of(configuration_of(4))
     assert set(policy) == set(get_args(Message))
     signed = {kind for kind, scheme in policy.items() if scheme is Scheme.SIGNATURE}
-    assert signed == {Request, Checkpoint, ViewChange, NewView, NewKey, NewConfiguration}
+    assert signed == {Request, Checkpoint, ViewChange, NewView, NewKey, NewConfiguration, LogEntries}
     everything = policy_of(configuration_of(4, SIGNED))
     assert {kind for kind, scheme in everything.items() if scheme is not Scheme.SIGNATURE} == {
         Inspect,
@@ -107,7 +107,6 @@ def test_every_type_has_a_scheme() -> None:
         FetchBackup,
         BackupPieces,
         FetchLog,
-        LogEntries,
         Read,
         Await,
         ReadReply,

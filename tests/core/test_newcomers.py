@@ -63,6 +63,7 @@ def test_member_2_a_newcomer_that_loses_the_log_fetches_another_checkpoint():
 def test_member_2_a_member_cannot_claim_decisions_in_the_name_of_another():
     configuration = configuration_of(4)
     liar, newcomer = (authenticator_of(key_pair(number), configuration) for number in (1, 9))
+    liar.greet_clients(bytes(32))  # as every real replica does
     own, forged = (LogEntries(newcomer.public_key, (Chosen(1, bytes(32)),), liar.replica_id + n) for n in (0, 1))
     assert newcomer.open(liar.seal(own)).message.entries == own.entries
     with pytest.raises(AuthenticationFailed):

@@ -135,7 +135,7 @@ def policy_of(configuration: ClusterConfiguration) -> dict[type, Scheme]:
         FetchBackup: Scheme.SINGLE,
         BackupPieces: Scheme.SINGLE,
         FetchLog: Scheme.SINGLE,
-        LogEntries: Scheme.SINGLE,
+        LogEntries: Scheme.SIGNATURE,  # a newcomer does not learn the ephemeral keys for MACs to clients
         Read: Scheme.VECTOR,
         Await: Scheme.VECTOR,
         ReadReply: Scheme.SINGLE,
