@@ -3,12 +3,15 @@
 import pytest
 
 from quorate.auth.newcomer import authenticator_of
+from quorate.core import state_transfer
+from quorate.core.newcomers import has_caught_up
 from quorate.core.report import report_of
+from quorate.core.vouchers import Target
 from quorate.errors import AuthenticationFailed
 from quorate.lab.sim.plan import MemberChange
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import BackupPieces, Chosen, FetchBackup, LogEntries, Reply
-from support.core.group import configuration_of, key_pair
+from support.core.group import Group, configuration_of, key_pair
 from support.core.scene import Scene
 
 NEWCOMER = 5
@@ -68,3 +71,12 @@ def test_member_2_a_member_cannot_claim_decisions_in_the_name_of_another():
     assert newcomer.open(liar.seal(own)).message.entries == own.entries
     with pytest.raises(AuthenticationFailed):
         newcomer.open(liar.seal(forged))
+
+
+def test_member_2_the_time_of_a_slow_install_counts_as_lag(monkeypatch):
+    core = Group(4).core(0)
+    monkeypatch.setattr(state_transfer, "believed_checkpoint", lambda _: Target(core.last_executed + 128, bytes(32)))
+    for stalled, is_ready in ((0, False), (60_000_000, False), (1_000_000, True)):
+        core.wall += stalled  # `now` stands still while the process is blocked
+        core.last_executed += 128
+        assert has_caught_up(core) == is_ready

@@ -224,13 +224,14 @@ def has_caught_up(core: Core) -> bool:
     """Whether a newcomer lags by little enough to join.
 
     It catches up in rounds, each to the newest checkpoint known at its start. A short round means a short lag.
+    Rounds are timed by the wall clock, as `now` excludes the time for which installing a state blocks the process.
     """
     learning, newest = core.succession.learning, state_transfer.believed_checkpoint(core)
     if core.last_executed >= learning.round_target:
-        if core.now < learning.round_deadline:
-            learning.recent_until = max(learning.recent_until, learning.round_deadline)
+        if core.wall < learning.round_deadline:
+            learning.recent_until = core.now + RECENT_INTERVALS * core.status_interval
         learning.round_target = core.last_executed if newest is None else newest.sequence_number
-        learning.round_deadline = core.now + RECENT_INTERVALS * core.status_interval
+        learning.round_deadline = core.wall + RECENT_INTERVALS * core.status_interval
     return core.now < learning.recent_until
 
 

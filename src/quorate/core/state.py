@@ -167,7 +167,7 @@ class Learning:
         self.round_target = 0
         """The newest certified checkpoint when the current catch-up round began."""
         self.round_deadline = 0
-        """The time by which reaching `round_target` counts as having caught up."""
+        """The wall-clock time by which reaching `round_target` counts as having caught up."""
         self.busy_until: dict[int, int] = {}
         """For each member with an unanswered request for batches: when it may be asked again."""
         self.ready_due = 0
