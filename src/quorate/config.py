@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from functools import lru_cache
 from hashlib import sha256
 from typing import Annotated, Any, Final, Literal
@@ -271,6 +272,12 @@ class ClientEntry(Struct, frozen=True, forbid_unknown_fields=True):
         return Grant(key, self.name, self.administrator, is_read_only, prefixes, self.owner, self.auditor)
 
 
+def check_approvals(administrators: Iterable[Grant], needed: int) -> None:
+    """Raise ConfigurationError if a new cluster's administrators could never give the *needed* approvals."""
+    if (count := len({one.owner or one.public_key for one in administrators})) < needed:
+        raise ConfigurationError(f"{needed} approvals need administrators of as many organisations, not {count}")
+
+
 class Beginning(Struct, frozen=True, forbid_unknown_fields=True):
     """The initial checkpoint of a cluster founded from a backup, with the restore options that reproduce it."""
 
@@ -317,6 +324,8 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
 
     They are kept for verifying the endorsements and the founding fingerprint.
     """
+    class_version: Annotated[str, Meta(pattern=r"^([0-9a-f]{16})?\Z")] = ""
+    """The version of the replicated classes that the founders agreed on, or empty."""
 
     def __post_init__(self) -> None:
         if not 1 <= self.format <= NEWEST_FORMAT:
@@ -398,6 +407,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
             beginning=None,
             endorsements={},
             founded_with=b"",
+            class_version=self.class_version if restored else "",
         )
 
     @property
@@ -438,6 +448,10 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         """The name of a replica, which is that of its folder too."""
         return self.replicas[replica_id].name or f"replica-{replica_id}"
 
+    def label_of(self, replica_id: int) -> str:
+        """Name a replica in a message: by its id, and in a founded cluster also by its member's name."""
+        return f"replica {replica_id}" + ("" if self.has_dealer else f" ({self.name_of(replica_id)})")
+
     def after(self, transition: Transition) -> ClusterConfiguration:
         """Return the configuration that results from *transition*, which the caller has verified (`auth.chain`)."""
         membership = decode_members(transition.membership, Membership)
@@ -477,7 +491,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         fields = structs.asdict(self) | {"settings": stated_settings(self.settings)}
         fields["clients"] = [client.stated() for client in self.clients]
         del fields["endorsements"], fields["founded_with"]
-        newer = {"chain": (), "approvals": 1, "has_dealer": True, "beginning": None}
+        newer = {"chain": (), "approvals": 1, "has_dealer": True, "beginning": None, "class_version": ""}
         return json.encode({name: value for name, value in fields.items() if (name, value) not in newer.items()})
 
     def domain(self) -> bytes:

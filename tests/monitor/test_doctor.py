@@ -232,3 +232,9 @@ def test_disaster_recovery_is_suggested_only_without_a_quorum(cluster_folder: Cl
     checks = examine(evidence_of(cluster_folder, [*answers_of(4)[: 4 - lost], *[SILENT] * lost]))
 
     assert any("disaster recovery" in finding.text for check in checks for finding in check.findings) == (lost > 1)
+
+
+@pytest.mark.parametrize(("needed", "questions"), [((3, 3, 3, 1), ["approvals"]), ((3, 1, 1, 1), [])])
+def test_approvals_without_multi_party_are_a_warning(cluster_folder, needed, questions):
+    answers = [one | {"approvals_needed": count} for one, count in zip(answers_of(4), needed, strict=True)]
+    assert list(denied(cluster_folder, answers)[1]) == questions

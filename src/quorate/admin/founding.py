@@ -22,7 +22,7 @@ from quorate.auth.files import replace_file
 from quorate.auth.keys import KeyPair, exchange_form
 from quorate.backup.certificate import fingerprint, is_signed
 from quorate.backup.witnesses import witnesses_needed
-from quorate.config import NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member, Settings
+from quorate.config import NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member, Settings, check_approvals
 from quorate.errors import AuthenticationFailed, ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE, ENDORSED_FILE, ReplicaFolder, render_configuration
 from quorate.net.framing import frame_bytes_max_of
@@ -31,7 +31,12 @@ _NO_ID: Final = "0" * 32
 
 
 def assemble(
-    replicas: Sequence[Member], administrators: Sequence[ClientEntry], service: str, settings: Settings, approvals: int
+    replicas: Sequence[Member],
+    administrators: Sequence[ClientEntry],
+    service: str,
+    settings: Settings,
+    approvals: int,
+    class_version: str = "",
 ) -> ClusterConfiguration:
     """The first configuration of a cluster. The order of the members does not matter."""
     if approvals > len(administrators):
@@ -61,7 +66,9 @@ def assemble(
         format=NEWEST_FORMAT,
         approvals=approvals,
         has_dealer=False,
+        class_version=class_version,
     )
+    check_approvals(configuration.grants(), approvals)
     frame_bytes_max_of(configuration)
     return with_its_ids(configuration)
 
@@ -117,9 +124,9 @@ def refuse_unless_assembled(configuration: ClusterConfiguration, path: Path) -> 
 
 def _assembled_again(file: ClusterConfiguration) -> ClusterConfiguration | None:
     """Rebuild *file* from only the fields that `quorate join` displays. Return None if they are invalid."""
-    administrators = [ClientEntry(one.name, one.public_key) for one in file.clients]
+    administrators = [ClientEntry(one.name, one.public_key, owner=one.owner) for one in file.clients]
     try:
-        again = assemble(file.replicas, administrators, file.service, file.settings, file.approvals)
+        again = assemble(file.replicas, administrators, file.service, file.settings, file.approvals, file.class_version)
     except ConfigurationError:
         return None
     if file.beginning is not None:

@@ -4,20 +4,22 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from difflib import unified_diff
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from quorate.admin.standing import ClusterStatus, standing_of
-from quorate.backup.classes import has_versions
+from quorate.backup.classes import has_versions, module_of
 from quorate.client.aio import AsyncClient
+from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all
 from quorate.objects.calls import Returned, decode_answer, encode_plain
 from quorate.objects.classes import SWITCH, VERSION, Kind
-from quorate.objects.code.archive import version_of
-from quorate.objects.code.sources import whole_source
+from quorate.objects.code.archive import Archive, version_of
+from quorate.objects.code.sources import path_below_root, split, whole_source
 from quorate.objects.code.versions import stage
 from quorate.objects.evolution.migrations import read_catalogue
 from quorate.objects.evolution.plan import Plan, plan_upgrade, unsorted_sets
@@ -49,6 +51,49 @@ def path_of(module: str) -> Path:
     return path
 
 
+def staged_version(module: str) -> str:
+    """Return a module's version on disk, and stage it unless the code is read-only."""
+    source = whole_source(path_of(module))
+    with suppress(OSError):
+        stage(path_of(module), source)
+    return version_of(source)
+
+
+async def review(client: AsyncClient, version: str, timeout: float) -> list[str]:
+    """Return the source difference and the migration plan of a proposed version.
+
+    Both come from this machine's files, whose digests are checked, so the proposer cannot misrepresent them.
+    """
+    module = client.configuration.service
+    if (path := module_of(module)) is None or version_of(whole_source(path)) != version:
+        missing = f"this folder does not have version {version} of {module} for review: put the proposed files here"
+        if client.configuration.settings.multi_party:
+            raise ConfigurationError(f"nothing was approved: {missing}")
+        return [f"warning: {missing}"]
+    plan = await _plan(client, _classes_on_disk(client, module), staged_version(module), timeout) or Plan()
+    changes = plan.changes or ["no field changes, and no migration runs"]
+    return [*await difference(client), *changes, *(f"warning: {one}" for one in (*plan.warnings, *plan.objections))]
+
+
+async def difference(client: AsyncClient) -> list[str]:
+    """Return a unified diff from the active version to the files on disk."""
+    path, running = path_of(client.configuration.service), await running_version(client)
+    old, new = (_lines_by_file(path, one or b"") for one in (Archive(path).find(running), whole_source(path)))
+    lines = [] if any(old.values()) else [f"version {running} was never staged here, so all of the new code is shown"]
+    for name in sorted(old | new):
+        lines += unified_diff(old.get(name, []), new.get(name, []), name, name, lineterm="")
+    return lines
+
+
+def _lines_by_file(module: Path, source: bytes) -> dict[str, list[str]]:
+    own, others = split(source)
+    files = others | {path_below_root(module): own}
+    return {
+        name: [one.decode(errors="backslashreplace").expandtabs() for one in text.splitlines()]
+        for name, text in files.items()
+    }
+
+
 def _classes_on_disk(client: AsyncClient, module: str) -> dict[str, Kind]:
     if client.configuration.service != module:
         raise ConfigurationError(f"this cluster replicates {client.configuration.service}, not {module}")
@@ -76,20 +121,18 @@ async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeo
 
 
 async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
-    """Upgrade the cluster to the module's version on disk, provided that all replicas have it."""
+    """Upgrade the cluster to the module's version on disk, provided that enough replicas have it."""
     kinds = _classes_on_disk(client, module)  # a version that cannot be used would stop all replicas
-    source = whole_source(path_of(module))
-    version, plan = version_of(source), Plan(warnings=unsorted_sets(kinds))
-    with suppress(OSError):  # the code may be read-only; the replicas say below whether they have the version
-        stage(path_of(module), source)
+    version, plan = staged_version(module), Plan(warnings=unsorted_sets(kinds))
     try:
         async with asyncio.timeout(timeout):
             if await _ask(client, VERSION) == version:
                 if pending := await pending_version(client, await standing_of(client, timeout / 2)):
                     await client.access.permit_version(version)  # revokes the other version's approval
                 return Switched(module, version, is_new=False, taken_back=pending or None, plan=plan)
-            await refuse_unless_staged(client, version, timeout / 2)
+            left_out = await refuse_unless_staged(client, version, timeout / 2)
             plan = await _plan(client, kinds, version, timeout) or plan
+            plan = plan._replace(warnings=[*plan.warnings, *left_out])
             with suppress(PermissionDenied):  # the service says why, or the state's format knows no approvals
                 await client.access.permit_version(version)
             await carry_out(client, version)
@@ -101,10 +144,11 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
     return Switched(module, version, is_new=True, plan=plan)
 
 
-async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float) -> None:
-    """Raise RequestFailed unless every replica has *version* of the replicated classes on disk.
+async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float) -> list[str]:
+    """Raise RequestFailed unless all replicas have a version. Where upgrades need approvals a quorum is enough, so that
+    no member has a veto, and the result warns of the others.
 
-    It also raises while replicas are joining: they cannot be queried, and verify only the versions in their checkpoint.
+    Newcomers cannot be asked, and check only the versions that their checkpoint names.
     """
     module, answers = client.configuration.service, await ask_all(client, timeout)
     change = ClusterStatus(client.configuration, answers).change
@@ -114,16 +158,19 @@ async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float
             "`quorate member list` shows, or cancel it"
         )
     lacking = [
-        f"replica {number}"
+        client.configuration.label_of(number)
         for number, answer in enumerate(answers)
         if isinstance(answer, NoAnswer) or version not in answer.class_versions
     ]
-    if lacking:
+    if lacking and not (
+        len(answers) - len(lacking) >= quorums_of(len(answers)).quorum and await _needs_approvals(client)
+    ):
         raise RequestFailed(
             f"nothing was changed: {', '.join(lacking)} did not answer, or did not have version {version} of "
             f"{module}: copy the new file to each replica's working directory, and run `quorate stage {module}` there, "
             "or restart the replica with it"
         )
+    return [f"{one} may lack this version, and then stops until `quorate stage {module}` runs there" for one in lacking]
 
 
 async def running_version(client: AsyncClient) -> str:

@@ -118,7 +118,7 @@ def begin_with(service: ObjectsService, sources: Sequence[bytes], version: str |
     module, archive.held = archive.module, {file_name(source): source for source in sources}
     if version is None:
         return
-    is_here = version == present or f"{version}.py" in archive.read()
+    is_here = version == present or archive.find(version) is not None
     if not is_here and not adopts:
         raise ConfigurationError(
             f"the backup needs version {version} of {module.name}, which is neither in it nor in {folder_of(module)}: "

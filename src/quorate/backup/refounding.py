@@ -23,12 +23,12 @@ from quorate.backup.offline import last_batch_of
 from quorate.backup.replay import State
 from quorate.backup.restore import Choices, Restorer, read_back, restored_until, write_storage
 from quorate.backup.verification import Anchor, Summary
-from quorate.config import Beginning, ClusterConfiguration
+from quorate.config import Beginning, ClusterConfiguration, check_approvals
 from quorate.core import approvals, members
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.folders.folder import ReplicaFolder
-from quorate.messages.access import ACCESS_BYTES_MAX, CLIENTS_MAX, AccessRow, decode_rows, encode_access
+from quorate.messages.access import ACCESS_BYTES_MAX, CLIENTS_MAX, AccessRow, Grant, decode_rows, encode_access
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord, StableRecord
 from quorate.runtime.disk.durability import storage_of
@@ -69,7 +69,8 @@ def _tables_for(new: ClusterConfiguration, state: State, number: int, time: int)
     """Build the new incarnation's tables. Revoke administrators not in *new*, as their keys may be compromised."""
     tables = state.tables
     rows = {row.grant.public_key: row for row in decode_rows(tables.access)}
-    wanted = {grant.public_key: grant for grant in new.grants()}
+    wanted = {grant.public_key: _with_owner(grant, rows, new) for grant in new.grants()}
+    check_approvals(wanted.values(), new.approvals)
     for key, row in rows.items():
         if key in wanted and (row.revoked_at or not row.grant.is_administrator):
             raise ConfigurationError(f"the key of {wanted[key].name} was revoked, or is a client's: make another")
@@ -96,6 +97,17 @@ def _tables_for(new: ClusterConfiguration, state: State, number: int, time: int)
         members=members.for_new_incarnation(tables.members),
         approvals=approvals.with_restore(table, number, time, (), subject),
     )
+
+
+def _with_owner(grant: Grant, rows: dict[bytes, AccessRow], new: ClusterConfiguration) -> Grant:
+    """An administrator who stays keeps the organisation that the backup has, unless the file names one."""
+    if grant.public_key in rows:
+        return replace(grant, owner=grant.owner or rows[grant.public_key].grant.owner)
+    if new.settings.multi_party and not grant.owner:
+        raise ConfigurationError(
+            f"{grant.name} needs an organisation: make its key with `quorate client prepare --owner`"
+        )
+    return grant
 
 
 def refuse_other_state(first: First, beginning: Beginning, name: str) -> None:

@@ -223,10 +223,11 @@ def _need_name(name: str) -> None:
 @client.command()
 @click.argument("folder", type=click.Path(path_type=Path))
 @click.option("--name", help="The client's name.  [default: the name of FOLDER]")
+@click.option("--owner", metavar="NAME", help="The organisation that it asks to belong to.")
 @click.option("--encrypt-keys", is_flag=True, help="Encrypt the private key. Prompts for a passphrase.")
 @json_option
 @passphrase_option
-def prepare(folder: Path, name: str | None, encrypt_keys: bool, as_json: bool) -> None:
+def prepare(folder: Path, name: str | None, owner: str | None, encrypt_keys: bool, as_json: bool) -> None:
     """Make FOLDER for a new client or administrator. Run this on the machine where it will be used.
 
     Give the public FOLDER/client.toml to an administrator, for `quorate client add --key`, or to whoever runs
@@ -238,7 +239,7 @@ def prepare(folder: Path, name: str | None, encrypt_keys: bool, as_json: bool) -
     Exit codes: 0 done; 2 the name is wrong, or FOLDER exists.
     """
     _need_name(name := name or folder.absolute().name)
-    entry = prepare_client(folder, name, choose_passphrase() if encrypt_keys else None)
+    entry = prepare_client(folder, name, choose_passphrase() if encrypt_keys else None, _checked_owner(owner))
     if as_json:
         print_json({"name": entry.name, "public_key": entry.public_key})
     else:

@@ -77,7 +77,7 @@ _TIMEOUTS_TO_ORDER: Final = 4
 def doctor(
     directory: Path, backup: Path | None, bundle: Path | None, logs: tuple[Path, ...], as_json: bool, timeout: float
 ) -> None:
-    """Examine the cluster in DIRECTORY: answer fourteen questions with yes, no or unknown, and say what to do.
+    """Examine the cluster in DIRECTORY: answer fifteen questions with yes, no or unknown, and say what to do.
 
     DIRECTORY is the cluster's folder or a client's. With an administrator's key, doctor tests ordering with one empty
     operation. If a replica does not answer and its folder is in DIRECTORY, it reads that folder, and changes nothing

@@ -14,10 +14,12 @@ from msgspec.structs import asdict, replace
 from quorate.admin import founding, refounding
 from quorate.admin.certificates import certifier
 from quorate.admin.standing import describe_group
+from quorate.admin.versions import path_of, staged_version
 from quorate.auth.chain import follow
 from quorate.auth.files import write_new
 from quorate.auth.keys import KeyPair
 from quorate.backup.certificate import fingerprint
+from quorate.backup.classes import module_of
 from quorate.backup.verification import configuration_at, open_backup
 from quorate.cli.client import KEY_DIGITS
 from quorate.cli.common.directory import FolderCommand
@@ -28,7 +30,7 @@ from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
 from quorate.cli.settings import parse_setting
 from quorate.client.changes import named_replicas, refuse_extremes
-from quorate.config import Beginning, ClientEntry, ClusterConfiguration, Member, new_settings
+from quorate.config import Beginning, ClientEntry, ClusterConfiguration, Member, Settings, new_settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import (
     CLIENT_FILE,
@@ -48,11 +50,14 @@ from quorate.folders.folder import (
 from quorate.folders.member_folders import enter
 from quorate.host.own_command import own_name
 from quorate.messages.approvals import APPROVALS_MAX
+from quorate.monitor.diagnosis import weak_governance
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
+from quorate.runtime.disk.history import refuse_other_classes
 from quorate.runtime.lifetime import has_started, hold_folder
-from quorate.services.loading import service_named
+from quorate.service_import import search_current_folder
+from quorate.services.loading import has_versions, service_named, try_version
 from quorate.services.registry import DEFAULT_SERVICE
 
 _path = click.Path(path_type=Path)
@@ -115,16 +120,34 @@ def found(
     settings = replace(settings, **wanted | ({"transport": "tls"} if tls else {}))
     members, clients = [_member(one, old) for one in replicas], list(map(load_client_file, admins))
     service = service or (DEFAULT_SERVICE if old is None else old.service)
-    configuration = founding.assemble(members, clients, service, settings, approvals)
-    if old is not None:
+    if old is None:
+        clients = [replace(one, owner=one.owner or one.name) for one in clients]
+        configuration = founding.assemble(
+            members, clients, service, settings, approvals, _version_of(service, settings)
+        )
+    else:
+        configuration = founding.assemble(members, clients, service, settings, approvals)
         with signals_as_ctrl_c():
             configuration = refounding.begin_with_backup(configuration, origin, out, Terminal(as_json))
     with writing(out):
         write_new(out, render_configuration(configuration), 0o644)
+    for warning in weak_governance(settings, needs_approvals=approvals > 1):
+        Terminal().warn(warning)
     show(configuration, as_json)
     if not as_json:
         step = f"join FOLDER {out}" if old is None else f"endorse FOLDER {out} --backup FILE"
         say(f"Compare the fingerprint with all others. Then each runs: {own_name()} {step} --fingerprint HEX")
+
+
+def _version_of(service: str, settings: Settings) -> str:
+    """Return the class version for a new cluster's fingerprint, or an empty string if there is none."""
+    if not has_versions(service):
+        return ""
+    if module_of(service) is None and not settings.multi_party:
+        Terminal().warn(f"the module {service} is not in this folder, so the fingerprint does not cover its code")
+        return ""
+    try_version(service, path_of(service))
+    return staged_version(service)
 
 
 def _old_cluster(origin: refounding.Origin, service: str | None) -> ClusterConfiguration | None:
@@ -171,6 +194,8 @@ def show(configuration: ClusterConfiguration, as_json: bool) -> None:
                 "fingerprint": fingerprint(configuration),
                 "replicas": [one.name for one in replicas],
                 "administrators": [one.name for one in admins],
+                "owners": {one.name: one.owner for one in admins if one.owner},
+                "class_version": configuration.class_version or None,
                 "approvals": configuration.approvals,
                 "endorsements": len(configuration.endorsements),
                 "settings": chosen,
@@ -182,7 +207,10 @@ def show(configuration: ClusterConfiguration, as_json: bool) -> None:
     for one in replicas:
         say(f"  replica        {one.name} at {one.address}, key {one.public_key[:KEY_DIGITS]}…")
     for admin in admins:
-        say(f"  administrator  {admin.name}, key {admin.public_key[:KEY_DIGITS]}…")
+        owner = admin.owner and f", owned by {admin.owner}"
+        say(f"  administrator  {admin.name}, key {admin.public_key[:KEY_DIGITS]}…{owner}")
+    if configuration.class_version:
+        say(f"  classes        version {configuration.class_version} at the beginning")
     if admins:
         say(f"  approvals      {configuration.approvals} of {len(admins)} at the beginning")
     for name, value in chosen.items():
@@ -265,6 +293,8 @@ def _join_as_founder(folder: Path, key_pair: KeyPair, present: ClusterConfigurat
     founding.refuse_unless_assembled(first, file)
     if key_pair.public_key not in first.member_keys():
         raise ConfigurationError(f"{folder} has joined later, and has lost its {CLUSTER_FILE}: copy a member's into it")
+    search_current_folder()
+    refuse_other_classes(first, folder)
     founding.certify_self(folder, key_pair, first, first.name_of(first.id_of(key_pair.public_key)))
     _install_for_first_start(folder, first, present)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import re
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -14,9 +15,9 @@ from quorate.admin.newcomers import is_made_beside
 from quorate.admin.pending_changes import forget_proposal
 from quorate.admin.refusals import refuse_harm
 from quorate.admin.standing import ClusterStatus, describe, describe_group, in_time, standing_of
-from quorate.admin.versions import carry_out, pending_version, refuse_unless_staged
+from quorate.admin.versions import carry_out, pending_version, refuse_unless_staged, review
 from quorate.admin.watching import Options, Watcher
-from quorate.cli.client import KEY_DIGITS, administer, describe_conflicts
+from quorate.cli.client import KEY_DIGITS, administer, describe_conflicts, find_client
 from quorate.cli.client import describe as describe_client
 from quorate.cli.common.changes import change_options
 from quorate.cli.common.directory import (
@@ -32,6 +33,7 @@ from quorate.client.changes import changed_settings, check_proposed
 from quorate.config import ClusterConfiguration, Settings, settings_in
 from quorate.errors import AwaitsApproval, ConfigurationError, RequestFailed
 from quorate.messages.access import (
+    ACTION,
     AccessOperation,
     AccessRow,
     AddClient,
@@ -220,7 +222,8 @@ async def _approve(options: Options, number: int) -> None:
         if isinstance(operation, ChangeMembers):
             await _check_change(options, watcher, standing, decode_members(operation.membership, Membership))
         if isinstance(operation, PermitVersion):
-            await refuse_unless_staged(client, operation.version, options.timeout / 2)
+            for warning in await refuse_unless_staged(client, operation.version, options.timeout / 2):
+                options.ui.warn(warning)
 
     watcher = Watcher(options, "it is approved: `quorate member list` shows how far it is")
     async with connect(options.directory) as client:
@@ -229,6 +232,9 @@ async def _approve(options: Options, number: int) -> None:
         standing = await standing_of(client, options.timeout)
         for line in _Describer(standing.configuration, standing.settings, clients).lines(operation):
             options.ui.tell(line)
+        if isinstance(operation, PermitVersion):
+            for line in await in_time(review(client, operation.version, options.timeout), options.timeout):
+                options.ui.tell(printable(line))
         await check(standing)
         if isinstance(operation, ChangeMembers):
             count = len(decode_members(operation.membership, Membership).replicas)
@@ -298,6 +304,38 @@ def require(directory: Path, count: int, hours: float | None, timeout: float, as
         print_json({"needed": count, "sequence_number": since})
     else:
         say(f"approvals that a change needs: {count}, since sequence number {since:,}")
+
+
+@proposal.command(cls=ClusterCommand)
+@directory_argument
+@click.argument("client")
+@click.argument("action")
+@timeout_option
+@json_option
+@passphrase_option
+def permit(directory: Path, client: str, action: str, timeout: float, as_json: bool) -> None:
+    """Allow CLIENT one use of an operation that multi_party restricts, such as erasing a database or removing a volume.
+
+    Copy CLIENT and ACTION from the refusal. After the last approval, the client repeats its command. An unused permit
+    expires like a proposal.
+
+    \b
+    Example:  quorate proposal permit admin shop 'FLUSHDB 0'
+
+    Exit codes: 0 permitted; 1 it was refused, or the request timed out; 2 an argument is wrong; 5 the change awaits
+    approvals.
+    """
+    if not re.match(ACTION, action):
+        raise ConfigurationError("ACTION has 1 to 256 printable ASCII characters: copy it from the refusal")
+
+    async def change(access: Administration) -> int:
+        return await access.approve(PermitAction(find_client(await access.rows(), client).grant.public_key, action))
+
+    since = administer(directory, timeout, change)
+    if as_json:
+        print_json({"client": client, "action": action, "sequence_number": since})
+    else:
+        say(f"{client} may now run `{action}` once")
 
 
 @click.command(cls=ClusterCommand)

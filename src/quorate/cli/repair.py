@@ -22,6 +22,7 @@ from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.client.aio import connect
+from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import client_folder_of, load_client, load_cluster
@@ -76,7 +77,7 @@ def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -
         raise ConfigurationError(f"{directory} is a client's folder: name one with all replicas' folders. {_JOINT}")
     found = _compare_stopped(directory) if live is None else live
     if not as_json:
-        _print_differences(found)
+        _print_differences(found, load_client(directory, ask_passphrase)[1])
     repaired = None if source is None else _repair(directory, source, is_running=live is not None)
     if as_json:
         print_json({"divergences": [one._asdict() for one in found], "repaired": repaired and _as_json(repaired)})
@@ -126,14 +127,14 @@ def _repair(directory: Path, source: int, is_running: bool) -> Repaired:
         return repair_cluster(load_cluster(directory, ask_passphrase), source, ask_passphrase)
 
 
-def _print_differences(found: list[Divergence]) -> None:
+def _print_differences(found: list[Divergence], configuration: ClusterConfiguration) -> None:
     if not found:
         say("no call since the stable checkpoint is known to differ between the replicas")
     for one in found:
         say(printable(one.describe()) + "; it may only have used the values above" * one.is_follow_up)
         for replica, values in one.values.items():
             for value in values:
-                say(f"  replica {replica}: {printable(value)}")
+                say(f"  {configuration.label_of(replica)}: {printable(value)}")
 
 
 def _as_json(repaired: Repaired) -> dict[str, object]:

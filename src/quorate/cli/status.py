@@ -129,7 +129,7 @@ def _how_to_start(directory: Path, configuration: ClusterConfiguration, replicas
         # A folder that has never run may be a stale copy of one that has voted on another machine.
         is_here = os.access(folder / MARKER_FILE, os.R_OK) and has_started(folder, configuration.incarnation)
         where, name = ("", shlex.quote(str(folder))) if is_here else (" on its machine", f"DIR/{replica.name}")
-        yield f"if replica {replica.id} has stopped, start it{where} with `{own_name()} replica {name}`"
+        yield f"if {configuration.label_of(replica.id)} has stopped, start it{where} with `{own_name()} replica {name}`"
 
 
 def own_certificate(directory: Path, key_pair: KeyPair, configuration: ClusterConfiguration) -> list[str]:
@@ -174,9 +174,10 @@ async def _ask_laboratory(
 
 
 def _print(configuration: ClusterConfiguration, report: Health, laboratory: list[dict[str, Any]] | None) -> None:
-    rows = [[_cell(name, row) for name in _COLUMNS] for row in map(Replica.as_json, report.replicas)]
+    columns = _COLUMNS if configuration.has_dealer else {"id": "id", "name": "member", **_COLUMNS}
+    rows = [[_cell(name, row) for name in columns] for row in map(Replica.as_json, report.replicas)]
     numbers = frozenset(title for name, title in _COLUMNS.items() if name not in _TEXTS)
-    print_table(list(_COLUMNS.values()), rows, numbers)
+    print_table(list(columns.values()), rows, numbers)
     if report.state_format is not None:
         say(f"the replicated state has format {report.state_format}")
     say(describe_report(report))
@@ -194,7 +195,7 @@ def _print(configuration: ClusterConfiguration, report: Health, laboratory: list
     for replica in report.replicas:
         lines = _remarks(replica, report)
         for line in lines[:REMARKS_MAX]:
-            say(f"replica {replica.id} {_clip(printable(line))}")
+            say(f"{configuration.label_of(replica.id)} {_clip(printable(line))}")
         if len(lines) > REMARKS_MAX:
             say(f"replica {replica.id} has {len(lines) - REMARKS_MAX} more remarks: --json prints them all")
     for note in report.notes:

@@ -8,7 +8,8 @@ from pathlib import Path
 import click
 
 from quorate.admin.monitors import load_requester
-from quorate.admin.versions import Switched, preview, switch
+from quorate.admin.standing import in_time
+from quorate.admin.versions import Switched, difference, preview, switch
 from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
@@ -31,10 +32,11 @@ from quorate.wording import printable
 @directory_argument
 @click.argument("module", required=False)
 @click.option("--dry-run", is_flag=True, help="Print what the new version of MODULE would change, and change nothing.")
+@click.option("--diff", is_flag=True, help="Like --dry-run, and also print the difference in source.")
 @click.option("--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for the replicas.")
 @json_option
 @passphrase_option
-def upgrade(directory: Path, module: str | None, dry_run: bool, timeout: float, as_json: bool) -> None:
+def upgrade(directory: Path, module: str | None, dry_run: bool, diff: bool, timeout: float, as_json: bool) -> None:
     """Switch a running cluster to a new version of its replicated classes, or to the newest format of its state.
 
     DIRECTORY is the cluster's folder, or an administrator's.
@@ -48,7 +50,8 @@ def upgrade(directory: Path, module: str | None, dry_run: bool, timeout: float, 
     take part.
 
     Nothing is changed unless every replica answers and has the new version or knows the new format. The switch is also
-    refused if the disks are so full that the new format would refuse writes.
+    refused if the disks are so full that the new format would refuse writes. Where upgrades need several approvals,
+    a quorum with the new version of MODULE is enough.
 
     \b
     Example:  quorate upgrade quorate-data
@@ -60,9 +63,12 @@ def upgrade(directory: Path, module: str | None, dry_run: bool, timeout: float, 
     """
     load_requester(directory, ask_passphrase)
     if module is not None:
-        (_preview if dry_run else _switch)(directory, module, timeout, as_json)
+        if dry_run or diff:
+            _preview(directory, module, timeout, as_json, diff)
+        else:
+            _switch(directory, module, timeout, as_json)
         return
-    if dry_run:
+    if dry_run or diff:
         raise ConfigurationError("--dry-run is for a version of classes: name MODULE")
     number = asyncio.run(_upgrade(directory, timeout))
     if as_json:
@@ -73,15 +79,21 @@ def upgrade(directory: Path, module: str | None, dry_run: bool, timeout: float, 
         say(f"the state has format {STATE_FORMAT} since sequence number {number}")
 
 
-def _preview(directory: Path, module: str, timeout: float, as_json: bool) -> None:
-    async def run() -> Plan:
+def _preview(directory: Path, module: str, timeout: float, as_json: bool, shows_source: bool) -> None:
+    async def run() -> tuple[Plan, list[str]]:
         async with connect(directory) as client:
-            return await preview(client, module, timeout)
+            plan = await preview(client, module, timeout)
+            return plan, await in_time(difference(client), timeout) if shows_source else []
 
-    plan = asyncio.run(run())
+    plan, lines = asyncio.run(run())
     if as_json:
-        print_json({"module": module, "changes": plan.changes, "warnings": plan.warnings})
+        print_json(
+            {"module": module, "changes": plan.changes, "warnings": plan.warnings}
+            | ({"diff": lines} if shows_source else {})
+        )
     else:
+        for line in lines:
+            say(printable(line))
         _print_plan(plan)
         say("dry run: nothing was changed" if plan.changes else "no field would change, and no migration would run")
 

@@ -22,17 +22,27 @@ from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import iso_time, print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.contract.authority import how_to_permit
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.files.client import R
 from quorate.files.paths.connection import Connection
 from quorate.files.protocol import limits
 from quorate.files.protocol import operations as op
+from quorate.files.protocol.permits import Restricted, action_of
 from quorate.files.protocol.results import Claim, LeaseHolder, Space
 from quorate.files.text import format_size, parse_number
 from quorate.wording import counted
 
 _NO_LIMIT: Final = "none"
 _NAME_RULE: Final = f"use up to {limits.VOLUME_NAME_BYTES_MAX} letters, digits and _.:-, with a letter or digit first"
+
+
+class _ActionRefused(PermissionError):
+    """The refusal of an operation that may need a permit."""
+
+    def __init__(self, refusal: PermissionError, action: str) -> None:
+        super().__init__(refusal.errno, refusal.strerror)
+        self.action = action
 
 
 class _Amount(click.ParamType):  # type: ignore[type-arg]
@@ -89,7 +99,11 @@ def _connect(directory: Path, timeout: float) -> Iterator[Connection]:
         except FileNotFoundError:
             raise ConfigurationError("there is no such volume: `quorate volume list` shows the names") from None
         except PermissionError as error:
-            raise RequestFailed(f"{error.strerror}; use the folder of an administrator") from None
+            remedy = "use the folder of an administrator"
+            key_pair, configuration = load_requester(directory, ask_passphrase)  # it may have learnt new settings
+            if isinstance(error, _ActionRefused) and configuration.settings.multi_party:
+                remedy += f"; {how_to_permit(key_pair.public_key, error.action)}"
+            raise RequestFailed(f"{error.strerror}; {remedy}") from None
 
 
 @volume.command("list", cls=ClusterCommand)
@@ -128,7 +142,7 @@ def add(cluster: Connection, name: str, size: int, files: int, as_json: bool) ->
     if os.fsencode(name) in cluster.run(op.ListVolumes()).names:
         raise ConfigurationError(f"the volume {name} exists already: `quorate volume resize` changes its limits")
     try:
-        space = cluster.run(op.SetVolume(os.fsencode(name), size, files))
+        space = _run(cluster, name, op.SetVolume(os.fsencode(name), size, files))
     except OSError as error:
         if error.errno in (errno.EINVAL, errno.ENAMETOOLONG):
             raise ConfigurationError(f"{name!r} cannot name a volume: {_NAME_RULE}") from None
@@ -217,7 +231,7 @@ def remove(cluster: Connection, name: str, yes: bool, as_json: bool) -> None:
                 f"WARNING: it is in use by {counted(len(users), 'mount')}: see `quorate volume holders`", err=True
             )
         click.confirm(f"Remove {what}?", err=True, abort=True)
-    cluster.run(op.RemoveVolume(key))
+    _run(cluster, name, op.RemoveVolume(key))
     if as_json:
         print_json({"volume": name, **asdict(space)})
     else:
@@ -279,7 +293,16 @@ def holders(directory: Path, timeout: float, as_json: bool) -> None:
 
 def _run_in(cluster: Connection, name: str, operation: op.Operation[R]) -> R:
     """Run an operation on the volume *name*, which must exist. In the operation, `FOUND` is the volume's root."""
-    return cluster.run(operation, after=[op.GetRoot(os.fsencode(name))])
+    return _run(cluster, name, operation, op.GetRoot(os.fsencode(name)))
+
+
+def _run(cluster: Connection, name: str, operation: op.Operation[R], *after: op.GetRoot) -> R:
+    try:
+        return cluster.run(operation, after)
+    except PermissionError as error:
+        if isinstance(operation, Restricted):
+            raise _ActionRefused(error, action_of(operation, os.fsencode(name))) from None
+        raise
 
 
 def _space(cluster: Connection, name: str, uid: int | None = None) -> Space:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from quorate.messages.access import Grant
+from quorate.messages.approvals import DIGITS
 
 
 @dataclass(slots=True)
@@ -18,6 +19,7 @@ class Authority:
     is_multi_party: bool = False
     find: Callable[[bytes], Grant | None] = field(default=lambda client: None)
     """Look up a key, even a revoked one."""
+    has_permit: Callable[[bytes, str, int], bool] = field(default=lambda client, action, time: False)
     use_permit: Callable[[bytes, str, int], bool] = field(default=lambda client, action, time: False)
 
     def owner_of(self, client: bytes) -> str:
@@ -33,3 +35,9 @@ class Authority:
     def authorise(self, client: bytes, action: str, time: int) -> bool:
         """Return whether a restricted action may proceed. This consumes its permit, so check all else first."""
         return not self.is_multi_party or self.use_permit(client, action, time)
+
+
+def how_to_permit(client: bytes, action: str) -> str:
+    """Return the refusal of a restricted action. It enters replicated results, so its text is part of the format."""
+    command = f"quorate proposal permit DIRECTORY {client.hex()[:DIGITS]} '{action}'"
+    return f"with multi_party this needs the administrators' approvals: they run `{command}`"

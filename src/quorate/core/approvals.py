@@ -89,12 +89,15 @@ class Approvals:
             self._keep_permits([*permits, (action, time + self.policy.lifetime * SECOND)])
         return Accepted(sequence_number)
 
+    def has_permit(self, client: bytes, action: str, time: int) -> bool:
+        """Whether a client has an unexpired permit for an action."""
+        return dict(self.policy.permits).get(PermitAction(client, action), 0) > time
+
     def use_permit(self, client: bytes, action: str, time: int) -> bool:
         """ACCESS-11: consume a permit. Returns False if there is none, or it has expired."""
-        permits = dict(self.policy.permits)
-        if permits.pop(PermitAction(client, action), 0) <= time:
+        if not self.has_permit(client, action, time):
             return False
-        self._keep_permits(list(permits.items()))
+        self._keep_permits([one for one in self.policy.permits if one[0] != PermitAction(client, action)])
         return True
 
     def close(self, operation: bytes) -> None:

@@ -208,8 +208,8 @@ class ReplicatedTables:
         """Apply the setting `multi_party`, and connect the service's *authority* to these tables."""
         self.is_multi_party = is_multi_party
         if authority is not None:
-            authority.is_multi_party = is_multi_party
-            authority.find, authority.use_permit = self.access.find, self.approvals.use_permit
+            authority.is_multi_party, authority.find = is_multi_party, self.access.find
+            authority.has_permit, authority.use_permit = self.approvals.has_permit, self.approvals.use_permit
 
     def session(self, client: bytes, session: int) -> SessionRow | None:
         """The row of a session."""

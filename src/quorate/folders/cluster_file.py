@@ -26,6 +26,7 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         *_render_founded_with(configuration),
         '\n# What is replicated: "redis", "counter", "quorate.files", or "module:Class".',
         tomli_w.dumps({"service": configuration.service}),
+        *([tomli_w.dumps({"class_version": configuration.class_version})] if configuration.class_version else []),
         "\n# One value for the whole cluster. docs/reference/settings.md says how each can be changed.",
         "[settings]\n",
     ]

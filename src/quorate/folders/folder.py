@@ -416,12 +416,12 @@ def load_member(path: Path) -> Member:
 
 
 def load_client_file(path: Path) -> ClientEntry:
-    """The name and the key in a client's public file. *path* may be its folder."""
+    """The name, key and organisation in a client's public file. *path* may be its folder."""
     path = path / CLIENT_FILE if path.is_dir() else path
     if not path.exists():
         raise ConfigurationError(f"{path} does not exist; `quorate client prepare` makes such a file")
     entry = _load(path, ClientEntry, "it has to be the file that `quorate client prepare` made")
-    return ClientEntry(entry.name, entry.public_key)  # its owner does not choose its rights
+    return ClientEntry(entry.name, entry.public_key, owner=entry.owner)  # its owner does not choose its rights
 
 
 def load_cluster(

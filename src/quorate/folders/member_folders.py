@@ -68,13 +68,13 @@ def create_member(
     return member
 
 
-def prepare_client(folder: Path, name: str, passphrase: str | None = None) -> ClientEntry:
+def prepare_client(folder: Path, name: str, passphrase: str | None = None, owner: str = "") -> ClientEntry:
     """Make the folder of a client that belongs to no cluster yet."""
     with _with_new_key(folder, passphrase, CLIENT_FILE) as (temporary, key_pair):
-        public = {"name": name, "public_key": key_pair.public_key.hex()}
+        public = {"name": name, "public_key": key_pair.public_key.hex()} | ({"owner": owner} if owner else {})
         text = "# A client of a Quorate cluster. This file is public.\n" + tomli_w.dumps(public)
         write_new(temporary / CLIENT_FILE, text, 0o644)
-    return ClientEntry(name, public["public_key"])
+    return ClientEntry(name, public["public_key"], owner=owner)
 
 
 @contextmanager

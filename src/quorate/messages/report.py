@@ -178,6 +178,7 @@ class Report(Struct, frozen=True, kw_only=True):
     damaged_files: list[str] = []
     class_versions: list[str] = []
     class_version: str | None = None
+    approvals_needed: int | None = None
     approved_version: str | None = None
     disk: Disk | None = None
     conditions: list[str] = []

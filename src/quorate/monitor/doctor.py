@@ -255,6 +255,15 @@ def _sameness(case: _Case) -> Trial:
     return Trial(case.is_complete, findings)
 
 
+def _governance(case: _Case) -> Trial:
+    configuration, answers = case.evidence.configuration, case.evidence.answers
+    # Older replicas do not report the current number.
+    told = [one.approvals_needed or configuration.approvals for one in answers if isinstance(one, Answer)]
+    if (needed := next((one for one in told if told.count(one) >= case.quorums.weak), None)) is None:
+        return Trial(False, [])
+    return Trial(True, _all("soon", diagnosis.weak_governance(configuration.settings, needs_approvals=needed > 1)))
+
+
 def _certificates(case: _Case) -> Trial:
     if case.evidence.configuration.settings.transport != "tls":
         return Trial(True, [Finding("note", "there are none: links are authenticated, and not encrypted")])
@@ -323,6 +332,7 @@ QUESTIONS: Final[dict[str, tuple[str, Callable[[_Case], Trial]]]] = {
     "disks": ("Are the disks quick, and is there room?", _disks),
     "clocks": ("Do the clocks agree?", _clocks),
     "versions": ("Are settings and versions the same everywhere?", _sameness),
+    "approvals": ("Are approvals and multi_party used together, if at all?", _governance),
     "certificates": ("Are certificates accepted, and do they last another month?", _certificates),
     "refusals": ("Do the replicas accept each other's messages?", _refusals),
     "answers": ("Do clients get the same answers from all replicas?", _answers),

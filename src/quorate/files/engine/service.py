@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from quorate import features
+from quorate.contract.authority import Authority
 from quorate.core.ports import Context
 from quorate.files.engine import (
     attributes,
@@ -23,11 +24,12 @@ from quorate.files.engine import (
     xattrs,
 )
 from quorate.files.engine.answers import AnswerSlot
-from quorate.files.engine.execution import Execution
+from quorate.files.engine.execution import VOLUME_NAMES, Execution
 from quorate.files.engine.transaction import Transaction
 from quorate.files.protocol import operations
 from quorate.files.protocol.calls import Call, can_wait, decode_call, encode_answer
-from quorate.files.protocol.errors import Errno, Refused
+from quorate.files.protocol.errors import Errno, Refused, need
+from quorate.files.protocol.permits import Restricted, action_of
 from quorate.files.protocol.results import Result
 from quorate.services.store import StoreService
 
@@ -112,6 +114,7 @@ class FileService(StoreService):
     deterministic_access = True
 
     def __init__(self) -> None:
+        self.authority = Authority()
         tx = Transaction(self.store)
         volumes.provide(tx, volumes.FIRST_VOLUME, now=0)
         tx.commit()
@@ -183,19 +186,35 @@ class FileService(StoreService):
     def _answer(self, call: Call, context: Context, *, can_wait: bool) -> bytes:
         run = Execution(Transaction(self.store, is_disk_full=context.is_disk_full), context, call, can_wait=can_wait)
         try:
+            if self.authority.is_multi_party:  # a call consumes at most one permit
+                need(not any(isinstance(step, Restricted) for step in call.after), Errno.EPERM)
             if call.lease:
                 leases.need_lease(run)
             for step in (*call.after, call.operation):
                 self.store.budget[0] -= _STEP_WORK
                 result = HANDLERS[type(step)](run, step)
+            action = self._permitted_action(run, call)
         except Refused as refusal:
             may_be_delegated = refusal.errno is Errno.EAGAIN  # a delegated lock may be unused
             return _LATER if may_be_delegated and delegations.recall(run) else encode_answer(refusal.errno)
         if delegations.recall(run):
             return _LATER
         delegations.note_changes(run)
+        if action is not None:
+            self.authority.use_permit(context.client, action, context.time)
         run.tx.commit()
         return encode_answer(result)
+
+    def _permitted_action(self, run: Execution, call: Call) -> str | None:
+        """Return the action whose permit the call needs, if any. Fails with EPERM if the client lacks it."""
+        if not self.authority.is_multi_party or not isinstance(operation := call.operation, Restricted):
+            return None
+        if isinstance(operation, operations.SetVolume | operations.RemoveVolume):
+            action = action_of(operation, operation.volume)
+        else:
+            action = action_of(operation, VOLUME_NAMES.get(run.tx, run.inode(operation.inode).volume))
+        need(self.authority.has_permit(run.context.client, action, run.context.time), Errno.EPERM)
+        return action
 
 
 def _decode(operation: bytes, state_format: int) -> Call | None:

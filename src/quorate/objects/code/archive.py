@@ -104,6 +104,15 @@ class Archive:
             files = read_sources(folder) | files
         return files
 
+    def find(self, version: str) -> bytes | None:
+        """Return a version's source from the archive or the module's files. Older releases hashed the files with their
+        original line endings, and the oldest only the module's own. Raises OSError."""
+        source, module = self.read().get(f"{version}.py"), self.module
+        if source is not None or not module.is_file():
+            return source
+        forms = module.read_bytes(), whole_source(module), whole_source(module, read=Path.read_bytes)
+        return next((one for one in forms if version_of(one) == version), None)
+
     def keep(self, source: bytes | None = None) -> None:
         """Save all known versions, and *source* if given, in the first of `folders`. Raises OSError."""
         files = self.read()

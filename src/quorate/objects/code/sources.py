@@ -16,8 +16,9 @@ import os
 import re
 import sys
 import warnings
+from codecs import BOM_UTF8
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
 from importlib.machinery import PathFinder, SourceFileLoader
 from pathlib import Path, PurePosixPath
@@ -36,17 +37,22 @@ FILES_MAX: Final = 1000
 """Maximum number of imported modules archived with a version. More direct imports come first."""
 
 
-def whole_source(module: Path, own: bytes | None = None) -> bytes:
+def read_source(path: Path) -> bytes:
+    """Read a file with Unix line endings and no byte order mark. Python ignores both, so versions should too."""
+    return path.read_bytes().removeprefix(BOM_UTF8).replace(b"\r\n", b"\n").replace(b"\r", b"\n")
+
+
+def whole_source(module: Path, own: bytes | None = None, read: Callable[[Path], bytes] = read_source) -> bytes:
     """Bundle a module on disk with the user modules that it imports. Raises OSError.
 
     If *own* is given, it replaces the module's own source.
     """
-    root, own = root_of(module), split(own or module.read_bytes())[0]
+    root, own = root_of(module), split(own or read(module))[0]
     first = module.relative_to(root).as_posix()
     found = {first: own}
-    _gather(found, root, with_mentioned=False)
+    _gather(found, root, read, with_mentioned=False)
     if is_dynamic := imports_dynamically(found.values()):
-        _gather(found, root, with_mentioned=True)
+        _gather(found, root, read, with_mentioned=True)
     others = {path: source for path, source in found.items() if path != first}
     return join(own, others) if others or is_dynamic else own
 
@@ -88,7 +94,7 @@ def join(own: bytes, others: dict[str, bytes]) -> bytes:
     return own + _MARK + json.dumps(texts, sort_keys=True).encode() + b"\n"
 
 
-def _gather(found: dict[str, bytes], root: Path, *, with_mentioned: bool) -> None:
+def _gather(found: dict[str, bytes], root: Path, read: Callable[[Path], bytes], *, with_mentioned: bool) -> None:
     """Add the transitive imports of *found*, whose first file is the service's module."""
     first, unread = next(iter(found)), deque(found)
     while unread and len(found) <= FILES_MAX:
@@ -98,7 +104,7 @@ def _gather(found: dict[str, bytes], root: Path, *, with_mentioned: bool) -> Non
             paths += (path for path in _mentioned(importer, found[importer], root) if is_users(path, root, first))
         for path in paths:
             if path not in found and len(found) <= FILES_MAX:
-                found[path] = (root / path).read_bytes()
+                found[path] = read(root / path)
                 unread.append(path)
     # A version knows its folders by their files. So an imported folder without any is kept as an empty package.
     for name in sorted({name for path, source in found.items() for name in imports_of(path, source)}):

@@ -109,7 +109,8 @@ class Versions:
             self._known[version] = self._load(version)
             with suppress(OSError):  # a replica tries again, and reports it
                 if f"{version}.py" not in self.archive.read():  # it was found in the module's own file
-                    self.archive.keep(whole_source(self._path))
+                    original = whole_source(self._path, read=Path.read_bytes)
+                    self.archive.keep(original if version_of(original) == version else whole_source(self._path))
                 elif self.archive.replica is not None:
                     self.archive.keep()
         modules, kinds = self._known[version]
@@ -136,11 +137,7 @@ class Versions:
 
     def _load(self, version: str) -> tuple[Modules, dict[str, Kind]]:
         files, folders = self.archive.read(), self.archive.folders
-        source = files.get(f"{version}.py")
-        if source is None and self._path.is_file():
-            present = self._path.read_bytes(), whole_source(self._path)
-            source = next((one for one in present if version_of(one) == version), None)
-        if source is None:
+        if (source := self.archive.find(version)) is None:
             raise NotReady(
                 f"version {version} of {self._path.name} is not here: copy the files in another replica's `versions` "
                 f"to {folders[0].absolute()}, or start this replica once with the code of that version"

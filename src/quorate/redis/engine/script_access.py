@@ -7,6 +7,7 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
+from quorate.contract.authority import Authority, how_to_permit
 from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
 from quorate.messages.access import CLIENTS_MAX
@@ -54,6 +55,7 @@ class DeniedClients:
 
     def __init__(self, table: Table[Any]) -> None:
         self._table = table
+        self.authority: Final = Authority()
 
     def check(self, client: bytes) -> None:
         """Raise CommandError if the client may not run scripts."""
@@ -64,6 +66,11 @@ class DeniedClients:
         """Raise CommandError if the client is denied the commands that can empty a database."""
         if self._table.get(_KEYS[EraseAccess] + client):
             raise CommandError(ERASING_DENIED.format(what))
+
+    def use_permit(self, client: bytes, action: str, time: int) -> None:
+        """With `multi_party`, consume the client's permit for an action, or raise CommandError."""
+        if not self.authority.authorise(client, action, time):
+            raise CommandError(f"NOPERM {how_to_permit(client, action)}")
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Apply a `ScriptAccess` or `EraseAccess`, and return the encoded deny list. Raises MalformedMessage and
@@ -77,12 +84,21 @@ class DeniedClients:
             raise CommandError("NOPERM only an administrator may say who runs scripts, or erases")
         prefix = _KEYS[kind]
         if asked.client is not None and not asked.is_denied:
+            self._authorise(asked, asked.client, context)
             self._table.delete(prefix + asked.client)
         elif asked.client is not None:
             if len(self._all(prefix)) >= CLIENTS_MAX:
                 raise CommandError(f"ERR this is denied to {CLIENTS_MAX} clients already")
+            self._authorise(asked, asked.client, context)
             self._table.put(prefix + asked.client, 1)
         return msgspec.msgpack.encode(self._all(prefix))
+
+    def _authorise(self, asked: ScriptAccess, subject: bytes, context: Context) -> None:
+        """An organisation alone may only restrict its own clients. A denial may have been a joint decision."""
+        own = self.authority.owner_of(context.client)
+        if not (asked.is_denied and own and own == self.authority.owner_of(subject)):
+            verb, what = "deny" if asked.is_denied else "allow", "erasing" if type(asked) is EraseAccess else "scripts"
+            self.use_permit(context.client, f"{verb} {what} to {subject.hex()}", context.time)
 
     def _all(self, prefix: bytes) -> list[bytes]:
         return sorted(key.removeprefix(prefix) for key in self._table.select(lambda key: key.startswith(prefix)))

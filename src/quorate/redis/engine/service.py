@@ -103,6 +103,7 @@ class RedisService:
         self._looked_at: tuple[bytes, Operation, list[list[bytes]]] | None = None
         """Cache of the last operation decoded by `only_reads`, which `query` usually receives next."""
         self.request_budget = self._keyspace.work.request_budget if has_deterministic_access(self) else None
+        self.authority = self._keyspace.denied_scripts.authority
         self.disk_headroom = self._keyspace.work.headroom
         self.release = self._keyspace.release
         self.state_was_repaired = self._keyspace.rebuild_indexes

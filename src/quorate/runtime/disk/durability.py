@@ -22,7 +22,13 @@ from quorate.runtime.disk.changed_settings import refuse_unsafe_changes, stored_
 from quorate.runtime.disk.compiled_writer import CompiledKeeper
 from quorate.runtime.disk.disk_writer import Keeper, PythonKeeper, States
 from quorate.runtime.disk.durable_service import KeptService
-from quorate.runtime.disk.history import keep_classes, record_conditions, record_configuration
+from quorate.runtime.disk.history import (
+    founding_version,
+    keep_classes,
+    record_conditions,
+    record_configuration,
+    refuse_other_classes,
+)
 from quorate.runtime.disk.results_file import RESULTS_FILE
 from quorate.runtime.disk.stored_state import StoredStates
 from quorate.runtime.driver import Driver, Outlet, PatientDriver
@@ -30,6 +36,7 @@ from quorate.runtime.hand_over import take_over
 from quorate.runtime.lifetime import has_started, mark_started
 from quorate.runtime.open_links import Roster
 from quorate.services.loading import load_service, resume_service
+from quorate.services.objects import ObjectsService
 from quorate.services.store import tree_of
 from quorate.storage.compiled_votes import CompiledJournal
 from quorate.storage.conditions import Conditions, read_conditions
@@ -92,6 +99,8 @@ def find(folder: ReplicaFolder) -> Found:
     was_there = was_started or (folder.is_member and (configuration.restored or not is_founder))
     name, settings = configuration.service, configuration.settings
     service = resume_service(name, settings, folder.path) if was_there else load_service(name, settings)
+    if is_founder and not was_there:
+        refuse_other_classes(configuration, folder.path)
     if configuration.settings.durability == "memory":
         return _in_memory(folder, service, was_there)
     place = storage_of(folder)
@@ -126,6 +135,8 @@ def _sync_found(folder: ReplicaFolder, journal: FileJournal) -> None:
 def _in_memory(folder: ReplicaFolder, service: Service, was_there: bool) -> Found:
     check_settings(folder)
     keep_classes(service, folder.path)
+    if isinstance(service, ObjectsService):
+        service.first_version = founding_version(folder.configuration) or service.first_version
     _put_aside(storage_of(folder))
     lost = "it was started before in this incarnation and its votes were in memory" if was_there else None
     lost = NOT_RESTORED if folder.configuration.restored else lost

@@ -6,10 +6,13 @@ import logging
 from collections.abc import Sequence
 from pathlib import Path
 
+from quorate.config import ClusterConfiguration
 from quorate.core.ports import Service
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import ReplicaFolder
 from quorate.messages.records import BatchRecord, Record
+from quorate.objects.code.archive import Archive, version_of
+from quorate.objects.code.sources import whole_source
 from quorate.objects.code.versions import last_used, staged
 from quorate.runtime.disk.changed_settings import values_of
 from quorate.runtime.disk.environment import environment_of, with_period
@@ -42,6 +45,22 @@ def first_version_of(service: str, place: Path, owner: Owner, records: Sequence[
     return version if batches or version in staged(path) else None
 
 
+def founding_version(configuration: ClusterConfiguration) -> str | None:
+    """Return the founders' class version while it applies. After a reconfiguration or restore the state names one."""
+    return None if configuration.chain or configuration.restored else configuration.class_version or None
+
+
+def refuse_other_classes(configuration: ClusterConfiguration, replica: Path) -> None:
+    """Raise ConfigurationError if this machine has the service's module, but not in the founders' version."""
+    if (version := founding_version(configuration)) is None or (path := source_of(configuration.service)) is None:
+        return
+    if Archive(path, replica).find(version) is None:
+        raise ConfigurationError(
+            f"the cluster is founded on version {version} of {configuration.service}, but {path} with its imports is "
+            f"version {version_of(whole_source(path))}: use the files that the founders agreed on"
+        )
+
+
 def keep_classes(service: Service, replica: Path) -> None:
     """Archive the service's class versions in the replica's folder. Log a warning if that fails."""
     try:
@@ -59,7 +78,8 @@ def record_conditions(
     recorded, name = read_conditions(place, owner), folder.configuration.service
     first_version = None
     if isinstance(service, ObjectsService) and service.versions is not None:
-        first_version = service.first_version = first_version_of(name, place, owner, records) or service.first_version
+        known = founding_version(folder.configuration) or first_version_of(name, place, owner, records)
+        first_version = service.first_version = known or service.first_version
     keep_classes(service, folder.path)
     return _record(folder, place, owner, recorded, first_version)
 

@@ -183,6 +183,7 @@ class Inspector:
             certificate_refused=health.certificate_refused,
             class_versions=_versions_of(unwrapped(found.service)),
             class_version=_version_in_force(found.service, replica),
+            approvals_needed=replica.core.tables.approvals.policy.needed,
             approved_version=replica.core.tables.approvals.permitted_version or None,
             conditions=health.conditions,
             codes=self._codes(),

@@ -111,6 +111,7 @@ def swapdb(call: Call, arguments: list[bytes]) -> bytes:
         raise CommandError(DATABASE_OUT_OF_RANGE)
     one, other = numbers
     if one != other:
+        call.keyspace.denied_scripts.use_permit(call.client, f"SWAPDB {one} {other}", call.microseconds)
         databases = call.keyspace.databases
         chosen = databases.index(call.database)
         call.keyspace.exchange(one, other)

@@ -61,23 +61,24 @@ def dbsize(call: Call, arguments: list[bytes]) -> bytes:
 
 def flushdb(call: Call, arguments: list[bytes]) -> bytes:
     """FLUSHDB [ASYNC | SYNC]"""
-    _check_flush(call, arguments)
+    _check_flush(call, arguments, f"FLUSHDB {call.keyspace.databases.index(call.database)}")
     call.database.clear()
     return OK
 
 
 def flushall(call: Call, arguments: list[bytes]) -> bytes:
     """FLUSHALL [ASYNC | SYNC]"""
-    _check_flush(call, arguments)
+    _check_flush(call, arguments, "FLUSHALL")
     for database in call.keyspace.databases:
         database.clear()
     return OK
 
 
-def _check_flush(call: Call, arguments: list[bytes]) -> None:
+def _check_flush(call: Call, arguments: list[bytes], action: str) -> None:
     call.keyspace.denied_scripts.check_erasing(call.client, "FLUSHALL or FLUSHDB")
     if len(arguments) > 2 or (len(arguments) == 2 and arguments[1].upper() not in (b"ASYNC", b"SYNC")):
         raise CommandError(SYNTAX)
+    call.keyspace.denied_scripts.use_permit(call.client, action, call.microseconds)
 
 
 def config(call: Call, arguments: list[bytes]) -> bytes:
@@ -109,6 +110,8 @@ def config_set(call: Call, arguments: list[bytes]) -> bytes:
     settings = parse_settings(arguments[2:])
     if b"maxmemory" in settings or b"maxmemory-policy" in settings:  # these can evict every key
         call.keyspace.denied_scripts.check_erasing(call.client)
+    action = b" ".join([b"CONFIG SET", *map(b"=".join, sorted(settings.items()))]).decode(errors="replace")
+    call.keyspace.denied_scripts.use_permit(call.client, action, call.microseconds)
     call.keyspace.change_settings(settings)
     return OK
 

@@ -1,0 +1,68 @@
+"""What founders agree on: the code, and the organisations."""
+
+import json
+import sys
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from quorate.cli.main import cli
+from quorate.errors import ConfigurationError
+from quorate.folders.folder import load_replica
+from quorate.objects.code.archive import Archive, version_of
+from quorate.objects.code.sources import join
+from quorate.runtime.disk.durability import find
+
+SOURCE = b"import quorate, fees\n@quorate.replicated\nclass Tariff:\n    fee: int = fees.FEE\n"
+FOUND = "found replica --admin a --admin b --approvals 2 --service tariff"
+
+
+def run(line, code=0):
+    result = CliRunner().invoke(cli, line.split())
+    for name in ("tariff", "fees"):
+        sys.modules.pop(name, None)
+    assert result.exit_code == code, (result.output, result.exception)
+    return json.loads(result.stdout) if "--json" in line else result.output
+
+
+@pytest.fixture(autouse=True)
+def founders(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("tariff.py").write_bytes(SOURCE)
+    Path("fees.py").write_bytes(b"FEE = 1\n")
+    Path("tariff.versions").touch()  # nothing can be staged, as if `found` ran on another machine
+    monkeypatch.syspath_prepend(tmp_path)
+    for line in ("member prepare replica --address 127.0.0.1:7200 --name a", "client prepare a", "client prepare b"):
+        run(line)
+
+
+def test_the_fingerprint_covers_the_code_but_not_its_line_endings():
+    first = run(f"{FOUND} --json")
+    Path("fees.py").write_bytes(windows := b"\xef\xbb\xbfFEE = 1\r\n")
+    assert run(f"{FOUND} --json --out same.toml") == first
+    of_older_release = join(SOURCE, {"fees.py": windows})
+    assert Archive(Path("tariff.py").absolute()).find(version_of(of_older_release)) == of_older_release
+    Path("fees.py").write_bytes(b"FEE = 50\n")
+    assert run(f"{FOUND} --json --out other.toml")["fingerprint"] != first["fingerprint"]
+
+
+def test_join_and_the_first_start_refuse_other_code_by_name():
+    refusal = f"founded on version {run(f'{FOUND} --json')['class_version']} of tariff"
+    Path("fees.py").write_bytes(b"FEE = 50\n")
+    assert refusal in run("join replica cluster.toml", 2)
+    assert not Path("replica/cluster.toml").exists()
+    Path("fees.py").write_bytes(b"FEE = 1\n")
+    run("join replica cluster.toml")
+    Path("fees.py").write_bytes(b"FEE = 500\n")
+    with pytest.raises(ConfigurationError, match=refusal):
+        find(load_replica(Path("replica")))
+
+
+def test_found_warns_of_what_leaves_members_unprotected():
+    assert "set multi_party=true" in run(FOUND)
+    assert "approve anything" in run("found replica --admin a --set multi_party=true --out one.toml")
+    assert "no module absent" in run(f"{FOUND} --service absent --set multi_party=true --out two.toml", 2)
+    assert "does not cover its code" in run(f"{FOUND} --service absent --out two.toml")
+    run("client prepare c --owner a")
+    assert "as many organisations" in run("found replica --admin a --admin c --approvals 2 --out three.toml", 2)
