@@ -23,6 +23,7 @@ from quorate.errors import ConfigurationError, RequestFailed
 from quorate.lab.attack.callers import now
 from quorate.lab.chaos.history import OperationRecord
 from quorate.lab.chaos.workload import BURST_SHARE, PATIENCE_SECONDS, BaseWorkload, patient_among
+from quorate.messages.access import Grant
 from quorate.objects.calls import decode_calls, encode_plain
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService
@@ -49,6 +50,7 @@ class ObjectModel:
         self.doubtful: bytes | None = None
         """The last call, if its outcome is unknown."""
         self._replicas = [_classes(service) for _ in _CONTEXTS]
+        self._replicas[0].authority.find = lambda key: Grant(key, "caller", owner="owner")  # only some keys have one
 
     def answer(self, operation: bytes) -> bytes | None:
         """Apply a call and return the expected answer, or None once the object has become unpredictable."""

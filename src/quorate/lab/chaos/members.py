@@ -17,6 +17,7 @@ SETTINGS: Final = new_settings(
     key_refresh_ms=5000,
     recovery_pause_ms=1000,
     operation_work_ms=SMALL_WORK_MS,
+    multi_party=True,
 )
 """The cluster's settings. Acknowledged writes must be durable, as all replicas may be killed at once. Checkpoints, key
 refreshes, recoveries and over-budget requests are frequent, so that a run sees many."""
@@ -31,7 +32,7 @@ def make_members(
     """Make the folders of all members."""
     cluster = create_cluster(directory, addresses, service, settings)
     new = [
-        create_client(directory / name, cluster.configuration, ClientEntry(name, ""))
+        create_client(directory / name, cluster.configuration, ClientEntry(name, "", owner=name))
         for name in (*CLIENTS[1:], *GATEWAYS)
     ]
     configuration = msgspec.structs.replace(cluster.configuration, clients=(*cluster.configuration.clients, *new))

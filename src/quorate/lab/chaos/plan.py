@@ -103,6 +103,7 @@ _SETTINGS: Final[dict[str, tuple[bool | int | str, ...]]] = {
     "operation_work_ms": (2 * SMALL_WORK_MS, SMALL_WORK_MS, 1000, SMALL_WORK_MS),
     "tentative_execution": (False, True),
     "read_only_path": (False, True),
+    "multi_party": (False, True),
     "request_authentication": ("mac", "signature"),
 }
 """The values that each setting takes in turn."""

@@ -36,7 +36,12 @@ def cluster_of(plan: Plan) -> Cluster:
         service="register",
         replicas=tuple(Member(f"replica-{at}", 1 + at, pair.public_key.hex()) for at, pair in enumerate(replica_keys)),
         clients=tuple(
-            ClientEntry(f"client-{at}", pair.public_key.hex(), administrator=has_administrator and at == 0)
+            ClientEntry(
+                f"client-{at}",
+                pair.public_key.hex(),
+                administrator=has_administrator and at == 0,
+                owner=f"member-{at % 2}" if plan.settings.multi_party else "",
+            )
             for at, pair in enumerate(client_keys)
             if at not in strangers and not (at and plan.clients[at].shares_key)
         ),

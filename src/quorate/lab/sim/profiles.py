@@ -98,6 +98,8 @@ class Profile(NamedTuple):
     """Whether replicas report their free disk space, and run short of it."""
     emergencies: bool = False
     """Whether the operator skips batches and resets the agreed time."""
+    multi_party: bool = False
+    """Whether keys have owners, which change, and the administrator issues permits."""
 
 
 PROFILES: Final[dict[str, Profile]] = {
@@ -231,6 +233,11 @@ PROFILES: Final[dict[str, Profile]] = {
 PROFILES["disk-space"] = PROFILES["members"]._replace(
     purpose="as `members`, while the disk alarm comes and goes", space=True, needs_own_settings=False
 )
+PROFILES["organisations"] = PROFILES["access"]._replace(
+    purpose="as `access`, with multi_party: keys change their owners, and get permits",
+    multi_party=True,
+    needs_own_settings=True,
+)
 TIMEOUTS: Final = {"country": 400, "globe": 2000, "busy": 1000, "satellite": 2000} | dict.fromkeys(SHAPES, 1000)
 """View-change timeouts for high-latency networks, in milliseconds."""
 MIXED: Final = "mixed"
@@ -287,6 +294,8 @@ def draw_plan(
             plan = with_small_budgets(plan, budgets)
     if defaults:
         plan, reads = default_settings.with_default_settings(plan, apart), reads is not False
+    if known.multi_party:
+        plan = replace(plan, settings=replace(plan.settings, multi_party=True))
     if is_early:
         plan = with_early_proposals(plan, early)
     if known.plot is not None:

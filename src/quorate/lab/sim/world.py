@@ -376,7 +376,7 @@ class World:
         replicas = set(range(plan.replicas)) - set(self._liars)
         clients = {keys[at].public_key for at, client in enumerate(plan.clients) if not client.strategies}
         if plan.service:
-            calls_hooks = bool(plan.rooms or plan.skipped or plan.time_resets)
+            calls_hooks = bool(plan.rooms or plan.skipped or plan.time_resets or plan.settings.multi_party)
             return ServiceJudge(plan.service, self._new_service, replicas, clients, faults, calls_hooks)
         judge = Judge(replicas, clients, faults)
         judge.timeliness = Timeliness(plan, judge.accuse)
