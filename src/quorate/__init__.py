@@ -133,7 +133,7 @@ __all__ = [
     "verify_receipt",
 ]
 
-__version__ = "0.5.0"
+__version__ = "0.5.0.dev0"
 
 forward()
 

@@ -7,13 +7,14 @@ import quorate
 
 HERE = Path(__file__).parent
 NATIVE = HERE.parents[1] / "native"
+RELEASE = quorate.__version__.removesuffix(".dev0")
 RELEASES = {"517f5e8": "0.1.0", "af37676": "0.2.0", "49bf786": "0.3.0", "5455620": "0.4.0"}
 """What each recorded release calls itself."""
 
 
 def test_no_earlier_release_has_this_version() -> None:
     assert RELEASES.keys() == {path.stem for path in HERE.glob("*.txt")}
-    assert quorate.__version__ not in RELEASES.values()
+    assert RELEASE not in RELEASES.values()
 
 
 def test_both_packages_have_one_version() -> None:
@@ -21,4 +22,10 @@ def test_both_packages_have_one_version() -> None:
         tomllib.loads((NATIVE / name).read_text()) for name in ("pyproject.toml", "Cargo.toml", "Cargo.lock")
     )
     (locked,) = (package for package in lock["package"] if package["name"] == "quorate-native")
-    assert {project["project"]["version"], crate["package"]["version"], locked["version"]} == {quorate.__version__}
+    assert project["project"]["version"] == quorate.__version__
+    assert crate["package"]["version"] == locked["version"] == RELEASE, "the crate is never published, and has no .dev"
+
+
+def test_only_an_unreleased_version_is_marked_as_development() -> None:
+    is_unreleased = f"## Unreleased ({RELEASE})" in (HERE.parents[1] / "CHANGELOG.md").read_text()
+    assert quorate.__version__.endswith(".dev0") == is_unreleased
