@@ -99,6 +99,17 @@ def test_processes_wait_for_their_name_their_address_and_their_cluster(network, 
     assert json.loads(network.run(*QUORATE, "status", "c", "--json"))["healthy"]
 
 
+def test_a_replica_votes_before_it_has_the_address_for_its_metrics(network):
+    network.create(1)
+    network.hosts.write_text("127.0.0.1 node0.test\n")
+    network.start("replica", "replica c/replica-0 --metrics 10.0.0.2:9710")
+    network.expect("replica", "started")
+    assert network.run(*QUORATE, "invoke", "c", "--timeout", "60", "--", "INCR", "n") == "1\n"
+
+    network.run("ip", "address", "add", "10.0.0.2/32", "dev", "lo")
+    eventually(lambda: "10.0.0.2:9710" in network.run("ss", "--listening", "--tcp", "--numeric"), "the metrics")
+
+
 @pytest.mark.parametrize(
     ("line", "missing"),
     [

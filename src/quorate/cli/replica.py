@@ -99,18 +99,16 @@ def replica(
 
 async def _idle(metrics: Address | None) -> None:
     startup = Startup()
-    if await startup.wait_for_addresses(metrics):
-        with idle_metrics(metrics):
-            notify_left()
-            await startup.stopped.wait()
+    async with idle_metrics(metrics):
+        notify_left()
+        await startup.stopped.wait()
 
 
 async def _serve(folder: ReplicaFolder, metrics: Address | None, fittings: _Watched) -> bool:
     """Run the replica and serve its metrics. Return whether the process should restart itself."""
-    if not await Startup().wait_for_addresses(metrics):
-        return False
-    with replica_metrics(metrics, folder, fittings.pulse, fittings.disk):
-        return await run_replica(folder, fittings)
+    startup = Startup()
+    async with replica_metrics(metrics, folder, fittings.pulse, fittings.disk):
+        return not startup.stopped.is_set() and await run_replica(folder, fittings)
 
 
 def _run(folder: Path, metrics: Address | None, relay_output: bool) -> None:

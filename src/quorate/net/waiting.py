@@ -21,7 +21,7 @@ LOG_SECONDS: Final = 10.0
 async def wait_for_address(host: str, seconds: float = math.inf) -> None:
     """Wait until *host* resolves to addresses that this machine has. Raises QuorateError after *seconds*."""
     deadline, log_at = monotonic() + seconds, -math.inf
-    while (why := await _why_unavailable(host)) is not None:
+    while (why := await why_unavailable(host)) is not None:
         now = monotonic()
         if now >= deadline:
             raise QuorateError(f"{host} cannot be listened on ({why}): check the address, or wait longer")
@@ -31,7 +31,7 @@ async def wait_for_address(host: str, seconds: float = math.inf) -> None:
         await asyncio.sleep(min(RETRY_SECONDS, deadline - now))
 
 
-async def _why_unavailable(host: str) -> str | None:
+async def why_unavailable(host: str) -> str | None:
     """Return why *host* cannot be bound yet, or None. Permanent errors also give None, and surface on listening."""
     try:
         async with asyncio.timeout(RETRY_SECONDS):

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, nullcontext
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from contextlib import ExitStack, asynccontextmanager, contextmanager, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from quorate.address import Address
+from quorate.errors import ConfigurationError
+from quorate.net.waiting import wait_for_address, why_unavailable
 
 if TYPE_CHECKING:
     from quorate.cli.common.gateway_tls import GatewayCertificate
@@ -17,6 +21,7 @@ if TYPE_CHECKING:
     from quorate.folders.folder import ReplicaFolder
     from quorate.gateways.traffic import Traffic
     from quorate.messages.report import Disk
+    from quorate.monitor.endpoint import Subject
     from quorate.monitor.pulse import Pulse
 
 metrics_option: Final = click.option(
@@ -27,27 +32,46 @@ metrics_option: Final = click.option(
 )
 
 
-@contextmanager
-def replica_metrics(
+@asynccontextmanager
+async def _serving_when_available(subject: Subject, address: Address) -> AsyncIterator[None]:
+    """Serve now, or else as soon as this machine has the address. A late monitoring network must not cost a vote."""
+    from quorate.monitor.endpoint import serving
+
+    async def serve_later() -> None:
+        await wait_for_address(address.host)
+        try:
+            stack.enter_context(serving(subject, *address))
+        except ConfigurationError as error:
+            logging.getLogger("quorate").error("metrics-not-served", extra={"fields": {"why": str(error)}})
+
+    with ExitStack() as stack:
+        if await why_unavailable(address.host) is None:
+            stack.enter_context(serving(subject, *address))
+        else:
+            stack.callback(asyncio.create_task(serve_later()).cancel)
+        yield
+
+
+@asynccontextmanager
+async def replica_metrics(
     address: Address | None, folder: ReplicaFolder, pulse: Pulse[Any], disk: Callable[[], Disk]
-) -> Iterator[None]:
+) -> AsyncIterator[None]:
     """Serve the metrics of a replica, if there is an address."""
     if address is None:
         yield
         return
-    from quorate.monitor.endpoint import serving
     from quorate.monitor.replica_metrics import ReplicaMetrics
 
-    with serving(ReplicaMetrics(folder.configuration, folder.replica_id, pulse, disk), *address):
+    async with _serving_when_available(ReplicaMetrics(folder.configuration, folder.replica_id, pulse, disk), address):
         yield
 
 
-@contextmanager
-def idle_metrics(address: Address | None) -> Iterator[None]:
+@asynccontextmanager
+async def idle_metrics(address: Address | None) -> AsyncIterator[None]:
     """Serve the health probes of a replica that has left the cluster, unless *address* is None."""
-    from quorate.monitor.endpoint import Idle, serving
+    from quorate.monitor.endpoint import Idle
 
-    with nullcontext() if address is None else serving(Idle(), *address):
+    async with nullcontext() if address is None else _serving_when_available(Idle(), address):
         yield
 
 
