@@ -27,7 +27,7 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         '\n# What is replicated: "redis", "counter", "quorate.files", or "module:Class".',
         tomli_w.dumps({"service": configuration.service}),
         *([tomli_w.dumps({"class_version": configuration.class_version})] if configuration.class_version else []),
-        "\n# One value for the whole cluster. docs/reference/settings.md says how each can be changed.",
+        "\n# One value for the whole cluster. `quorate settings --help` says how to change them.",
         "[settings]\n",
     ]
     for name, value in _settings_in_file(configuration).items():

@@ -14,6 +14,7 @@ from rich.progress import SpinnerColumn, TextColumn, TimeElapsedColumn
 
 from quorate.cli.common.output import print_json, say
 from quorate.errors import ConfigurationError
+from quorate.host.manual import MANUAL
 from quorate.lab.small_worlds.bounds import REPLICAS, Bounds
 from quorate.lab.small_worlds.narration import Counterexample, tell
 from quorate.lab.small_worlds.search import Limits, Progress, Report, World, search
@@ -21,7 +22,7 @@ from quorate.lab.small_worlds.traitor import POWERS
 from quorate.lab.small_worlds.weakened import WEAKENED
 
 
-@click.command()
+@click.command(epilog=f"\b\nSee {MANUAL}/internals/small-worlds.md.")
 @click.option("--requests", default=1, show_default=True, help="Number of requests and sequence numbers: 1 or 2.")
 @click.option("--views", default=2, show_default=True, help="Number of views to explore.")
 @click.option(
@@ -58,7 +59,7 @@ def explore(
 
     Within the bounds every message may be late, lost or repeated, every timer may expire at any time, and the traitor
     may send anything that its keys allow. 'No state is left' means that no interleaving breaks safety there.
-    Two requests make too many states: give a --depth. See docs/internals/small-worlds.md.
+    Two requests make too many states: give a --depth.
 
     With --weaken, the traitor is the replica that can exploit the weakened rule in the fewest steps, unless --traitors
     names another.
