@@ -1,23 +1,17 @@
 """`quorate reset-time` after the clocks of all replicas were ahead."""
 
-import subprocess
 import time
 
 import pytest
 
-from support.needs import need_program
+from support.clocks import clocks_ahead
 
 pytestmark = pytest.mark.processes
 HOUR = 3600
 
 
-def test_the_time_is_set_back_and_stays_so_after_a_restart(start_cluster, helpers, monkeypatch):
-    command = [need_program("faketime", "faketime"), "-m", "-f", "+0", "printenv", "LD_PRELOAD"]
-    with monkeypatch.context() as ahead:
-        ahead.setenv("LD_PRELOAD", subprocess.check_output(command, text=True).strip())
-        ahead.setenv("FAKETIME", "+8h")
-        ahead.setenv("FAKETIME_DONT_FAKE_MONOTONIC", "1")
-        ahead.setenv("FAKETIME_FORCE_MONOTONIC_FIX", "0")
+def test_the_time_is_set_back_and_stays_so_after_a_restart(start_cluster, helpers):
+    with clocks_ahead(hours=8):
         cluster = start_cluster().wait_until_up()
     directory = str(cluster.directory)
     assert cluster.redis().set("session", "alice", ex=HOUR)

@@ -1,9 +1,13 @@
 """Leases get a grace period after an outage, in which the agreed time passes without any batch."""
 
+from random import Random
+
 import pytest
 
 import quorate
 from quorate.testing import LocalCluster
+from support.objects.coordination_model import Worker, judge
+from support.samples import short_and_long
 
 NAMES = ["Lock", "Semaphore", "Election", "Queue"]
 
@@ -83,3 +87,21 @@ def test_format_4_has_no_grace_period(cluster, cls):
     lease = Lease(cluster, cls)
     outage(cluster, 40)
     assert lease.is_free()
+
+
+@pytest.mark.parametrize("seeds", short_and_long(range(1), range(1, 10)))
+def test_workers_are_told_what_the_model_says_across_outages(seeds):
+    for seed in seeds:
+        cluster, random, outages = LocalCluster(), Random(seed), []
+        workers = [Worker(cluster.client(str(number)), 10 * seed + number, unit=1) for number in range(4)]
+        for step in range(1, 400):
+            random.choice(workers).step()
+            cluster.advance(random.choice([0, 0.25, 1, 2]))
+            if step % 25 == 0:
+                begin = cluster.now
+                outage(cluster, random.choice([4, 6, 15, 40]))
+                outages.append((begin, cluster.now))
+        judge(workers, are_timers_exact=True, outages=outages)
+        judge(workers, are_timers_exact=False)
+        with pytest.raises((AssertionError, ValueError)):
+            judge(workers, are_timers_exact=True)  # so grace periods made a difference

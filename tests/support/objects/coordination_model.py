@@ -1,11 +1,18 @@
 """Workers that use `Lock`, `Semaphore`, `Election` and `Queue` and die, and a model that judges what they were told."""
 
-from datetime import timedelta
+from bisect import bisect_left
+from datetime import datetime, timedelta
+from functools import partial
 from random import Random
+from typing import NamedTuple
 
 import quorate
 
 PERMITS = 2
+FIRST_CHECK, LATE, GRACE = (timedelta(seconds=seconds) for seconds in (10, 5, 30))
+"""The rule for outages in docs/reference/coordination.md."""
+TIMER_DELAY_MAX = 8
+"""Maximum number of calls that overtake a due timer at real replicas."""
 
 
 class Worker:
@@ -46,62 +53,119 @@ class Worker:
             self.call(kind, "release", self.has.pop(kind).token)
 
 
+class Expiry(NamedTuple):
+    """The bounds of a lease's end, including any grace period."""
+
+    earliest: datetime
+    latest: datetime
+
+
+def checks_of(start, until):
+    return [due for due in (until - FIRST_CHECK, until) if due > start]
+
+
+def exact_expiry(outages, start, until):
+    """With timers that are late only during the given outages."""
+    for begin, end in outages:
+        if any(begin < due <= end - LATE for due in checks_of(start, until)):
+            return Expiry(end + GRACE, end + GRACE)
+    return Expiry(until, until)
+
+
+def possible_expiry(times, start, until):
+    """With real timers. A gap between the *times* of calls may be an outage, or only a pause of the workers."""
+    latest = until
+    for due in checks_of(start, until):
+        checked_by = times[min(bisect_left(times, due) + TIMER_DELAY_MAX, len(times) - 1)]
+        if checked_by - due >= LATE:
+            latest = checked_by + GRACE
+    return Expiry(until, latest)
+
+
+def check_held(now, is_held, expiry):
+    if is_held:
+        assert expiry is not None
+        assert now < expiry.latest
+    else:
+        assert expiry is None or expiry.earliest <= now
+
+
 class Leases:
-    def __init__(self, permits):
-        self.permits, self.ends, self.highest = permits, {}, 0
+    def __init__(self, expiry_of, permits):
+        self.expiry_of, self.permits, self.ends, self.highest = expiry_of, permits, {}, 0
 
     def pass_to(self, now):
-        self.ends = {token: end for token, end in self.ends.items() if now < end}
+        self.ends = {token: end for token, end in self.ends.items() if now < end.latest}
 
     def acquire(self, now, grant, seconds):
-        assert (grant is not None) == (len(self.ends) < self.permits)
-        if grant is not None:
+        if grant is None:
+            assert len(self.ends) >= self.permits
+        else:
             assert grant.token > self.highest
-            assert grant.until == now + timedelta(seconds=seconds)
-            self.highest, self.ends[grant.token] = grant.token, grant.until
+            self.highest = grant.token
+            self._hold(now, grant, seconds)
 
     def renew(self, now, grant, token, seconds):
-        assert (grant is not None) == (token in self.ends)
+        check_held(now, grant is not None, self.ends.get(token))
         if grant is not None:
-            assert (grant.token, grant.until) == (token, now + timedelta(seconds=seconds))
-            self.ends[token] = grant.until
+            assert grant.token == token
+            self._hold(now, grant, seconds)
 
     def release(self, now, result, token):
-        assert result == (self.ends.pop(token, None) is not None)
+        check_held(now, result, self.ends.get(token))
+        if result:
+            del self.ends[token]
+
+    def _hold(self, now, grant, seconds):
+        assert grant.until == now + timedelta(seconds=seconds)
+        self.ends[grant.token] = self.expiry_of(now, grant.until)
+        certain = {token: end for token, end in self.ends.items() if now < end.earliest}
+        assert len(certain) <= self.permits
+        if len(certain) == self.permits:
+            self.ends = certain
 
 
 class Leadership:
-    leader, highest = None, 0
+    def __init__(self, expiry_of):
+        self.expiry_of, self.leader, self.end, self.highest = expiry_of, None, None, 0
 
     def pass_to(self, now):
-        if self.leader is not None and self.leader.until <= now:
-            self.leader = None
+        if self.leader is not None and self.end.latest <= now:
+            self.leader = self.end = None
 
     def stand(self, now, leader, name, seconds):
-        if self.leader is not None and self.leader.name != name:
+        assert leader.term >= self.highest
+        is_same_term = leader.term == self.highest
+        check_held(now, is_same_term, self.end)
+        if is_same_term and self.leader.name != name:
             assert leader == self.leader
         else:
             assert (leader.name, leader.until) == (name, now + timedelta(seconds=seconds))
-            assert leader.term > self.highest if self.leader is None else leader.term == self.highest
-        self.leader, self.highest = leader, leader.term
+            if leader != self.leader:
+                self.leader, self.highest, self.end = leader, leader.term, self.expiry_of(now, leader.until)
 
     def resign(self, now, result, name):
-        assert result == (self.leader is not None and self.leader.name == name)
-        self.leader = None if result else self.leader
+        check_held(now, result, self.end if self.leader is not None and self.leader.name == name else None)
+        if result:
+            self.leader = self.end = None
 
 
 class Deliveries:
     """Real timers run a little late. So there an item that has come back may be overtaken, or not be found yet."""
 
-    def __init__(self, are_timers_exact):
-        self.are_timers_exact = are_timers_exact
+    def __init__(self, expiry_of, are_timers_exact):
+        self.expiry_of, self.are_timers_exact, self.ends = expiry_of, are_timers_exact, {}
         self.items, self.tries, self.waiting, self.out, self.dead, self.numbers = {}, {}, [], {}, [], set()
 
     def pass_to(self, now):
-        for taken in sorted(self.out.values(), key=lambda taken: taken.until):
-            if taken.until <= now:
-                del self.out[taken.number]
-                (self.waiting if taken.tries < 5 else self.dead).append(taken.id)
+        for number in sorted(self.ends, key=self.ends.get):
+            if self.ends[number].latest <= now:
+                self._bring_back(now, number)
+
+    def _bring_back(self, now, number):
+        check_held(now, False, self.ends.pop(number))
+        taken = self.out.pop(number)
+        (self.waiting if taken.tries < 5 else self.dead).append(taken.id)
 
     def put(self, now, item_id, item):
         assert item_id not in self.items
@@ -109,6 +173,8 @@ class Deliveries:
         self.waiting.append(item_id)
 
     def take(self, now, taken, seconds):
+        for earlier in [one for one in self.out.values() if taken and one.id == taken.id]:
+            self._bring_back(now, earlier.number)
         ahead = self.waiting if taken is None else self.waiting[: self.waiting.index(taken.id)]
         assert not [
             one for one in ahead if self.are_timers_exact or not (self.tries[one] or (taken and taken.tries > 1))
@@ -120,23 +186,28 @@ class Deliveries:
             assert taken.until == now + timedelta(seconds=seconds)
             assert taken.number not in self.numbers
             self.numbers.add(taken.number)
-            self.out[taken.number] = taken
+            self.out[taken.number], self.ends[taken.number] = taken, self.expiry_of(now, taken.until)
 
     def done(self, now, result, number):
-        assert result == (self.out.pop(number, None) is not None)
+        check_held(now, result, self.ends.get(number))
+        if result:
+            del self.out[number], self.ends[number]
 
 
-def judge(workers, *, are_timers_exact):
+def judge(workers, *, are_timers_exact, outages=()):
     """Returns the model of the queue, and which calls were seen to succeed and to fail."""
     history = sorted(call for worker in workers for call in worker.history)
     assert [call[0] for call in history] == list(range(1, len(history) + 1)), "each call ran exactly once"
-    queue = Deliveries(are_timers_exact)
-    models = {"Lock": Leases(1), "Semaphore": Leases(PERMITS), "Election": Leadership(), "Queue": queue}
-    previous = history[0][1]
+    times = [call[1] for call in history]
+    expiry_of = partial(exact_expiry, outages) if are_timers_exact else partial(possible_expiry, times)
+    queue = Deliveries(expiry_of, are_timers_exact)
+    models = {
+        "Lock": Leases(expiry_of, 1),
+        "Semaphore": Leases(expiry_of, PERMITS),
+        "Election": Leadership(expiry_of),
+        "Queue": queue,
+    }
     for _, now, kind, method, arguments, result in history:
-        if not are_timers_exact and now - previous >= timedelta(seconds=5):
-            break  # the cluster may have stalled, and the model has no grace periods
-        previous = now
         models[kind].pass_to(now)
         getattr(models[kind], method)(now, result, *arguments)
     return queue, {(kind, method, bool(result)) for _, _, kind, method, _, result in history}
