@@ -77,11 +77,11 @@ class Members:
         assert process.returncode == code, f"{process.args[-1]}\n{said}"
         return said
 
-    def follow(self, section, before=lambda line: None):
+    def follow(self, section, before=lambda line: None, without=""):
         """Run the lines of a section, each by those whom its comment names."""
         block = PAGE.partition(f"\n## {section}\n")[2].partition("```console\n")[2].partition("```")[0]
         said = ""
-        for line, who in re.findall(r"^\$ (.*?) +# (.*)$", block, re.M):
+        for line, who in re.findall(r"^\$ (.*?) +# (.*)$", block.replace(without, ""), re.M):
             before(line)
             names = NAMES if who == "each" else who.split(", ")
             if line.endswith("&"):
@@ -93,7 +93,7 @@ class Members:
                 said = "".join(self.run(name, line) for name in names)
             else:
                 said = "".join(map(self.finish, [self.start(name, line) for name in names]))
-            if "quorate found" in line:
+            if "quorate found" in line or ("quorate join" in line and "$FINGERPRINT" not in line):
                 self.fingerprint = re.search(r"fingerprint +([0-9a-f]{64})", said)[1]
         return said
 
@@ -128,6 +128,20 @@ def found_and_replace(members, absent=None):
 def test_four_users_found_a_cluster_and_replace_a_member_by_three_approvals(members):
     found_and_replace(members)
     assert "NOPERM" in members.run("riga", "quorate invoke shop -- FLUSHALL || true")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_a_founded_cluster_turns_tls_on_and_then_replaces_a_member(members):
+    members.follow("Founding", without=" --tls")
+    assert members.run("oslo", "quorate invoke admin --timeout 60 -- INCR orders").strip() == "1"
+    members.kill()
+    members.follow("Turning TLS on later")
+    assert members.run("oslo", "quorate invoke admin --timeout 60 -- INCR orders").strip() == "2"
+    members.run("lima", "cp replica/cluster.toml ../public")
+    assert members.follow("Clients").strip() == "3"
+    members.follow("Approvals")
+    assert re.search("transport +.?tls", members.run("riga", "quorate settings shop"))
 
 
 @pytest.mark.long
