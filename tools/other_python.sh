@@ -4,13 +4,14 @@
 # Runs pytest with these arguments on another version of Python, in a virtual environment inside ENVIRONMENT, and with
 # the native extension that is built there. The interpreter is looked for on the PATH, and then fetched from conda-forge
 # if micromamba is there. If there is none, CI fails, and people get a warning.
+# With LOWEST=1, Quorate's dependencies have the lowest versions that pyproject.toml allows.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 version=$2
 environment=$(realpath "$1")
 shift 2
-own=$environment/python$version
-fetched=$own-from-conda-forge
+own=$environment/python$version${LOWEST:+-lowest}
+fetched=$environment/python$version-from-conda-forge
 
 works() { "$1" -c 'import ensurepip, venv' 2>/dev/null; }
 
@@ -23,7 +24,7 @@ find_python() {
   works "$fetched/bin/python" && echo "$fetched/bin/python"
 }
 
-if ! [ "$own/.installed" -nt requirements.lock ]; then
+if ! [[ $own/.installed -nt requirements.lock && $own/.installed -nt pyproject.toml ]]; then
   if ! python=$(find_python); then
     echo "NOT TESTED on Python $version: put python$version or micromamba on the PATH" >&2
     [ "${CI:-}" != true ]
@@ -34,6 +35,7 @@ if ! [ "$own/.installed" -nt requirements.lock ]; then
   needed=$("$python" -c 'import tomllib; print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"])')
   pip=("$own/bin/python" -m pip install --quiet --disable-pip-version-check)
   "${pip[@]}" $(tr ' ' '\n' <<<"$needed" | grep -v '^lupa') pytest pytest-timeout hypothesis redis
+  [ -z "${LOWEST:-}" ] || PIP_CONSTRAINT= "${pip[@]}" --only-binary :all: ${needed//>=/==}
   "${pip[@]}" --no-deps --editable .
   touch "$own/.installed"
 fi
