@@ -20,6 +20,9 @@ ON_OTHER_PYTHONS := tests/messages/test_codec.py tests/paper/test_4_2_normal_cas
   tests/core/test_compiled_nesting.py tests/client/test_sync.py tests/end_to_end/test_watch.py tests/repository/test_api_reference.py
 SOME_OBJECTS := $(patsubst %,tests/objects/%.py,test_objects test_direct_calls test_direct_path test_containers values/test_annotations \
   code/test_versions test_second_steps test_portable_frames)
+# Cheap tests of the other dependencies. `make random-scripts` runs the lowest lupa.
+WITH_LOWEST_VERSIONS := $(patsubst %,tests/%.py,cli/test_commands monitor/test_endpoint monitor/test_status store/test_tree \
+  redis/gateway/test_reading)
 ALL_OBJECTS := tests/objects --ignore tests/objects/test_types.py \
   --deselect tests/objects/code/test_imported_modules.py::test_a_backup_of_folders \
   --deselect tests/objects/like_python/test_generated_programs.py::test_a_fault_is_noticed
@@ -76,7 +79,7 @@ test-without-native:
 	QUORATE_NATIVE=0 $(BIN)/pytest -m 'not processes and not long' --quiet $(SHORT_IN_PYTHON) $(addprefix --ignore ,$(LONG_IN_PYTHON))
 
 test-on-debian-python:
-	$(call on_python,$(DEBIAN_PYTHON),$(SOME_OBJECTS))
+	LOWEST=1 $(call on_python,$(DEBIAN_PYTHON),$(SOME_OBJECTS) $(WITH_LOWEST_VERSIONS))
 
 test-on-newest-python:
 	$(call on_python,$(NEWEST_PYTHON),$(ALL_OBJECTS))
@@ -132,7 +135,7 @@ nfs-guest: $(VENV)/.installed native packages-for-nfs-guest  ## pjdfstest throug
 
 .PHONY: random-scripts
 random-scripts: $(VENV)/.installed-for-development native  ## 100,000 random Lua scripts at replicas with other hash seeds, libraries and free memory; ARGS=5000 runs fewer.
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/oldest lupa==2.4 hiredis==3.0.0 msgspec==0.19.0
+	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/oldest lupa==2.4 hiredis==3.1.0 msgspec==0.19.0
 	@QUORATE_RANDOM_SCRIPTS=$(or $(ARGS),100000) QUORATE_OTHER_LIBRARIES=$(abspath $(VENV)/oldest) nice -n 10 $(BIN)/pytest -q -s tests/redis/engine/test_random_scripts.py
 
 .PHONY: rolling-upgrade
@@ -143,6 +146,18 @@ rolling-upgrade: $(VENV)/.installed native  ## Upgrade a cluster of an earlier c
 deploy-check: $(VENV)/.installed-for-development  ## Check the files in deploy with the tools that are installed.
 	@type -P promtool >/dev/null || $(call apt_install,prometheus)
 	$(BIN)/pytest tests/monitor/test_deploy.py $(ARGS)
+
+.PHONY: machines-check packages-for-machines
+machines-check: packages-for-machines $(if $(filter systemd,$(ARGS)),,build/kubernetes/bin/kubectl) wheels  ## As root: the deployment guide under systemd and Kubernetes, while a client writes; ARGS="systemd --keep" keeps the machines.
+	@$(BIN)/python -m tools.machines.run $(ARGS)
+
+packages-for-machines:
+	@[ "$$(id -u)" = 0 ] || { echo "the machines need root" >&2; exit 1; }
+	@type -P debootstrap systemd-nspawn ip pgrep >/dev/null || $(call apt_install,debootstrap systemd-container iproute2 procps)
+
+build/kubernetes/bin/kubectl:
+	@type -P micromamba >/dev/null || { echo "Kubernetes comes from conda-forge: install micromamba, or give ARGS=systemd" >&2; exit 1; }
+	micromamba create --quiet --yes --prefix $(abspath build/kubernetes) --override-channels --channel conda-forge kubernetes-{server,client}=1.34 etcd
 
 .PHONY: sites-check
 sites-check: $(VENV)/.installed-for-development native-checked packages-for-chaos  ## As root: four replicas in network namespaces with delays; faults, their alerts in Prometheus, and a rolling restart.
@@ -161,6 +176,7 @@ mount-fsx: $(VENV)/.installed-for-development native  ## 200,000 operations of f
 	@$(call with_judge,fsx,0.3.2) $(abspath $(BIN))/python -m files.fuse.judges fsx $(ARGS)
 
 clean:  ## Remove the virtual environment and what tools have cached. Clusters' folders stay.
+	@[ ! -d build/machines/share ] || tools/machines/machines.sh down
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
