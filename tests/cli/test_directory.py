@@ -47,14 +47,16 @@ def test_every_command_takes_the_argument_the_option_the_variable_and_the_defaul
         arguments = [one for one in command.params if isinstance(one, click.Argument)]
         words = ["1" if one.required else "named" for one in arguments if one.required or "director" in one.name]
         required = [word for word in words if word != "named"]
-        directory, others = parse(command, *words)
+        options = [f"{one.opts[0]}=1" for one in command.params if one.required and one not in arguments]
+        required += options
+        directory, others = parse(command, *words, *options)
         assert directory == "named", name
         assert parse(command, *required) == ("quorate-data", others), name
         with monkeypatch.context() as patch:
             patch.setenv("QUORATE_DIR", "variable")
             assert parse(command, *required) == ("variable", others), name
             assert parse(command, *required, "--dir", "option") == ("option", others), name
-            assert parse(command, "--", *words) == ("named", others), name
+            assert parse(command, *options, "--", *words) == ("named", others), name
 
 
 @pytest.mark.parametrize(

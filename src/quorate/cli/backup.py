@@ -445,7 +445,7 @@ def _warn(summary: Summary, lacks_classes: bool) -> None:
     service = summary.configuration.service
     for version in summary.lacking_versions if lacks_classes else ():
         remedy = "copy a replica's `versions` into the client's folder or a rescued one, and back up again"
-        say(f"WARNING: it lacks version {version} of {service}.py: {remedy}")
+        say(f"WARNING: it lacks version {version} of {service}.py: {remedy}. An auditor's backup never has sources")
 
 
 def _print_summary(summary: Summary, anchor: Anchor, is_all_used: bool) -> None:

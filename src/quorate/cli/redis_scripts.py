@@ -67,7 +67,7 @@ def erasing(**options: Any) -> None:
 
     These are FLUSHALL, FLUSHDB, SWAPDB, and CONFIG SET of maxmemory or its policy. The replicas refuse them, also in
     scripts and transactions. DIRECTORY is the folder of an administrator, or a whole cluster's folder. A new client
-    may run them.
+    may run them. With multi_party an allowed client also needs `quorate proposal permit`.
 
     \b
     Example:  quorate redis erasing shop --deny application
