@@ -434,8 +434,8 @@ MUTANTS = [
     mutant(
         "decisions are not told to laggards",
         RESEND + "help_with_decisions",
-        "if entries:\n    core.send(message.replica, Decided(tuple(entries), core.replica_id))",
-        "if False:\n    core.send(message.replica, Decided(tuple(entries), core.replica_id))",
+        "core.send(message.replica, Decided(entries, core.replica_id))",
+        "pass",
         "partitions",
         budget=100,
         rule="STAT-1",
