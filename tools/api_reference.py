@@ -46,7 +46,7 @@ SECTIONS: Final = {
         *("Queue", "batteries.Taken", "Dict", "Set", "Counter"),
     ),
     "Replicated classes": (
-        *("replicated", "reads", "migration", "Map", "Log", "now", "random", "caller", "next_token"),
+        *("replicated", "reads", "migration", "Map", "SortedMap", "Log", "now", "random", "caller", "next_token"),
         *("open_object", "name_of", "call_at", "call_later", "cancel_call", "pretend"),
         *("caller_owner", "allows", "keeps"),
     ),
@@ -75,6 +75,7 @@ INTERNAL: Final = {
     },
     "LocalCluster": {"ask", "ask_later", "clock"},
     "Map": {"attach"},
+    "SortedMap": {"attach"},
     "TableService": {
         "checkpoint",
         "digest",

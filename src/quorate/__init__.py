@@ -48,7 +48,7 @@ if TYPE_CHECKING:
         WatchTimeout,
     )
     from quorate.objects.classes import migration, reads, replicated
-    from quorate.objects.containers import Log, Map
+    from quorate.objects.containers import Log, Map, SortedMap
     from quorate.objects.opened import aio, call
     from quorate.objects.permissions import allows, keeps
     from quorate.objects.surroundings import (
@@ -103,6 +103,7 @@ __all__ = [
     "Semaphore",
     "Service",
     "Set",
+    "SortedMap",
     "Store",
     "StoreService",
     "Table",
@@ -147,6 +148,7 @@ _MODULES = {
     "Set": "quorate.batteries",
     "Log": "quorate.objects.containers",
     "Map": "quorate.objects.containers",
+    "SortedMap": "quorate.objects.containers",
     "AsyncClient": "quorate.client.aio",
     "Client": "quorate.client.sync",
     "Context": "quorate.core.ports",

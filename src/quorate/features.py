@@ -85,3 +85,4 @@ RETURNED_DELIVERIES: Final = 5  # a cancelled `take` gives its item back
 NEWCOMERS_FOLLOW_LOG: Final = 5  # a replica that can read this format answers FETCH-LOG
 ORGANISATIONS: Final = 5  # keys have owners; auditors, permits and the setting `multi_party`
 INCREMENTAL_MEMORY_COUNT: Final = 5  # turning on maxmemory counts the existing keys over many batches
+SORTED_MAPS: Final = 5

@@ -41,7 +41,7 @@ from quorate import features
 from quorate.objects.checks.listed_sets import unsorted_dump, unsorted_loop
 from quorate.objects.checks.module_values import ModuleValues
 from quorate.objects.checks.outline import module_in
-from quorate.objects.containers import Log, Map
+from quorate.objects.containers import Log, Map, SortedMap
 from quorate.objects.descriptors import shows
 from quorate.objects.evolution.fingerprints import (
     LABEL,
@@ -59,6 +59,7 @@ from quorate.objects.surroundings import has_feature, hash_of, needs_surrounding
 from quorate.objects.values import codec
 from quorate.objects.values.hints import Given, Misfit, Type, are_simple, classes_of, record_of, type_of
 from quorate.objects.values.instances import is_written_out, layout_of, module_of
+from quorate.objects.values.order import SORTABLE, SORTABLE_TEXT
 from quorate.objects.values.records import annotations_of, class_variables_of, maker_of, namespace_of
 from quorate.objects.values.scopes import OpenScope, classes_in
 
@@ -252,7 +253,12 @@ class Kind:
     def containers(self) -> dict[str, type[Map[Any, Any] | Log[Any]]]:
         """The `Map` and `Log` fields, by name."""
         found = {name: get_origin(hint) or hint for name, hint in self.hints.items()}
-        return {name: cls for name, cls in found.items() if cls is Map or cls is Log}
+        return {name: cls for name, cls in found.items() if cls in (Map, SortedMap, Log)}
+
+    @cached_property
+    def sorted_maps(self) -> list[str]:
+        """The names of the `SortedMap` fields."""
+        return [name for name, cls in self.containers.items() if cls is SortedMap]
 
     @cached_property
     def tokens(self) -> tuple[str, ...]:
@@ -414,6 +420,9 @@ class Kind:
         )
         if problem := unsorted_dump(classes_of(self._annotations())):
             raise TypeError(problem)
+        for name in self.sorted_maps:
+            if not all(issubclass(cls, SORTABLE) for cls in classes_of(self.types[name].parts[:1])):
+                raise TypeError(f"the keys of {self.cls.__name__}.{name} have no order: {SORTABLE_TEXT}")
         for target in self.upgrades.keys() - {"", *self.containers}:
             raise TypeError(f"{self.cls.__name__}.{target} is no Map or Log: migrate it in `upgrade(self, old)`")
         for name in self.fields:

@@ -21,6 +21,7 @@ from quorate.objects import calls, timers
 from quorate.objects.arguments import read_arguments
 from quorate.objects.calls import Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
+from quorate.objects.containers import SortedMap
 from quorate.objects.deliveries import GIVE_BACK, Delivering
 from quorate.objects.descriptors import unreadable
 from quorate.objects.evolution.migrations import ONLY_IN_METHODS, write_catalogue
@@ -108,6 +109,18 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
 def _with_defaults(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
     """Store an object with defaults for newly added fields, and return its row."""
     rows.put(key, row := stored.load(rows, key, row).stored_alone())
+    return row
+
+
+def _unindexed(stored: StoredClass, rows: Rows, key: bytes) -> list[SortedMap[Any, Any]]:
+    found = (stored.container(rows, key, name) for name in stored.kind.sorted_maps)
+    return [one for one in found if isinstance(one, SortedMap) and one and one._head().index is None]
+
+
+def _with_indexes(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
+    """Index the fields that have changed from `Map` to `SortedMap`."""
+    for container in _unindexed(stored, rows, key):
+        container._index()
     return row
 
 
@@ -313,6 +326,8 @@ class Execution:
                 row = self._migrate(migrate, stored, key, row)
             if stored.kind.varying and not shapes_in(row).keys() >= set(stored.kind.varying):
                 row = self._migrate(_with_defaults, stored, key, row)
+            if stored.kind.sorted_maps and _unindexed(stored, self._rows, key):
+                self._migrate(_with_indexes, stored, key, row)
             return stored.load(self._rows, key, row)
         except Exception as error:
             fail_call(error)

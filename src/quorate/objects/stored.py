@@ -23,7 +23,7 @@ from quorate.contract.nesting import call_nested, with_equal_nesting
 from quorate.errors import NotReady
 from quorate.objects.checks.floats import warn_of_floats
 from quorate.objects.classes import Kind, no_field
-from quorate.objects.containers import Log, Map
+from quorate.objects.containers import Log, Map, SortedMap, has_index
 from quorate.objects.containers.base import Container, Contents
 from quorate.objects.evolution.conversions import ENTRIES, Conversions, Stage, places_of
 from quorate.objects.evolution.migrations import Declared, History, Migration
@@ -262,9 +262,10 @@ class StoredClass:
         self, rows: Rows, key: bytes, name: str, contents: Contents | None = None
     ) -> Map[Any, Any] | Log[Any]:
         """Return an object's Map or Log, even if the field was removed."""
-        cls = Map if self.history.containers[name][0] else Log
-        contents = contents or self._contents.get(name) or self._contents_of(name)
-        return cls._attached(rows, _prefix_of(key, name), contents)
+        head_key, cls = _prefix_of(key, name), Map if self.history.containers[name][0] else Log
+        if cls is Map and (name in self.kind.sorted_maps if contents is None else has_index(rows, head_key)):
+            cls = SortedMap
+        return cls._attached(rows, head_key, contents or self._contents.get(name) or self._contents_of(name))
 
     def load(self, rows: Rows, key: bytes, row: bytes | None) -> Loaded:
         """Load a migrated row, or a new object if *row* is None. Raises TypeError if a field has the wrong type."""

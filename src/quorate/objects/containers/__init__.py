@@ -10,3 +10,5 @@ entries that changed, so it may have a million of them.
 
 from quorate.objects.containers.log import Log as Log
 from quorate.objects.containers.map import Map as Map
+from quorate.objects.containers.map import has_index as has_index
+from quorate.objects.containers.sorted_map import SortedMap as SortedMap

@@ -29,7 +29,7 @@ from msgspec.structs import replace
 
 from quorate.objects import calls
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
-from quorate.objects.rows import ALIAS, Entry, encode, new_prefix, read_entry
+from quorate.objects.rows import ALIAS, Entry, Rows, discard, encode, new_prefix, read_entry
 from quorate.objects.values import codec
 from quorate.objects.values.forms import EVERY_SECOND, Form, add_form, paired, pairs_in_a_row
 from quorate.objects.values.hints import VARIABLE, Misfit
@@ -50,15 +50,24 @@ class _Head(msgspec.Struct, array_like=True):
     """Key prefix of the entries. None means the head's own key, as in state format 2."""
     classes: dict[str, int] = {}
     """Checksums of the class definitions that the encoded keys depend on (`keys.marks_of`)."""
+    index: tuple[bytes, int] | None = None
+    """The key prefix and the allocated nodes of a `SortedMap`'s index. The row omits None."""
 
 
 _read_head: Final = msgspec.msgpack.Decoder(_Head).decode
+
+
+def has_index(rows: Rows, head_key: bytes) -> bool:
+    """Whether the stored entries are those of a `SortedMap`, whatever the field's annotation is now."""
+    return (row := rows.get(head_key)) is not None and _read_head(row).index is not None
 
 
 class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
     """A field that is used like a `dict`. It stores each entry by itself, so it may be large.
 
     Example: `prices: quorate.Map[str, int] = quorate.Map()`"""
+
+    _keeps_index = False
 
     def __init__(self, values: Mapping[_Key, _Value] | Iterable[tuple[_Key, _Value]] = (), **named: _Value) -> None:
         super().__init__()
@@ -68,7 +77,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
     @classmethod
     def fromkeys(cls, keys: Iterable[Any], value: Any = None) -> Map[Any, Any]:
         """As `dict.fromkeys`."""
-        return Map(dict.fromkeys(keys, value))
+        return (cls if cls._keeps_index else Map)(dict.fromkeys(keys, value))
 
     def __getitem__(self, key: _Key) -> _Value:
         place, entry = self._find(key)
@@ -138,6 +147,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         """Remove all entries, in constant time."""
         head = self._head()
         if head.first is not None:
+            self._discard_index(head)
             self._discard(self._prefix(head), head.first)
 
     def copy(self) -> dict[_Key, _Value]:
@@ -172,7 +182,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return self
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Map, (self.copy(),)
+        return type(self) if self._keeps_index else Map, (self.copy(),)
 
     @recursive_repr("{...}")
     def __repr__(self) -> str:
@@ -323,9 +333,17 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return head
 
     def _put_head(self, head: _Head) -> None:
-        self._rows.put(self._head_key, encode(head) if head.count else None)
+        if head.index is not None and not self._keeps_index:  # the field was a SortedMap
+            self._discard_index(head)
+            head.index = None
+        row = head if head.index else (head.count, head.first, head.last, head.prefix, head.classes)
+        self._rows.put(self._head_key, encode(row) if head.count else None)
         if self._may_cache:
             self._cached_head = head if head.count else None
+
+    def _discard_index(self, head: _Head) -> None:
+        if head.index is not None:
+            discard(self._rows, head.index[0], 0, head.index[1])
 
     def _prefix(self, head: _Head) -> bytes:
         return head.prefix or self._head_key

@@ -201,6 +201,8 @@ def updated(
         for target, chain in kind.chains.items():
             history.inherited[target] = sorted({*history.inherited.get(target, ()), *(link.name for link in chain)})
         objections += _forbidden_uses(kind)
+        if kind.sorted_maps and state_format < features.SORTED_MAPS:
+            objections.append(f"the SortedMap of {kind.name} needs state format 5: first upgrade with the old classes")
         for name, method in kind.methods.items():
             history.signatures[name] = _with_signature(list(method.types), history.signatures.get(name, []))
     return new, objections + (misplaced(own) if refuses_guesses else [])
@@ -441,7 +443,7 @@ def _records_in(kind: Kind, fields: tuple[str, ...]) -> list[type]:
 def _note_containers(history: History, kind: Kind, is_of_format_2: bool) -> list[str]:
     objections = []
     for name, cls in kind.containers.items():
-        form = cls is Map, _kinds_of_keys(kind.types[name].parts[0]) if cls is Map else []
+        form = (True, _kinds_of_keys(kind.types[name].parts[0])) if issubclass(cls, Map) else (False, [])
         was_map, before = history.containers.get(name, form)
         if was_map != form[0] or (form[1] and not set(before) <= set(form[1])):
             objections.append(

@@ -141,7 +141,7 @@ FORMS: Final[dict[type, Form]] = {
     msgspec.Raw: Form(26, lambda raw: (bytes(raw),), msgspec.Raw),
     Ext: Form(27, lambda ext: (ext.code, bytes(ext.data)), Ext),
 }
-"""The encoding of each supported type, by exact type. `objects.containers` adds the tags 28 and 29."""
+"""The encoding of each supported type, by exact type. `objects.containers` adds the tags 28 to 30."""
 BY_TAG: Final = {form.tag: form for form in FORMS.values()}
 INSTANCE: Final = 64
 """The tag of an instance of a user's class (`objects.values.instances.Parts`)."""

@@ -1,0 +1,104 @@
+"""The index of a `quorate.SortedMap`: a B+ tree from bytes to integers, with one row per node. Node 0 is the root.
+
+Nodes are removed when they are empty, and never merged. The height is logarithmic in the number of insertions.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from quorate.objects.rows import Rows, encode
+
+FANOUT: Final = 48
+
+
+class _Node(msgspec.Struct, array_like=True, gc=False):
+    is_leaf: bool
+    keys: list[bytes]
+    """In an inner node, the lower bound of each child. That of the first child is ignored."""
+    values: list[int]
+    """In an inner node, the numbers of the children."""
+
+    def child_for(self, key: bytes) -> int:
+        return bisect_right(self.keys, key, 1) - 1
+
+
+_read_node: Final = msgspec.msgpack.Decoder(_Node).decode
+
+
+class Index:
+    """A tree in the rows that begin with *prefix*. The caller stores *allocated*, the next free node number."""
+
+    def __init__(self, rows: Rows, prefix: bytes, allocated: int = 1) -> None:
+        self._rows, self.prefix, self.allocated = rows, prefix, allocated
+
+    def build(self, items: dict[bytes, int]) -> None:
+        """Fill a new tree."""
+        keys = sorted(items)
+        self._put_root(_Node(True, keys, [items[key] for key in keys]))
+
+    def insert(self, key: bytes, value: int) -> None:
+        """Add a key that is absent."""
+        for number, node, position in self._path_up(key):
+            position += not node.is_leaf
+            node.keys.insert(position, key)
+            node.values.insert(position, value)
+            if len(node.keys) <= FANOUT:
+                self._put(number, node)
+                return
+            if number == 0:
+                self._put_root(node)
+                return
+            half = FANOUT // 2
+            key, value = node.keys[half], self._new_node(node, slice(half, None))
+            del node.keys[half:], node.values[half:]
+            self._put(number, node)
+
+    def remove(self, key: bytes) -> None:
+        """Remove a key that is present. With the last key, the tree ceases to exist."""
+        for number, node, position in self._path_up(key):
+            del node.keys[position], node.values[position]
+            self._put(number, node)
+            if node.keys:
+                return
+
+    def scan(self, low: bytes, high: bytes, reverse: bool, number: int = 0) -> Iterator[tuple[bytes, int]]:
+        """Yield the items with `low <= key < high`. The tree must not change meanwhile."""
+        node, step = self._get(number), -1 if reverse else 1
+        if node.is_leaf:
+            span = slice(bisect_left(node.keys, low), bisect_left(node.keys, high))
+            yield from zip(node.keys[span][::step], node.values[span][::step], strict=True)
+        else:
+            for child in node.values[node.child_for(low) : node.child_for(high) + 1][::step]:
+                yield from self.scan(low, high, reverse, child)
+
+    def _path_up(self, key: bytes) -> list[tuple[int, _Node, int]]:
+        """Return the nodes from the key's leaf to the root, each with its number and the key's position."""
+        path, number = [], 0
+        while not (node := self._get(number)).is_leaf:
+            path.append((number, node, position := node.child_for(key)))
+            number = node.values[position]
+        return [(number, node, bisect_left(node.keys, key)), *reversed(path)]
+
+    def _put_root(self, node: _Node) -> None:
+        """Store a root of any size, adding levels until it fits."""
+        size = FANOUT * 3 // 4
+        while len(node.keys) > FANOUT:
+            children = [self._new_node(node, slice(start, start + size)) for start in range(0, len(node.keys), size)]
+            node = _Node(False, node.keys[::size], children)
+        self._put(0, node)
+
+    def _new_node(self, source: _Node, span: slice) -> int:
+        self._put(self.allocated, _Node(source.is_leaf, source.keys[span], source.values[span]))
+        self.allocated += 1
+        return self.allocated - 1
+
+    def _get(self, number: int) -> _Node:
+        return _read_node(self._rows.get(self.prefix + encode(number)))
+
+    def _put(self, number: int, node: _Node) -> None:
+        self._rows.put(self.prefix + encode(number), encode(node) if node.keys else None)

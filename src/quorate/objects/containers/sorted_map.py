@@ -1,0 +1,152 @@
+"""`quorate.SortedMap`: the rows of a `Map`, and an index. So a field can change between the two, and no entry moves.
+
+An index key is an entry's sort key followed by its place. Its value is the offset of the place.
+"""
+
+from __future__ import annotations
+
+import operator
+import re
+from collections.abc import Iterator
+from itertools import islice
+from typing import Any, Final, TypeVar
+
+from msgspec.structs import replace
+
+from quorate import features
+from quorate.objects.containers.index import FANOUT, Index
+from quorate.objects.containers.map import Map
+from quorate.objects.rows import Entry, new_prefix
+from quorate.objects.surroundings import has_feature
+from quorate.objects.values.forms import FORMS, add_form, paired
+from quorate.objects.values.order import sort_key
+
+_Key = TypeVar("_Key")
+_Value = TypeVar("_Value")
+
+_KEY_BYTES_MAX: Final = 4096
+_END: Final = b"\xff"
+"""Greater than every index key."""
+_TAG: Final = 30
+
+
+class SortedMap(Map[_Key, _Value]):
+    """A `Map` in the order of its keys: text, bytes, numbers, dates, times, UUIDs, or tuples of these.
+
+    Example: `payments: quorate.SortedMap[tuple[date, int], Payment] = quorate.SortedMap()`"""
+
+    _keeps_index = True
+
+    def range(
+        self, start: Any = None, stop: Any = None, *, limit: int | None = None, reverse: bool = False, after: Any = None
+    ) -> list[tuple[_Key, _Value]]:
+        """Return up to *limit* pairs of key and value with `start <= key < stop`. None means no bound.
+
+        With *reverse*, the greatest key comes first. For the next page, pass the last key as *after*; it need not exist
+        any more. Raises TypeError if a bound cannot be compared with the keys.
+
+        Example: `self.payments.range((monday,), (friday,), limit=100)`
+        """
+        if limit is not None and limit < 0:
+            raise ValueError("the limit of a range cannot be negative: pass None for all entries")
+        low = b"" if start is None else self._bound(start)[0]
+        high = _END if stop is None else self._bound(stop)[0]
+        if after is not None:
+            low, high = _remainder(low, high, self._bound(after)[1], reverse)
+        return [self._item(key[offset:]) for key, offset in self._scan(low, high, reverse, limit)]
+
+    def after(self, key: _Key | None, count: int) -> list[_Key]:
+        """Return up to *count* keys that are greater than *key*, or the first ones if it is None."""
+        return [found for found, _ in self.range(after=key, limit=count)]
+
+    def before(self, key: _Key) -> _Key | None:
+        """The greatest key that is less than *key*, or None."""
+        return next((found for found, _ in self.range(after=key, limit=1, reverse=True)), None)
+
+    def _bound(self, bound: Any) -> tuple[bytes, bytes]:
+        """Return a bound's sort key and index key. Python compares it with its neighbours, because the index would
+        silently put a `date` before every `datetime`."""
+        whole, length = self._index_item(self._find(bound)[0], bound)
+        position = whole[:length]
+        for key, offset in self._scan(b"", position, True, 1) + self._scan(position, _END, False, 1):
+            try:
+                operator.lt(bound, self._key(key[offset:], self._known(key[offset:])))
+            except TypeError:
+                problem = f"a bound cannot be compared with the keys of {self._contents.title}"
+                raise TypeError(f"{problem}: use their types, and a time zone only if they have one") from None
+        return position, whole
+
+    def _item(self, place: bytes) -> tuple[Any, Any]:
+        entry = self._known(place)
+        return self._key(place, entry), self._value(place, entry)
+
+    def _scan(self, low: bytes, high: bytes, reverse: bool, limit: int | None) -> list[tuple[bytes, int]]:
+        count = len(self) if limit is None else min(limit, len(self))
+        return list(islice(self._index().scan(low, high, reverse), count)) if count else []
+
+    def _walk(self, *, is_backwards: bool = False) -> Iterator[tuple[bytes, Entry]]:
+        low, high, count = b"", _END, len(self)
+        while batch := self._scan(low, high, is_backwards, FANOUT):
+            last = self._head().last
+            for key, offset in batch:
+                yield key[offset:], self._known(key[offset:])
+                if len(self) != count or self._head().last != last:
+                    raise RuntimeError("dictionary keys changed during iteration")
+            low, high = _remainder(low, high, batch[-1][0], is_backwards)
+
+    def _page(self, cursor: str | None, count: int) -> tuple[list[tuple[Any, Any]], str | None]:
+        if cursor is not None and not re.fullmatch("([0-9a-f]{2})+", cursor):
+            raise LookupError("no entry is at this cursor: start again without it")
+        found = self._scan(bytes.fromhex(cursor or ""), _END, False, count + 1)
+        following = found.pop()[0].hex() if len(found) > count else None
+        return [self._item(key[offset:]) for key, offset in found], following
+
+    def _add(self, place: bytes, key: Any) -> Entry:
+        item = self._index_item(place, key)
+        index = self._index() if self else None
+        entry = super()._add(place, key)
+        if index is None:
+            self._index()
+        else:
+            index.insert(*item)
+            self._note_index(index)
+        return entry
+
+    def _remove(self, place: bytes, entry: Entry) -> None:
+        self._index().remove(sort_key(self._key(place, entry)) + place)
+        super()._remove(place, entry)
+
+    def _index_item(self, place: bytes, key: Any) -> tuple[bytes, int]:
+        if len(place) > _KEY_BYTES_MAX:
+            raise ValueError(f"a key of {self._contents.title} has more than {_KEY_BYTES_MAX:,} bytes: shorten it")
+        position = sort_key(key)
+        return position + place, len(position)
+
+    def _index(self) -> Index:
+        """Return the index of a map that has entries. If a `Map` has stored them, build it first."""
+        if (stored := self._head().index) is not None:
+            return Index(self._rows, *stored)
+        items = dict(self._index_item(place, self._key(place, entry)) for place, entry in super()._walk())
+        index = Index(self._rows, new_prefix(self._rows))
+        index.build(items)
+        self._note_index(index)
+        return index
+
+    def _note_index(self, index: Index) -> None:
+        head, stored = self._head(), (index.prefix, index.allocated)
+        if head.index != stored:
+            self._put_head(replace(head, index=stored))
+
+
+def _remainder(low: bytes, high: bytes, last: bytes, reverse: bool) -> tuple[bytes, bytes]:
+    """Narrow a range of index keys to those that a scan visits after *last*."""
+    return (low, min(high, last)) if reverse else (max(low, last + b"\0"), high)
+
+
+def _decode(*parts: Any) -> SortedMap[Any, Any]:
+    if not has_feature(features.SORTED_MAPS):
+        raise KeyError(_TAG)  # as in a release that lacks the tag
+    return SortedMap(paired(parts))
+
+
+add_form(SortedMap, FORMS[Map]._replace(tag=_TAG, make=_decode))

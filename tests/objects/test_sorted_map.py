@@ -1,0 +1,150 @@
+"""`quorate.SortedMap`, judged by `sortedcontainers`."""
+
+from copy import deepcopy
+from datetime import UTC, date, datetime, time, timedelta, timezone
+from decimal import Decimal
+from random import Random
+from uuid import UUID
+
+import pytest
+from sortedcontainers import SortedDict
+
+import quorate
+from quorate.core.ports import Context
+from quorate.objects.containers import index
+
+PLAIN = "m: quorate.Map[int, int] = quorate.Map()"
+SORTED = PLAIN.replace("Map", "SortedMap")
+
+
+def zone(random):
+    return timezone(timedelta(hours=random.randint(-12, 12)))
+
+
+KEYS = {
+    "text": lambda random: "".join(random.choices("\0\1aé\ud800\uffff😀", k=random.randrange(4))),
+    "bytes": lambda random: bytes(random.choices(b"\0\1\xff", k=random.randrange(6))),
+    "integer": lambda random: random.randint(-20, 20) * 10 ** random.choice((0, 1, 2, 30)),
+    "decimal": lambda random: Decimal(random.randint(-120, 120)).scaleb(random.randint(-2, 2)),
+    "number": lambda random: random.choice((1, 0.1, Decimal("0.10"), float("inf"))) * (random.randint(-30, 30) or 1),
+    "date": lambda random: date.min + timedelta(random.randrange(3_000_000)),
+    "datetime": lambda random: datetime(2030, 1, random.randint(1, 5), random.randrange(24), tzinfo=zone(random)),
+    "time": lambda random: time(random.randrange(24), tzinfo=zone(random)),
+    "duration": lambda random: timedelta.max / 101 * random.randint(-100, 100),
+    "uuid": lambda random: UUID(int=random.getrandbits(128)),
+    "tuple": lambda random: (KEYS["text"](random)[:1], (KEYS["integer"](random),), b"")[: random.randrange(4)],
+}
+
+
+@quorate.replicated
+class Shelf:
+    entries: quorate.SortedMap = quorate.SortedMap()
+
+    def change(self, added: list, removed: list, fails: bool = False) -> None:
+        self.entries.update(added)
+        for key in removed:
+            del self.entries[key]
+        if fails:
+            raise ValueError
+
+    @quorate.reads
+    def page(self, options: dict) -> list:
+        return self.entries.range(**options)
+
+    @quorate.reads
+    def everything(self) -> quorate.SortedMap:
+        return self.entries
+
+
+@pytest.mark.parametrize("kind", KEYS)
+def test_it_agrees_with_sortedcontainers(replica_of, monkeypatch, kind):
+    monkeypatch.setattr(index, "FANOUT", 4)
+    random, model, shelf = Random(kind), SortedDict(), replica_of(Shelf).open(Shelf, "a")
+    for step in range(120):
+        added = [(KEYS[kind](random), step) for _ in range(random.randrange(8))]
+        removed = random.sample(list(model), min(len(model), 12 if 60 < step < 90 else 1))
+        if step % 7 == 0:
+            with pytest.raises(ValueError):
+                shelf.change(added, removed, True)
+        else:
+            shelf.change(added, removed)
+            model.update(added)
+            for key in removed:
+                del model[key]
+        start, stop, after = (random.choice([None, KEYS[kind](random), *model.keys()[9:10]]) for _ in range(3))
+        limit, reverse = random.choice((None, 0, 5, 1 << 70)), random.random() < 0.5
+        keys = model.irange(start, stop, (True, False), reverse)
+        keys = [key for key in keys if after is None or (key < after if reverse else key > after)][:limit]
+        page = shelf.page({"start": start, "stop": stop, "after": after, "limit": limit, "reverse": reverse})
+        assert page == [(key, model[key]) for key in keys]
+    copy = deepcopy(shelf.everything())
+    assert copy.range() == list(copy.items()) == list(model.items())
+    assert list(reversed(copy)) == list(reversed(model))
+    assert copy.popitem() == model.popitem()
+
+
+def test_mistakes_are_refused_and_change_nothing():
+    entries = quorate.SortedMap({(name, datetime(2030, 1, 1, tzinfo=UTC)): 1 for name in "abc"})
+    for bound in ("b", ("b", date(2030, 1, 1)), ("b", datetime(2030, 1, 1))):
+        with pytest.raises(TypeError, match="cannot be compared"):
+            entries.range(bound)
+    for key in (None, ("a", frozenset()), Decimal("NaN"), "x" * 5000):
+        with pytest.raises((TypeError, ValueError), match="key of"):
+            entries[key] = 1
+    assert len(entries) == len(entries.range()) == 3
+    with pytest.raises(RuntimeError, match="during iteration"):
+        list(map(entries.pop, entries))
+
+
+def test_an_annotation_without_order_is_refused(quorate_cluster):
+    @quorate.replicated
+    class Unordered:
+        entries: quorate.SortedMap[tuple[str, int | None], int] = quorate.SortedMap()
+
+    with pytest.raises(quorate.ConfigurationError, match="have no order"):
+        quorate_cluster.open(Unordered, "a")
+
+
+def test_inspection_pages_in_order_past_a_removed_key(quorate_cluster):
+    shelf = quorate_cluster.open(Shelf, "a")
+    shelf.change([(key, 0) for key in "dcba"], [])
+    first = quorate_cluster.show(shelf, limit=2)["containers"]["entries"]
+    shelf.change([], ["c"])
+    rest = quorate_cluster.show(shelf, field="entries", cursor=first["cursor"])["containers"]["entries"]
+    assert first["entries"] + rest["entries"] == [("a", 0), ("b", 0), ("d", 0)]
+
+
+@pytest.mark.parametrize("last", [SORTED, PLAIN, "n: int = 0"])
+def test_a_field_changes_from_a_map_and_back_and_leaves_no_rows(bank_of, last):
+    bank = bank_of(PLAIN)
+    bank["a"].do("self.m.update({-n: n for n in range(200)})")
+    bank.switch(SORTED)
+    for path in ("ordered", "read"):
+        assert bank["a"].show("self.m.range(-1)") == "[(-1, 1), (0, 0)]"
+        assert bank.asked[-1] == path
+    bank.switch(PLAIN)
+    bank["a"].do("del self.m[-1]; self.m[7] = 7")
+    bank.switch(SORTED)
+    bank["a"].do("self.m[3] = 3")
+    bank.restart()
+    assert bank["a"].show("self.m.after(-2, 9), self.m.before(5)") == "([0, 3, 7], 3)"
+    bank["a"].do("self.m = {n: n for n in range(99)}")
+    bank.switch(last)
+    bank.delete(bank["a"])
+    bank.service.tick(Context(b"", bank.time, b"", 1))
+    assert len(bank.service.table) < 8
+
+
+@pytest.mark.parametrize("first", [PLAIN, "m: dict[int, int] = {}"])
+def test_entries_migrate_with_the_change(bank_of, first):
+    bank = bank_of(first)
+    bank["a"].do("self.m.update({2: 2, 1: 1})")
+    bank.switch(SORTED.replace("int]", "str]") + "\n@staticmethod\ndef upgrade_m(old): return str(old)")
+    assert bank["a"].show("self.m.range()") == "[(1, '1'), (2, '2')]"
+
+
+def test_format_4_refuses_it(bank_of):
+    bank = bank_of(PLAIN)
+    bank.state_format = 4
+    with pytest.raises(ValueError, match="state format 5"):
+        bank.switch(SORTED)
