@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any, Final, NoReturn
 
 import click
-import msgspec
 
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import ClusterCommand, directory_argument
@@ -19,9 +18,10 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import Answered, invoke_with_receipt, receipt_option
 from quorate.client.aio import AsyncClient, connect
 from quorate.errors import ConfigurationError, RequestFailed
-from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, Returned, decode_answer, encode_plain
+from quorate.objects.calls import JSON_SUFFIX, RaisedWithFrames, Returned, decode_answer
 from quorate.objects.classes import NAMES
-from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
+from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SCHEMAS, SHOW
+from quorate.objects.json_calls import describe_error, encode_call
 from quorate.objects.tracebacks import format_frames
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
@@ -164,7 +164,9 @@ def call(
     """
     if not name:
         raise ConfigurationError("NAME is empty: name an object")
-    answered = _invoke(directory, timeout, _call(kind, name, method, {WORDS: list(map(_parse, arguments))}), receipt)
+    words = {WORDS: list(map(_parse, arguments))}
+    in_format_5 = None if method.startswith("*") else _call(kind, name, method + JSON_SUFFIX, words)
+    answered = _invoke(directory, timeout, _call(kind, name, method, words), receipt, in_format_5)
     result = _result_of(answered, as_json)
     if as_json:
         print_json({"result": as_json_value(result)})
@@ -181,8 +183,7 @@ def _parse(word: str) -> tuple[str | None, str, Any]:
 
 def _call(kind: str, name: str, method: str, arguments: dict[str, Any]) -> bytes:
     try:
-        written = codec.write_arguments(arguments, Scope())
-        return encode_plain([WITH_TYPES, Call(kind, name, method, msgspec.Raw(written))])
+        return encode_call(kind, name, method, arguments)
     except (TypeError, UnicodeError) as error:
         raise ConfigurationError(f"the arguments cannot be sent: {error}") from None
 
@@ -192,15 +193,20 @@ def _send(directory: Path, timeout: float, as_json: bool, operation: bytes) -> A
     return _result_of(_invoke(directory, timeout, operation), as_json)
 
 
-def _invoke(directory: Path, timeout: float, operation: bytes, receipt: Path | None = None) -> Answered:
+def _invoke(
+    directory: Path, timeout: float, operation: bytes, receipt: Path | None = None, in_format_5: bytes | None = None
+) -> Answered:
     _, configuration = load_requester(directory, ask_passphrase)
     if not has_classes(configuration.service):
         raise ConfigurationError(f"{configuration.service} has no replicated classes: use `quorate invoke`")
 
     async def invoke() -> Answered:
         async with connect(directory, wait_seconds=timeout) as client:
-            answered = await invoke_with_receipt(client, operation, timeout, receipt)
-            if not isinstance(decode_answer(answered.result), Returned) and await _has_older_format(client, timeout):
+            chosen = in_format_5 if in_format_5 and await _knows(client, SCHEMAS.name, timeout) else operation
+            answered = await invoke_with_receipt(client, chosen, timeout, receipt)
+            if not isinstance(decode_answer(answered.result), Returned) and not await _knows(
+                client, CLASSES.name, timeout
+            ):
                 raise RequestFailed("this command needs state format 4: run `quorate upgrade`")
             return answered
 
@@ -215,19 +221,17 @@ def _result_of(answered: Answered, as_json: bool) -> Any:
     return codec.read(answer.values[0], Scope())
 
 
-async def _has_older_format(client: AsyncClient, timeout: float) -> bool:
-    answer = await client.ask_later(_call("", "", CLASSES.name, {}), only_reads=True, timeout=timeout)
-    return not isinstance(decode_answer(answer), Returned)
+async def _knows(client: AsyncClient, method: str, timeout: float) -> bool:
+    answer = await client.ask_later(_call("", "", method, {}), only_reads=True, timeout=timeout)
+    return isinstance(decode_answer(answer), Returned)
 
 
 def _fail(answer: RaisedWithFrames, as_json: bool) -> NoReturn:
-    kind, _, attributes, (_, arguments), _ = codec.read(answer.error, Scope())
-    message = ", ".join(one if type(one) is str else as_text(one) for one in arguments)
-    notes = list(map(str, attributes.get("__notes__", ())))
+    error = describe_error(answer)
     if as_json:
-        frames = [{"module": module, "line": line, "function": function} for module, line, function in answer.frames]
-        print_json({"error": {"type": kind, "message": message, "notes": notes, "traceback": frames}})
+        print_json({"error": error})
     else:
         traceback = format_frames(answer.frames).split("\n") if answer.frames else []
-        click.echo("\n".join(map(printable, [*traceback, f"{kind}: {message}", *notes])), err=True)
+        lines = [*traceback, f"{error['type']}: {error['message']}", *error["notes"]]
+        click.echo("\n".join(map(printable, lines)), err=True)
     sys.exit(1)

@@ -8,6 +8,7 @@ import msgspec
 
 from quorate import features
 from quorate.contract.nesting import with_equal_nesting
+from quorate.objects.json_calls import JsonMethod
 from quorate.objects.lock_queues import TICKET, has_queue, is_ticket
 from quorate.objects.methods import Method
 from quorate.objects.stored import StoredClass
@@ -23,6 +24,8 @@ def read_arguments(
     """Decode a call's arguments. Return them by name, with the caller's waiter id if it is queued for a lock. Raises
     TypeError if the method does not take them, or whatever a validator raises.
     """
+    if type(method) is JsonMethod:
+        return method.read_json(written, stored.scope, is_strict=stored.is_strict), None
     problem, ticket = "", None
     if has_types:
         bound, problem = codec.read_arguments(written, stored.scope, is_strict=stored.is_strict)

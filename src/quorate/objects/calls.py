@@ -89,6 +89,8 @@ class RaisedWithFrames(RaisedWithTypes, frozen=True, tag=3):
 
 
 WITH_TYPES: Final = Call("", "", "*3", msgspec.Raw(b"\x90"))
+JSON_SUFFIX: Final = ".json"
+"""Follows the name of a method whose arguments and result are JSON (`objects.json_calls`)."""
 
 decode_calls: Final = msgspec.msgpack.Decoder(list[Call]).decode
 decode_answer: Final = msgspec.msgpack.Decoder(Returned | Raised | ReturnedWithTypes | RaisedWithFrames).decode

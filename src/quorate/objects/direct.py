@@ -19,12 +19,13 @@ from quorate import features
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
 from quorate.objects.arguments import read_arguments
-from quorate.objects.calls import Call
+from quorate.objects.calls import JSON_SUFFIX, Call
 from quorate.objects.checks.class_values import Baseline
 from quorate.objects.containers.base import Container
 from quorate.objects.evolution.outdated import as_one_call
 from quorate.objects.execution import BYTE_WORK, ROW_WORK, Service
 from quorate.objects.format_2.classes import OF_SERVICE
+from quorate.objects.json_calls import JsonMethod
 from quorate.objects.lock_queues import Queued
 from quorate.objects.methods import Method
 from quorate.objects.rows import ChangedRows, Rows
@@ -131,11 +132,18 @@ def plans_of(served: Served, state_format: int) -> dict[str, dict[str, Plan]]:
     """Return the plans of all methods that can take the fast path, by class name and method name."""
     return {
         stored.kind.name: {
-            name: _plan(served, stored, method, state_format) for name, method in stored.kind.methods.items()
+            name: _plan(served, stored, method, state_format) for name, method in _methods(stored, state_format).items()
         }
         for stored in served.classes.values()
         if served.is_the_only_one(stored) and _is_ordinary(stored) and stored.kind.full_name not in served.kept
     }
+
+
+def _methods(stored: StoredClass, state_format: int) -> dict[str, Method]:
+    methods = stored.kind.methods
+    if state_format < features.JSON_CALLS:
+        return methods
+    return methods | {name + JSON_SUFFIX: JsonMethod(method) for name, method in methods.items()}
 
 
 def is_exempt(served: Served, calls: Sequence[Call], state_format: int) -> bool:
@@ -187,7 +195,7 @@ def _plan(served: Served, stored: StoredClass, method: Method, state_format: int
 
 def _simple_parameters(method: Method) -> list[tuple[str, type, Any]] | None:
     needs_run = method.is_async or method.is_decorated or method.keywords or method.name == "__iter__"
-    if needs_run or not are_simple(method.types.values()):
+    if needs_run or isinstance(method, JsonMethod) or not are_simple(method.types.values()):
         return None
     defaults = {name: value for name, value in method.defaults.items() if type(value) in SIMPLE}
     return [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]

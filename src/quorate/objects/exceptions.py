@@ -5,7 +5,7 @@ from __future__ import annotations
 import builtins
 from contextlib import suppress
 from functools import cache, partial
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -16,11 +16,15 @@ from quorate.objects.values.messages import equal_everywhere
 from quorate.objects.values.scopes import Scope
 from quorate.objects.values.validation_errors import arguments_of, is_validation_error, validation_error
 
+ORIGIN: Final = "__quorate_origin__"
+"""The attribute that says which step of a JSON call raised an exception (`objects.json_calls`)."""
+
 
 def write_exception(error: Exception) -> bytes:
     """Encode an exception. A part that cannot be serialized is replaced by the name of its type."""
     layout: Any = layout_of(type(error))
     name, module, attributes, ((made_from, arguments),) = layout.take_apart(error)
+    vars(error).pop(ORIGIN, None)  # a module may raise the same instance again
     sendable = partial(_sendable, error=error)
     attributes = {name: sendable(value) for name, value in (attributes or {}).items()}
     if is_validation_error(name, module):

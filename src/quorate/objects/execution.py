@@ -19,7 +19,7 @@ from quorate.contract.authority import Authority
 from quorate.core.ports import Context
 from quorate.objects import calls, timers
 from quorate.objects.arguments import read_arguments
-from quorate.objects.calls import Call
+from quorate.objects.calls import JSON_SUFFIX, Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
 from quorate.objects.containers import SortedMap
 from quorate.objects.deliveries import GIVE_BACK, Delivering
@@ -28,7 +28,17 @@ from quorate.objects.evolution.migrations import ONLY_IN_METHODS, write_catalogu
 from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.evolution.upgrade import migrate
 from quorate.objects.format_2.classes import in_format_2
-from quorate.objects.inspection import CLASSES, OF_NO_CLASS, READ_CATALOGUE, SHOW, list_classes, show_object
+from quorate.objects.inspection import (
+    CLASSES,
+    OF_NO_CLASS,
+    READ_CATALOGUE,
+    SCHEMAS,
+    SHOW,
+    describe_served,
+    list_classes,
+    show_object,
+)
+from quorate.objects.json_calls import JsonMethod
 from quorate.objects.lock_queues import QUEUE, WAIT, QueueRow, has_queue, is_disposable
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
@@ -91,6 +101,8 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
         raise LookupError("the name of an object has a zero byte in it")
     if call.method in OF_NO_CLASS and state_format >= features.OBJECT_INSPECTION:
         return served.classes[min(served.classes)], OF_NO_CLASS[call.method]  # any class will do
+    if call.method == SCHEMAS.name and state_format >= features.JSON_CALLS:
+        return served.classes[min(served.classes)], SCHEMAS
     stored = served.named(call.kind)
     if call.method == WAIT.name and has_queue(stored.kind, state_format):
         return stored, WAIT
@@ -101,8 +113,10 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
         can_give_back = state_format >= features.RETURNED_DELIVERIES and issubclass(stored.kind.cls, Delivering)
         if call.method == GIVE_BACK.name and can_give_back:
             return stored, GIVE_BACK
-        name = stored.kind.name
-        raise LookupError(f"{name} has no method {call.method} at the replicas: is their file an older one?")
+        name, wanted = stored.kind.name, call.method
+        if state_format >= features.JSON_CALLS and (wanted := wanted.removesuffix(JSON_SUFFIX)) in stored.kind.methods:
+            return stored, JsonMethod(stored.kind.methods[wanted])
+        raise LookupError(f"{name} has no method {wanted} at the replicas: is their file an older one?")
     return stored, method
 
 
@@ -166,6 +180,8 @@ class Execution:
         stored, method = method_of(self._served, call, self._context.state_format)
         if method is CLASSES:
             return codec.write(list_classes(self._served, self._rows, self._context))
+        if method is SCHEMAS:
+            return codec.write(describe_served(self._served))
         if method is READ_CATALOGUE:
             return write_catalogue(self._served.catalogue)
         prefixes = self._context.prefixes

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from quorate.core.ports import Context
 from quorate.objects import timers
-from quorate.objects.classes import reads
+from quorate.objects.classes import Kind, reads
 from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Contents
 from quorate.objects.methods import Method
@@ -20,6 +20,7 @@ from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
 from quorate.objects.values import codec
 from quorate.objects.values.hints import ANY
+from quorate.objects.values.json_schema import Schemas
 from quorate.objects.values.scopes import Scope
 
 PAGE_DEFAULT: Final = 20
@@ -35,6 +36,10 @@ class _Inspection:
         """List the served classes (`list_classes`)."""
 
     @reads
+    def schemas(self) -> Any:
+        """Describe the methods in JSON Schema (`describe_served`)."""
+
+    @reads
     def catalogue(self) -> Any:
         """Return the version and migration history of all classes, for previewing an upgrade."""
 
@@ -46,6 +51,7 @@ class _Inspection:
 CLASSES: Final = Method(_Inspection, "*classes", _Inspection.classes)
 READ_CATALOGUE: Final = Method(_Inspection, "*catalogue", _Inspection.catalogue)
 OF_NO_CLASS: Final = {method.name: method for method in (CLASSES, READ_CATALOGUE)}
+SCHEMAS: Final = Method(_Inspection, "*schemas", _Inspection.schemas)
 SHOW: Final = Method(_Inspection, "*show", _Inspection.show)
 
 
@@ -68,6 +74,33 @@ def list_classes(served: Served, rows: Rows, context: Context) -> list[dict[str,
 
 def _parameters_of(stored: StoredClass) -> dict[str, list[str]]:
     return {name: list(method.types) for name, method in sorted(stored.kind.methods.items()) if name[0] != "_"}
+
+
+def describe_served(served: Served) -> dict[str, Any]:
+    """Describe the user's classes. The built-in ones are left out, because they differ between releases."""
+    own = [stored for _, stored in sorted(served.classes.items()) if not stored.kind.is_built_in]
+    kinds = {one.kind.name if served.is_the_only_one(one) else one.kind.full_name: one.kind for one in own}
+    return describe_methods(kinds) | {"version": served.catalogue.version}
+
+
+def describe_methods(kinds: dict[str, Kind]) -> dict[str, Any]:
+    """Return the schemas of the public methods, and the components to which they refer."""
+    schemas = Schemas()
+    methods = [
+        {
+            "class": title,
+            "name": name,
+            "description": " ".join((method.function.__doc__ or "").split()),  # Python 3.13 strips indentation
+            "only_reads": method.only_reads,
+            "parameters": {parameter: schemas.of(declared) for parameter, declared in method.types.items()},
+            "required": [parameter for parameter in method.types if parameter not in method.defaults],
+            "result": schemas.of(method.returns),
+        }
+        for title, kind in kinds.items()
+        for name, method in sorted(kind.methods.items())
+        if name[0] != "_"
+    ]
+    return {"methods": methods, "components": schemas.components}
 
 
 def show_object(

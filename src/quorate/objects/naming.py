@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from quorate.objects.calls import WITH_TYPES, Returned, decode_answer, decode_calls
+from quorate.objects.calls import JSON_SUFFIX, WITH_TYPES, Returned, decode_answer, decode_calls
 from quorate.objects.classes import SWITCH
 from quorate.objects.containers.log import _MARK
 from quorate.objects.rows import encode, read_entry
@@ -44,13 +44,17 @@ class Target(NamedTuple):
 def targets_of(operation: bytes) -> list[Target]:
     """Return the class, object and method of each call in *operation*, or of the first call if it is truncated."""
     with suppress(*UNREADABLE):
-        return [Target(call.kind, call.name, call.method) for call in decode_calls(operation) if call != WITH_TYPES]
+        return [_target(call.kind, call.name, call.method) for call in decode_calls(operation) if call != WITH_TYPES]
     # msgspec reads no incomplete document, so each possible end of the three names is tried.
     _, _, call = operation[:_NAMES_BYTES_MAX].partition(encode(WITH_TYPES))
     for end in range(len(call)):
         with suppress(*UNREADABLE):
-            return [Target(*_read_names(b"\x93" + call[1:end]))]
+            return [_target(*_read_names(b"\x93" + call[1:end]))]
     return []
+
+
+def _target(kind: str, name: str, method: str) -> Target:
+    return Target(kind, name, method.removesuffix(JSON_SUFFIX))
 
 
 def show_answer(answer: bytes) -> str:

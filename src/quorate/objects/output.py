@@ -10,6 +10,7 @@ from collections.abc import Callable
 from traceback import walk_tb
 from typing import Final, NamedTuple
 
+from quorate.objects.calls import JSON_SUFFIX
 from quorate.objects.direct import DirectHost
 from quorate.objects.surroundings import Surroundings
 from quorate.objects.tracebacks import FRAMES_MAX, format_frames
@@ -53,7 +54,7 @@ class MethodOutput:
         surroundings.has_output, self._latest = True, max(self._latest, number)
         *lines, rest = (self._partial + text).split("\n")
         self._partial = rest[:LINE_MAX]
-        title = f"{call.kind.rpartition(':')[2]}({call.name!r}).{call.method}"[:LINE_MAX]
+        title = f"{call.kind.rpartition(':')[2]}({call.name!r}).{call.method.removesuffix(JSON_SUFFIX)}"[:LINE_MAX]
         for line in (Line(number, title, level, one[:LINE_MAX]) for one in lines):
             if number:
                 self.emit(line)

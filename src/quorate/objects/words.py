@@ -1,4 +1,4 @@
-"""Converts the arguments of `quorate objects call` by the annotations of the method, which only replicas have."""
+"""The arguments of `quorate objects call`, and their conversion in state format 4, which `json_calls` supersedes."""
 
 from __future__ import annotations
 
@@ -14,13 +14,12 @@ import msgspec
 from quorate.objects import calls
 from quorate.objects.methods import Method
 from quorate.objects.values import codec
+from quorate.objects.values.display import alternatives
 from quorate.objects.values.hints import (
     ANY,
     Choice,
     Collection,
-    Constrained,
     Dictionary,
-    Either,
     Record,
     Row,
     Scalar,
@@ -44,12 +43,17 @@ def parse_word(text: str) -> Any:
         return text
 
 
-def bind_words(method: Method, words: Any, scope: Scope) -> bytes:
-    """Convert command-line words to the method's parameter types, and encode them."""
+def bound_words(method: Method, words: Any) -> dict[str, Any]:
+    """Return each word's text and JSON value, by parameter."""
     if not _WORDS.fits(words):
         raise TypeError(f"{method.title}: its arguments cannot be read")
     positional = [(text, value) for name, text, value in words if name is None]
-    bound = method.bind(positional, {name: (text, value) for name, text, value in words if name is not None})
+    return method.bind(positional, {name: (text, value) for name, text, value in words if name is not None})
+
+
+def bind_words(method: Method, words: Any, scope: Scope) -> bytes:
+    """Convert command-line words to the method's parameter types, and encode them."""
+    bound = bound_words(method, words)
     converted = {name: _convert(declared, *bound[name]) for name, declared in method.types.items() if name in bound}
     return codec.write_arguments(bound | converted, scope)
 
@@ -64,7 +68,7 @@ def _convert(declared: Type, text: str, value: Any) -> Any:
 
 def _from_json(declared: Type, value: Any) -> Any:
     """Convert the numbers and strings in a JSON value to the declared floats, bytes and enum members."""
-    options = _alternatives(declared)
+    options = alternatives(declared)
     if type(value) is dict:
         return dict(zip(value, _convert_items(options, value, is_array=False), strict=True))
     if type(value) is list:
@@ -78,12 +82,6 @@ def _from_json(declared: Type, value: Any) -> Any:
         if value in cls.__members__ and value not in (member.value for member in cls):
             return cls[value]
     return value.encode() if bytes in hints else value
-
-
-def _alternatives(declared: Type) -> list[Type]:
-    if isinstance(declared, Either | Constrained):
-        return [one for part in declared.parts for one in _alternatives(part)]
-    return [declared]
 
 
 def _convert_items(options: list[Type], items: dict[Any, Any], *, is_array: bool) -> list[Any]:

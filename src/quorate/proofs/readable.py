@@ -12,7 +12,16 @@ from typing import Any, Final
 
 import msgspec
 
-from quorate.objects.calls import WITH_TYPES, Call, Raised, Returned, ReturnedWithTypes, decode_answer, decode_calls
+from quorate.objects.calls import (
+    JSON_SUFFIX,
+    WITH_TYPES,
+    Call,
+    Raised,
+    Returned,
+    ReturnedWithTypes,
+    decode_answer,
+    decode_calls,
+)
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value
 from quorate.objects.values.instances import Parts, member_name, parts_of, plain
@@ -71,14 +80,16 @@ class _Printer:
         return f"raised {kind}({self._items(arguments)})", True
 
     def _call(self, call: Call, has_types: bool) -> str:
-        given = _read(call.arguments, has_types)
+        given, method = _read(call.arguments, has_types), call.method.removesuffix(JSON_SUFFIX)
         if not has_types:
             arguments = self._items(given)
         elif WORDS in given:
             arguments = ", ".join(self._word(*word) for word in given[WORDS])
+        elif call.method.endswith(JSON_SUFFIX):
+            arguments = ", ".join(f"{self._name(name)}=json({self._value(one)})" for name, one in given.items())
         else:
             arguments = self._keywords(given)
-        return f"{self._name(call.kind.removeprefix(':'))}({call.name!r}).{self._name(call.method)}({arguments})"
+        return f"{self._name(call.kind.removeprefix(':'))}({call.name!r}).{self._name(method)}({arguments})"
 
     def _word(self, name: str | None, text: str, value: Any) -> str:
         """Format a command-line argument, showing both its text and its value if a faulty client made them differ.

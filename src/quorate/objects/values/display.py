@@ -1,15 +1,23 @@
-"""Formats the values of replicated objects, whose classes a command does not have."""
+"""Converts the values of replicated objects to JSON, which `from_json` accepts again. It needs no classes.
+
+Replicas run it too, so its results are part of the state format.
+"""
 
 from __future__ import annotations
 
 import json
 import math
-from collections.abc import Mapping, MutableSequence, Set
+from base64 import b64encode
+from collections.abc import Mapping, Sequence, Set
 from datetime import date, time, timedelta
+from decimal import Decimal
+from enum import Enum
+from itertools import chain, repeat
 from typing import Any, Final
 
 import msgspec
 
+from quorate.objects.values.hints import ANY, Collection, Constrained, Dictionary, Either, Record, Row, Type
 from quorate.objects.values.instances import StandIn, member_name, plain
 
 _NODES_MAX: Final = 1_000_000
@@ -17,9 +25,11 @@ _INTEGER_BITS_MAX: Final = 4096
 """Maximum bits of an integer shown in decimal; Python refuses much longer ones."""
 
 
-def as_json_value(value: Any) -> Any:
-    """Convert a value for JSON. Records become objects, and enum members their names."""
-    return _Converter().convert(value)
+def as_json_value(value: Any, declared: Type = ANY, *, may_abridge: bool = True) -> Any:
+    """Convert a value that was decoded without its classes. Records become objects, and enum members their names.
+
+    Parts beyond the first million become "...", or raise ValueError unless *may_abridge*."""
+    return _Converter(may_abridge).convert(value, declared)
 
 
 def as_text(value: Any) -> str:
@@ -27,40 +37,94 @@ def as_text(value: Any) -> str:
     return json.dumps(as_json_value(value), ensure_ascii=False)
 
 
-class _Converter:
-    """Converts values for display, with bounded expansion of shared or cyclic parts."""
+def alternatives(declared: Type) -> list[Type]:
+    """The members of a union, or else the type itself, without constraints."""
+    if isinstance(declared, Either | Constrained):
+        return [one for part in declared.parts for one in alternatives(part)]
+    return [declared]
 
-    def __init__(self) -> None:
+
+def tag_of(record: Record) -> tuple[str, str | int]:
+    """The JSON member and its value that tell a record from the others in a union."""
+    config = getattr(record.cls, "__struct_config__", None)
+    return ("$type", record.name) if config is None or config.tag is None else (config.tag_field, config.tag)
+
+
+class _Converter:
+    """Converts values, with bounded expansion of shared or cyclic parts."""
+
+    def __init__(self, may_abridge: bool) -> None:
+        self._may_abridge = may_abridge
         self._ancestors: set[int] = set()
         self._nodes = 0
 
-    def convert(self, value: Any) -> Any:
+    def convert(self, value: Any, declared: Type) -> Any:
         self._nodes += 1
         if id(value) in self._ancestors or self._nodes > _NODES_MAX:
-            return "..."
+            if self._may_abridge:
+                return "..."
+            raise ValueError(f"the result has more than {_NODES_MAX:,} parts: return it in pages")
         self._ancestors.add(id(value))
-        converted = self._expand(value)
+        converted = self._expand(value, alternatives(declared))
         self._ancestors.remove(id(value))
         return converted
 
-    def _expand(self, value: Any) -> Any:
+    def _expand(self, value: Any, options: list[Type]) -> Any:
+        if type(value) in (int, float):
+            hints = [one.hint for one in options]
+            return str(_scalar(value)) if Decimal in hints and type(value) not in hints else _scalar(value)
         if isinstance(value, StandIn):
-            parts = value.parts
-            return member_name(value) or self.convert(parts.base[0] if parts.base else dict(plain(parts)))
+            return member_name(value) or self._instance(value, [one for one in options if isinstance(one, Record)])
         if isinstance(value, Mapping):
-            pairs = [[self.convert(key), self.convert(item)] for key, item in value.items()]
-            return dict(pairs) if all(type(key) is str for key in value) else pairs
-        if isinstance(value, bytes | bytearray):
-            return value.decode("utf-8", "backslashreplace")
-        if isinstance(value, Set):
-            items = map(self.convert, value)
-            return sorted(items, key=lambda item: (item, "") if type(item) in (int, float) else (math.inf, str(item)))
-        return list(map(self.convert, value)) if isinstance(value, MutableSequence | tuple) else _scalar(value)
+            return self._mapping(value, next((one for one in options if isinstance(one, Dictionary | Record)), ANY))
+        if not isinstance(value, Sequence | Set) or isinstance(value, str | bytes | bytearray | memoryview):
+            return _scalar(value)
+        matching = [one for one in options if type(one) in (Collection, Row, Record)]
+        items = list(map(self.convert, value, _item_types(matching[0] if len(matching) == 1 else ANY, value)))
+        return sorted(items, key=_set_order) if isinstance(value, Set) else items
+
+    def _instance(self, value: StandIn, records: list[Record]) -> Any:
+        parts = value.parts
+        own = next((one for one in records if one.cls.__qualname__ == parts.name), None)
+        converted = self.convert(parts.base[0] if parts.base else dict(plain(parts)), own or ANY)
+        return dict([tag_of(own)]) | converted if own and len(records) > 1 and not parts.base else converted
+
+    def _mapping(self, value: Mapping[Any, Any], declared: Type) -> Any:
+        of_key, of_value = declared.parts or (ANY, ANY)
+        fields = declared.fields if isinstance(declared, Record) else {}
+        pairs = [
+            [self.convert(key, of_key), self.convert(one, fields.get(key, of_value))] for key, one in value.items()
+        ]
+        return dict(pairs) if all(type(key) is str for key in value) and (value or of_key.hint in (str, Any)) else pairs
+
+
+def _item_types(declared: Type, value: Any) -> Any:
+    if type(declared) is Collection:
+        return repeat(declared.parts[0])
+    by_position = declared.fields.values() if isinstance(declared, Record) else declared.parts
+    return chain(() if isinstance(value, Set) else by_position, repeat(ANY))
+
+
+def _set_order(item: Any) -> tuple[float, str, bool]:
+    return (
+        item if type(item) in (int, float) else math.inf,
+        item if type(item) is str else ascii(item),
+        type(item) is str,
+    )
 
 
 def _scalar(value: Any) -> Any:
+    if isinstance(value, Enum):
+        return value.name
     if isinstance(value, int):
         return value if value.bit_length() <= _INTEGER_BITS_MAX else hex(value)
     if value is None or (isinstance(value, float) and math.isfinite(value)):
         return value
+    if isinstance(value, bytes | bytearray | memoryview | msgspec.Raw):
+        try:
+            return bytes(value).decode()
+        except UnicodeDecodeError:
+            return {"base64": b64encode(bytes(value)).decode()}
+    if isinstance(value, slice | msgspec.msgpack.Ext):  # their text differs between processes
+        return f"<{type(value).__name__}>"
     return msgspec.to_builtins(value) if isinstance(value, date | time | timedelta) else str(value)

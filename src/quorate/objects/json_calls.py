@@ -1,0 +1,106 @@
+"""Calls with JSON arguments and results, for `quorate objects call` and the HTTP gateway.
+
+A client calls `deposit.json` instead of `deposit`. Replicas convert, because only they have the annotations in force.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any, Final
+
+import msgspec
+
+from quorate.contract.nesting import call_nested
+from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, encode_plain
+from quorate.objects.exceptions import ORIGIN
+from quorate.objects.methods import Method
+from quorate.objects.values import codec
+from quorate.objects.values.display import as_json_value, as_text
+from quorate.objects.values.from_json import from_json
+from quorate.objects.values.hints import Misfit
+from quorate.objects.values.scopes import Scope
+from quorate.objects.words import WORDS, bound_words
+
+READ_ONLY: Final = "*reads"
+"""Pseudo-argument with which a method that may write is refused."""
+NO_CLASSES: Final = Scope()
+
+
+class JsonMethod(Method):
+    """A method that takes and returns JSON. Its exceptions carry their `ORIGIN`: arguments, method or read-only."""
+
+    def __init__(self, method: Method) -> None:
+        vars(self).update(vars(method))
+
+    def read_json(self, written: msgspec.Raw, scope: Scope, *, is_strict: bool) -> dict[str, Any]:
+        """Decode, convert and check the arguments."""
+        origin = "arguments"
+        try:
+            given = codec.read_arguments(written, NO_CLASSES, is_strict=False)[0]
+            if type(given) is not dict:
+                raise TypeError(f"{self.title}: its arguments have no names")
+            if given.pop(READ_ONLY, False) and not self.only_reads:
+                origin = "read-only"
+                raise TypeError(f"{self.title} is not marked with `@quorate.reads`")
+            if WORDS in given:
+                given = bound_words(self, given[WORDS])
+                bound = given | {name: self._from_word(name, *given[name]) for name in self.types if name in given}
+            else:
+                bound = given | {name: self._from_json(name, given[name]) for name in self.types if name in given}
+            self.check(bound)
+            if codec.ATOMS.issuperset(map(type, bound.values())):
+                return bound
+            # The codec applies its limits and validators, as to the arguments of a Python client.
+            return dict(codec.read_arguments(codec.write_arguments(bound, scope), scope, is_strict=is_strict)[0])
+        except Exception as error:  # noqa: BLE001 - it is raised again
+            refusal = TypeError(f"{self.title}: {error.at('')}") if isinstance(error, Misfit) else error
+            vars(refusal)[ORIGIN] = origin
+            raise refusal from None
+
+    def _from_json(self, name: str, value: Any) -> Any:
+        if type(value) is self.types[name].hint in codec.ATOMS or (
+            value is None and self.defaults.get(name, ...) is None
+        ):
+            return value
+        return from_json(self.types[name], value, name)
+
+    def _from_word(self, name: str, text: str, value: Any) -> Any:
+        """Convert a word's JSON value, or else its text if an annotation asks for that."""
+        try:
+            return self._from_json(name, value)
+        except Misfit:
+            if self.types[name].hint is not Any:
+                with suppress(Misfit):
+                    return self._from_json(name, text)
+            raise
+
+    def run(self, target: Any, bound: dict[str, Any]) -> Any:
+        """Call the method, and convert its result."""
+        try:
+            result = super().run(target, bound)
+        except Exception as error:
+            vars(error)[ORIGIN] = "method"
+            raise
+        return call_nested(self._to_json, result)
+
+    def _to_json(self, result: Any) -> Any:
+        plain = result if type(result) in codec.ATOMS else codec.read(self.write_result(result), NO_CLASSES)
+        return as_json_value(plain, self.returns, may_abridge=False)
+
+
+def encode_call(kind: str, name: str, method: str, arguments: dict[str, Any]) -> bytes:
+    """Encode an operation without the class. Raises TypeError or UnicodeError."""
+    written = codec.write_arguments(arguments, NO_CLASSES)
+    return encode_plain([WITH_TYPES, Call(kind, name, method, msgspec.Raw(written))])
+
+
+def describe_error(answer: RaisedWithFrames) -> dict[str, Any]:
+    """Return an exception as JSON. Its `origin` is None if the service raised it."""
+    kind, _, attributes, (_, arguments), _ = codec.read(answer.error, NO_CLASSES)
+    return {
+        "type": kind,
+        "message": ", ".join(one if type(one) is str else as_text(one) for one in arguments),
+        "notes": list(map(str, attributes.get("__notes__", ()))),
+        "traceback": [{"module": module, "line": line, "function": name} for module, line, name in answer.frames],
+        "origin": attributes.get(ORIGIN),
+    }

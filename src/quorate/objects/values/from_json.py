@@ -1,0 +1,272 @@
+"""Converts JSON to annotated values: the inverse of `display`.
+
+Replicas run it, so its results and messages are part of the state format, and quote no library.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import math
+import re
+from base64 import b64decode
+from collections import abc
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from enum import Enum, Flag
+from fractions import Fraction
+from functools import partial, reduce
+from operator import or_
+from typing import Any, Final, NamedTuple, get_args
+from uuid import UUID
+
+import msgspec
+
+from quorate.objects.values.display import alternatives, as_json_value, tag_of
+from quorate.objects.values.hints import (
+    ANY,
+    Choice,
+    Collection,
+    Constrained,
+    Dictionary,
+    Either,
+    Misfit,
+    Record,
+    Row,
+    Scalar,
+    Type,
+)
+from quorate.objects.values.instances import layout_of
+from quorate.objects.values.records import allows_extras, is_model
+
+_STEPS_MAX: Final = 1_000_000
+"""Maximum number of conversions for one value, since nested unions backtrack."""
+
+
+class TextForm(NamedTuple):
+    """How a type is read from a JSON string."""
+
+    example: str
+    parse: Callable[[str], Any]
+    pattern: str = ".*"
+
+
+TEXT_FORMS: Final[dict[type, TextForm]] = {
+    int: TextForm("12", lambda text: int(text, 16 if "x" in text else 10), "-?([0-9]{1,1300}|0x[0-9a-f]+)"),
+    float: TextForm("1.5", float, "-?inf|nan"),
+    Decimal: TextForm('"1.10"', Decimal, r"-?([0-9]+(\.[0-9]+)?([eE][-+]?[0-9]{1,7})?|Infinity|NaN)"),
+    Fraction: TextForm('"1/3"', Fraction, "-?[0-9]{1,1300}(/[1-9][0-9]{0,1300})?"),
+    complex: TextForm('"1+2j"', complex),
+    UUID: TextForm('"123e4567-e89b-12d3-a456-426614174000"', partial(msgspec.convert, type=UUID)),
+    date: TextForm('"2030-01-31"', partial(msgspec.convert, type=date)),
+    time: TextForm('"12:30:00"', partial(msgspec.convert, type=time)),
+    datetime: TextForm('"2030-01-31T12:30:00Z"', partial(msgspec.convert, type=datetime)),
+    timedelta: TextForm('"P1DT30S"', partial(msgspec.convert, type=timedelta)),
+}
+_JSON_NAMES: Final = {str: "a string", list: "an array", dict: "an object", bool: "a boolean", type(None): "null"}
+
+
+def from_json(declared: Type, value: Any, path: str) -> Any:
+    """Convert parsed JSON, whose fractions are `Decimal`. Raises Misfit, or what a record's constructor raises."""
+    return _Reader().convert(declared, value, path)
+
+
+def required_fields(record: Record) -> list[str]:
+    """The fields that have no constant default. Replicas could not agree on one such as `uuid4`."""
+    if issubclass(record.cls, dict) or (layout := layout_of(record.cls)) is None:
+        return [name for name in record.fields if name in getattr(record.cls, "__required_keys__", ())]
+    return [name for name, make in layout.fields.items() if make is None and name in _parameters(record)]
+
+
+class _Reader:
+    def __init__(self) -> None:
+        self._steps = 0
+
+    def convert(self, declared: Type, value: Any, path: str) -> Any:
+        self._steps += 1
+        if self._steps > _STEPS_MAX:
+            raise ValueError(f"an argument has more than {_STEPS_MAX:,} parts: send it in several calls")
+        match declared:
+            case Scalar():
+                return _scalar(declared, value, path)
+            case Either():
+                return self._union(declared, value, path)
+            case Constrained():
+                if not declared.fits(converted := self.convert(declared.parts[0], value, path)):
+                    raise Misfit(f"Expected `{declared.name}` within the limits of its annotation", path)
+                return converted
+            case Choice():
+                return _choose(
+                    [(as_json_value(one), one) for one in get_args(declared.hint)], declared.name, value, path
+                )
+            case Record():
+                return self._record(declared, value, path)
+            case Collection():
+                return self._collection(declared, value, path)
+        return self._untyped(value, path)
+
+    def _untyped(self, value: Any, path: str) -> Any:
+        if type(value) is list:
+            return [self.convert(ANY, item, f"{path}[{index}]") for index, item in enumerate(value)]
+        if type(value) is dict:
+            return {name: self.convert(ANY, item, f"{path}.{name}") for name, item in _members(value, path)}
+        if type(value) is not Decimal:
+            return value
+        printed = Decimal(repr(float(value)))
+        if printed != value or printed.compare_total_mag(value) > 0:  # the latter: trailing zeros were dropped
+            raise Misfit(f'No type is declared, and a float would make {printed} of it: send that, or "{value}"', path)
+        return float(value)
+
+    def _union(self, declared: Either, value: Any, path: str) -> Any:
+        """Prefer the value's own type, so that nothing is converted needlessly. Of records, only one may fit."""
+        options = [one for one in declared.parts if value is None or one.name != "None"]
+        options.sort(key=lambda one: alternatives(one)[0].hint is not type(value))
+        named = [one for one in options if isinstance(one, Record) and _has_tag(one, value)]
+        records, misfits = {}, []
+        for option in named or options:
+            try:
+                if isinstance(option, Record):
+                    records[option] = self.convert(option, value, path)
+                elif not records:
+                    return self.convert(option, value, path)
+            except Misfit as misfit:
+                misfits.append(misfit)
+        if len(records) > 1:
+            tags = " or ".join('"{}": "{}"'.format(*tag_of(one)) for one in records)
+            raise Misfit(f"Several classes fit: add {tags}", path)
+        if records:
+            return records.popitem()[1]
+        deepest = max(misfits, key=lambda one: len(one.args[1]))
+        raise deepest if len(misfits) == 1 or deepest.args[1] != path else _unexpected(declared, value, path)
+
+    def _collection(self, declared: Collection, value: Any, path: str) -> Any:
+        cls: Any = declared.cls
+        if isinstance(declared, Dictionary) and type(value) is dict:
+            of_key, of_value = declared.parts
+            members = ((name, item, f"{path}.{name}") for name, item in _members(value, path))
+            items = [(self.convert(of_key, name, at), self.convert(of_value, item, at)) for name, item, at in members]
+        elif type(value) is list:
+            each = Row(tuple, tuple, declared.parts) if isinstance(declared, Dictionary) else declared.parts[0]
+            types = declared.parts if isinstance(declared, Row) else (each,) * len(value)
+            if len(types) != len(value):
+                raise Misfit(f"Expected {len(types)} items, got {len(value)}", path)
+            items = [self.convert(types[index], item, f"{path}[{index}]") for index, item in enumerate(value)]
+        else:
+            raise _unexpected(declared, value, path)
+        try:
+            if isinstance(declared, Dictionary):
+                return (
+                    dict(items) if cls.__module__ == abc.__name__ or cls.__name__ == "defaultdict" else cls(dict(items))
+                )
+            return cls(items) if cls.__module__ != abc.__name__ else set(items) if issubclass(cls, abc.Set) else items
+        except TypeError:
+            raise Misfit(f"An item cannot be a key of `{declared.name}`", path) from None
+
+    def _record(self, record: Record, value: Any, path: str) -> Any:
+        has_tag, types = _has_tag(record, value), record.fields
+        if type(value) is list and _is_array_like(record) and len(value) - has_tag <= len(types):
+            value = dict(zip(types, value[has_tag:], strict=False))
+        if type(value) is not dict:
+            raise _unexpected(record, value, path)
+        fields, aliases = {}, dict(zip(getattr(record.cls, "__struct_encode_fields__", ()), types, strict=False))
+        for given, item in _members(value, path):
+            name = given if given in types else aliases.get(given, given)
+            if has_tag and given == tag_of(record)[0]:
+                continue
+            if name not in types and not allows_extras(record.cls):
+                raise Misfit(f"{record.name} has only these fields: {', '.join(types)}", f"{path}.{given}")
+            fields[name] = self.convert(types.get(name, ANY), item, f"{path}.{given}")
+        for name in (name for name in required_fields(record) if name not in fields):
+            raise Misfit(f"Missing required field of {record.name}", f"{path}.{name}")
+        try:
+            return _construct(record, fields)
+        except Exception as error:
+            error.add_note(f"{record.name} refused the value at `{path}`")
+            raise
+
+
+def _members(value: dict[Any, Any], path: str) -> abc.ItemsView[str, Any]:
+    if not all(type(name) is str for name in value):  # another key's text may differ between replicas
+        raise Misfit("Expected JSON", path)
+    return value.items()
+
+
+def _is_array_like(record: Record) -> bool:
+    return issubclass(record.cls, tuple) or getattr(getattr(record.cls, "__struct_config__", None), "array_like", False)
+
+
+def _has_tag(record: Record, value: Any) -> bool:
+    field, tag = tag_of(record)
+    if type(value) is list:
+        return (
+            issubclass(record.cls, msgspec.Struct)
+            and record.cls.__struct_config__.tag is not None
+            and value[:1] == [tag]
+        )
+    return type(value) is dict and value.get(field) == tag
+
+
+def _parameters(record: Record) -> dict[str, str]:
+    """The constructor's parameter for each field that has one."""
+    if dataclasses.is_dataclass(record.cls):
+        return {one.name: one.name for one in dataclasses.fields(record.cls) if one.init}
+    if hasattr(record.cls, "__attrs_attrs__"):
+        return {one.name: one.alias for one in record.cls.__attrs_attrs__ if one.init}
+    return {name: name for name in record.fields}
+
+
+def _construct(record: Record, fields: dict[str, Any]) -> Any:
+    cls, parameters, layout = record.cls, _parameters(record), layout_of(record.cls)
+    if layout is not None and is_model(cls):
+        if layout.validate is None:  # it would read this replica's clock
+            return record.adapt(fields)
+        return cls.model_validate(fields.get("root") if cls.__pydantic_root_model__ else fields, by_name=True)
+    made = cls(**{parameters[name]: value for name, value in fields.items() if name in parameters})
+    for name in (name for name in fields if name not in parameters):
+        object.__setattr__(made, name, fields[name])
+    return made
+
+
+def _scalar(declared: Scalar, value: Any, path: str) -> Any:
+    cls, kind = declared.hint, type(value)
+    if kind is cls:
+        return value
+    if issubclass(cls, Enum):
+        return _member(cls, value, path)
+    if (layout := layout_of(cls)) is not None and layout.base in (str, bytes, int, float, Decimal):
+        return cls(_scalar(Scalar(layout.base), value, path))
+    form = TEXT_FORMS.get(cls)
+    with suppress(ValueError, TypeError, ArithmeticError, msgspec.ValidationError):
+        if kind is str and form is not None and re.fullmatch(form.pattern, value):
+            return form.parse(value)
+        if kind in (int, Decimal) and cls is float and math.isfinite(value):
+            return float(value)
+        if kind is int and cls in (Decimal, Fraction):
+            return cls(value)
+        if cls in (bytes, bytearray) and (kind is str or (kind is dict and list(value) == ["base64"])):
+            return cls(value.encode() if kind is str else b64decode(value["base64"], validate=True))
+    if form is not None:
+        raise Misfit(f"Expected a valid `{declared.name}`, such as {form.example}", path)
+    raise _unexpected(declared, value, path)
+
+
+def _member(cls: type[Enum], value: Any, path: str) -> Any:
+    members = cls.__members__
+    with suppress(KeyError, ValueError):
+        if issubclass(cls, Flag) and type(value) in (int, str):
+            return cls(value) if type(value) is int else reduce(or_, (cls[name] for name in value.split("|")))
+    by_value = [(as_json_value(one.value), one) for one in cls]
+    return _choose([*members.items(), *by_value], ", ".join(members), value, path)
+
+
+def _choose(options: list[tuple[Any, Any]], names: str, value: Any, path: str) -> Any:
+    value = float(value) if type(value) is Decimal else value
+    for spelling, option in options:
+        if type(spelling) is type(value) and spelling == value:
+            return option
+    raise Misfit(f"Expected one of {names}", path)
+
+
+def _unexpected(declared: Type, value: Any, path: str) -> Misfit:
+    return Misfit(f"Expected `{declared.name}`, got {_JSON_NAMES.get(type(value), 'a number')}", path)
