@@ -34,13 +34,13 @@ All names are in the package `quorate`, unless another module is given. The guid
 RETRIES: Final = """\
 The client retransmits a request by itself, also across a view change, and the replicas execute it at most once. If you
 repeat a call after an error, that is a new request. An operation is *idempotent* if executing it twice does no harm.
-Every read is, and so is `Lock.release`. `Counter.add` and `Queue.put` are not. To make a method of your own idempotent,
-pass it a unique id, keep the ids in a `Map`, and skip those that are there.
+Every read is, and so is `Lock.release`. `Counter.add` and `Queue.put` are not. Inside a `quorate.once` block,
+every call of a replicated class is safe to retry.
 
 A call that you cancel, or interrupt with Ctrl-C, is like one that timed out.
 """
 SECTIONS: Final = {
-    "Connecting": ("connect_sync", "connect", "timeout", "Client", "AsyncClient", "call", "aio"),
+    "Connecting": ("connect_sync", "connect", "timeout", "once", "Client", "AsyncClient", "call", "aio"),
     "Ready-made classes": (
         *("Lock", "Semaphore", "batteries.Grant", "blocking.Leased", "blocking.Held", "Election", "batteries.Leader"),
         *("Queue", "batteries.Taken", "Dict", "Set", "Counter"),

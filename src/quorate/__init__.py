@@ -34,6 +34,7 @@ if TYPE_CHECKING:
         ConfigurationError,
         DiskFull,
         InvalidProof,
+        KeyReused,
         LeaseLost,
         MethodFailed,
         NoReceipt,
@@ -45,10 +46,12 @@ if TYPE_CHECKING:
         RequestNotSent,
         RequestRefused,
         RequestTimeout,
+        TooManyKeys,
         WatchTimeout,
     )
     from quorate.objects.classes import migration, reads, replicated
     from quorate.objects.containers import Log, Map, SortedMap
+    from quorate.objects.idempotency import once
     from quorate.objects.opened import aio, call
     from quorate.objects.permissions import allows, keeps
     from quorate.objects.surroundings import (
@@ -84,6 +87,7 @@ __all__ = [
     "DiskFull",
     "Election",
     "InvalidProof",
+    "KeyReused",
     "LeaseLost",
     "Lock",
     "Log",
@@ -108,6 +112,7 @@ __all__ = [
     "StoreService",
     "Table",
     "TableService",
+    "TooManyKeys",
     "VerifiedReceipt",
     "WatchTimeout",
     "aio",
@@ -125,6 +130,7 @@ __all__ = [
     "name_of",
     "next_token",
     "now",
+    "once",
     "open_object",
     "pretend",
     "random",
@@ -167,6 +173,7 @@ _MODULES = {
     "connect_sync": "quorate.client.sync",
     "next_token": "quorate.objects.surroundings",
     "now": "quorate.objects.surroundings",
+    "once": "quorate.objects.idempotency",
     "pretend": "quorate.objects.surroundings",
     "random": "quorate.objects.surroundings",
     "reads": "quorate.objects.classes",

@@ -151,6 +151,22 @@ class DiskFull(RequestRefused):
     Safe to retry: Yes, but it fails again until data is deleted or the disks are enlarged."""
 
 
+class KeyReused(RequestRefused):
+    """The key of `quorate.once` was already used for another call.
+
+    Executed: No. The first call with this key was.
+
+    Safe to retry: Yes, but it fails again until the key expires."""
+
+
+class TooManyKeys(RequestRefused):
+    """The stored outcomes of `quorate.once` have reached the limit for this client or its organisation.
+
+    Executed: No.
+
+    Safe to retry: Yes, but it fails again until older keys expire."""
+
+
 class AwaitsApproval(RequestFailed):
     """The cluster requires several administrators for this change. It is proposed, and has this client's approval.
 

@@ -35,7 +35,12 @@ def refuse_growth(
     if not outgrows(before, after, 0 if context.is_disk_full else headroom):
         return
     if outgrows(before, after, min(_allowance(served, call, before, headroom, context) for call in calls)):
-        raise OSError(_ENOSPC, _NO_SPACE)
+        raise no_space()
+
+
+def no_space() -> OSError:
+    """The error of an operation for which the disks lack room."""
+    return OSError(_ENOSPC, _NO_SPACE)
 
 
 def outgrows(before: Rows, after: ChangedRows, allowed: int) -> bool:

@@ -11,6 +11,7 @@ import msgspec
 from quorate.objects.calls import JSON_SUFFIX, WITH_TYPES, Returned, decode_answer, decode_calls
 from quorate.objects.classes import SWITCH
 from quorate.objects.containers.log import _MARK
+from quorate.objects.idempotency import without_key
 from quorate.objects.rows import encode, read_entry
 from quorate.objects.stored import _prefix_of, _read_fields, _read_row, has_types
 from quorate.objects.values import codec
@@ -43,6 +44,7 @@ class Target(NamedTuple):
 
 def targets_of(operation: bytes) -> list[Target]:
     """Return the class, object and method of each call in *operation*, or of the first call if it is truncated."""
+    operation = without_key(operation)
     with suppress(*UNREADABLE):
         return [_target(call.kind, call.name, call.method) for call in decode_calls(operation) if call != WITH_TYPES]
     # msgspec reads no incomplete document, so each possible end of the three names is tried.

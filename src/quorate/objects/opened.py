@@ -17,7 +17,7 @@ from weakref import WeakKeyDictionary
 
 import msgspec
 
-from quorate.errors import MethodFailed
+from quorate.errors import MethodFailed, RequestRefused
 from quorate.messages.legacy import legacy_code
 from quorate.messages.reasons import Code
 from quorate.objects.calls import (
@@ -34,6 +34,7 @@ from quorate.objects.classes import DELETE, EVERY, FIELDS, OF_SERVICE, Kind, kin
 from quorate.objects.deliveries import GIVE_BACK
 from quorate.objects.exceptions import read_exception
 from quorate.objects.format_2.classes import in_format_2
+from quorate.objects.idempotency import current_key, key_for, with_key
 from quorate.objects.lock_queues import TICKET, WAIT
 from quorate.objects.methods import Method
 from quorate.objects.stubs import Stub
@@ -269,8 +270,9 @@ def written(calls: tuple[Pending[Any], ...], *, has_types: bool | None = None) -
         has_types = True
     elif has_types is None:
         has_types = bool(calls) and calls[0].kind is not None and not (_without_types and _is_older(calls[0].cluster))
-    operation = [WITH_TYPES] * has_types + [call._written(has_types) for call in calls]
-    return encode_plain(operation), all(call.method.only_reads for call in calls)
+    operation = encode_plain([WITH_TYPES] * has_types + [call._written(has_types) for call in calls])
+    key = current_key.get() and key_for(call.method for call in calls)
+    return with_key(operation, *key) if key else operation, all(call.method.only_reads for call in calls)
 
 
 def _is_older(cluster: Cluster) -> bool:
@@ -289,6 +291,8 @@ def refuses_types(calls: tuple[Pending[Any], ...], answer: bytes) -> bool:
         return False
     if legacy_code(str(told.arguments[0])) is not Code.UNKNOWN_OPERATION:
         return False
+    if key_for(call.method for call in calls):
+        raise RequestRefused("`quorate.once` needs state format 5, and nothing was executed: run `quorate upgrade`")
     _without_types[calls[0].cluster] = _WITHOUT_TYPES
     return True
 

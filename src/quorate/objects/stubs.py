@@ -9,6 +9,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from quorate.objects.calls import WITH_TYPES, ReturnedWithTypes, encode_plain
+from quorate.objects.idempotency import current_key, key_for, with_key
 from quorate.objects.methods import Method
 from quorate.objects.values.hints import ANY
 from quorate.objects.values.scopes import Scope
@@ -51,7 +52,9 @@ class Stub:
 
     def operation(self, name: str, arguments: bytes) -> bytes:
         """The operation that calls the method on the object *name*."""
-        return encode_plain((WITH_TYPES, (self._class_name, name, self.method.name, msgspec.Raw(arguments))))
+        operation = encode_plain((WITH_TYPES, (self._class_name, name, self.method.name, msgspec.Raw(arguments))))
+        key = current_key.get() and key_for([self.method])
+        return with_key(operation, *key) if key else operation
 
     def read_result(self, answer: bytes) -> Any:
         """The result in an answer, or `UNHANDLED` if it needs the general codec."""

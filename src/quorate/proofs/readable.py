@@ -22,6 +22,7 @@ from quorate.objects.calls import (
     decode_answer,
     decode_calls,
 )
+from quorate.objects.idempotency import read_keyed
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value
 from quorate.objects.values.instances import Parts, member_name, parts_of, plain
@@ -65,6 +66,8 @@ class _Printer:
         self._left = limit
 
     def calls(self, operation: bytes) -> str:
+        if keyed := read_keyed(operation):
+            return f"once({keyed.key!r}): {self.calls(keyed.operation)}"
         calls = decode_calls(operation)
         has_types = calls[:1] == [WITH_TYPES]
         return "; ".join(self._call(call, has_types) for call in calls[has_types:])

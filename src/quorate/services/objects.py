@@ -23,10 +23,10 @@ from quorate.contract.call_log import TIMER
 from quorate.contract.nesting import call_nested
 from quorate.contract.tracking import EVERYTHING, Tracker, has_own_state
 from quorate.core.ports import Context
-from quorate.errors import ConfigurationError, NotReady
+from quorate.errors import ConfigurationError, KeyReused, NotReady, TooManyKeys
 from quorate.messages.access import STATE_FORMAT
 from quorate.messages.tree import Path
-from quorate.objects import timers
+from quorate.objects import outcomes, timers
 from quorate.objects.calls import (
     WITH_TYPES,
     Call,
@@ -48,10 +48,11 @@ from quorate.objects.evolution.losses import losses_of_upgrade
 from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
 from quorate.objects.evolution.outdated import is_outdated
 from quorate.objects.exceptions import write_exception
-from quorate.objects.execution import Execution, method_of
+from quorate.objects.execution import ROW_WORK, Execution, method_of
 from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
-from quorate.objects.growth import outgrows, refuse_growth
+from quorate.objects.growth import no_space, outgrows, refuse_growth
+from quorate.objects.idempotency import Keyed, read_keyed, with_key
 from quorate.objects.output import OUTPUT
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
 from quorate.objects.served import Served
@@ -101,6 +102,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self.objects_opened = 0
         """How often a method has opened another object."""
         self.on_timer_failure: Callable[[str, Exception], None] = _log_timer_failure
+        self._lacked_room = False
+        """Whether the last failure was a refusal of growth."""
         self._native = None
         if native.is_used:
             from quorate_native import DirectCalls
@@ -126,7 +129,27 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def go_on(self, operation: bytes, context: Context) -> bytes:
         """Execute an operation without the native fast path. Encoding and decoding also recurse, so all of it starts at
         a fixed stack depth (GUARD-5)."""
+        if context.state_format >= features.IDEMPOTENCY_KEYS and (keyed := read_keyed(operation)):
+            return self._execute_once(keyed, context)
         return call_nested(self._execute, operation, context)
+
+    def _execute_once(self, keyed: Keyed, context: Context) -> bytes:
+        """Return the stored answer, or execute the operation and store its answer. A lack of room uses up no key."""
+        attempt = outcomes.Attempt(keyed, context, self.authority.owner_of(context.client))
+        self.request_budget[0] -= ROW_WORK
+        try:
+            if (answer := attempt.first_answer(self.table)) is not None:
+                return answer
+            if context.is_disk_full or self.disk_headroom[0] < outcomes.OVERHEAD_BYTES:
+                raise no_space()
+        except (KeyReused, TooManyKeys, OSError) as error:
+            return self._raised(error, 0, True, context.state_format)
+        self._lacked_room = False
+        answer = self.execute(keyed.operation, context)
+        if not self._lacked_room and len(answer) <= self.reply_bytes_max:
+            attempt.record(rows := ChangedRows(self.table), answer)
+            self._write(rows)
+        return answer
 
     def _execute(self, operation: bytes, context: Context) -> bytes:
         served = self._prepare(context)
@@ -153,6 +176,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             if served is not None and rows.changed:
                 refuse_growth(served, calls[has_types:], self.table, rows, self.disk_headroom[0], context)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
+            self._lacked_room = len(values) == len(calls) - has_types
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
             return call_nested(self._raised, error, index, has_types, context.state_format)
         finally:
@@ -220,8 +244,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return encode(Raised(index, type(error).__name__, arguments))
 
     def next_deadline(self) -> int | None:
-        """When the first timer is due, or 0 if entries or timers await garbage collection."""
-        return 0 if GARBAGE in self.table or timers.needs_sweep(self.table) else timers.next_due(self.table)
+        """When the first timer or expiry is due, or 0 if entries or timers await garbage collection."""
+        due = 0 if GARBAGE in self.table or timers.needs_sweep(self.table) else timers.next_due(self.table)
+        expiry = outcomes.next_expiry(self.table)
+        return due if expiry is None or (due is not None and due < expiry) else expiry
 
     def tick(self, context: Context) -> None:
         """Collect some garbage and fire some due timers. Each timer call is atomic."""
@@ -230,6 +256,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         rows = ChangedRows(self.table)
         sweep(rows, _SWEPT_A_TICK)
         timers.sweep(rows)
+        outcomes.expire(rows, context.time, _SWEPT_A_TICK)
         self._write(rows)
         for number, timer in self._take_due(context):
             if self.table.call_log is not None:
@@ -402,11 +429,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 calls = calls[calls[:1] == [WITH_TYPES] :]
             return all((OF_SERVICE.get(call.method) or find(call)[1]).only_reads for call in calls)
         except (msgspec.DecodeError, LookupError, TypeError, UnicodeDecodeError, RecursionError):
-            return True  # the answer is an error, whatever the state is
+            # Unless it has an idempotency key, the answer is an error, whatever the state is.
+            return state_format < features.IDEMPOTENCY_KEYS or read_keyed(operation) is None
 
     def sample_operation(self, random: Random) -> bytes:
         """Generate a random call from the methods' type hints, for the simulator."""
-        return sample_call({name: self._kinds[name] for name in self.sampled_kinds}, random)[0]
+        operation = sample_call({name: self._kinds[name] for name in self.sampled_kinds}, random)[0]
+        checksum = crc32(operation)  # equal calls get equal keys, and some others collide
+        return operation if checksum % 4 else with_key(operation, str(checksum % 256), 1)
 
     @property
     def sampled_kinds(self) -> list[str]:

@@ -12,6 +12,7 @@ import msgspec
 from quorate.objects.calls import decode_calls
 from quorate.objects.classes import SWITCH
 from quorate.objects.format_2.classes import OF_SERVICE
+from quorate.objects.idempotency import without_key
 
 _VERSION: Final = re.compile("[0-9a-f]{16}")
 
@@ -21,6 +22,6 @@ def versions_named_in(operation: bytes) -> Iterator[str]:
     if SWITCH.encode() not in operation:
         return
     with suppress(msgspec.DecodeError, TypeError, ValueError, RecursionError):  # the service refuses it too
-        for call in decode_calls(operation):
+        for call in decode_calls(without_key(operation)):
             if call.method == SWITCH:
                 yield from filter(_VERSION.fullmatch, OF_SERVICE[SWITCH].read_arguments(call.arguments))

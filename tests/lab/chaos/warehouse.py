@@ -17,6 +17,7 @@ class Lot:
 @quorate.replicated
 class Shelf:
     lots: quorate.Map[int, Lot] = quorate.Map()
+    by_count: quorate.SortedMap[tuple[int, int], int] = quorate.SortedMap()
     movements: quorate.Log[int] = quorate.Log()
     # chaos: add fields
 
@@ -24,12 +25,16 @@ class Shelf:
         lot = self.lots.setdefault(article % 5, Lot())
         lot.count += count % 100
         self.movements.append(count % 100)
+        self.by_count.update({(count * step % 97, article % 5): lot.count for step in range(30)})
         log.debug("lots: %s", self.lots)
         return lot.count, len(self.movements)
 
     def clear(self, article: int) -> tuple[int, int]:
         self.movements.append(0)  # rolled back if there is no such lot
         return self.lots.pop(article % 5).count, len(self.movements)
+
+    def ship(self, count: int) -> list[int]:
+        return [self.by_count.pop(key) for key, _ in self.by_count.range((count % 97,), limit=10)]
 
     @quorate.reads
     def total(self) -> tuple[int, int]:

@@ -17,6 +17,7 @@ from typing import Final
 
 import msgspec
 
+from quorate import features
 from quorate.client.aio import AsyncClient
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, RequestFailed
@@ -25,6 +26,7 @@ from quorate.lab.chaos.history import OperationRecord
 from quorate.lab.chaos.workload import BURST_SHARE, PATIENCE_SECONDS, BaseWorkload, patient_among
 from quorate.messages.access import Grant
 from quorate.objects.calls import decode_calls, encode_plain
+from quorate.objects.idempotency import KEEP_SECONDS_MAX, with_key, without_key
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService
 from quorate.services.registry import SHORT_NAMES, describe
@@ -33,6 +35,8 @@ CALLS_MAX: Final = 40
 """Number of calls after which a caller moves to a new object."""
 _BURST_OBJECTS: Final = 10
 _THINK_SECONDS: Final = 0.1
+_KEYED_SHARE: Final = 0.2
+"""Share of the calls that are sent twice with an idempotency key."""
 _SHOWN: Final = 80
 _CONTEXTS: Final = (Context(b"a" * 32, 10**15, b"a" * 32, 1), Context(b"b" * 32, 2 * 10**15, b"b" * 32, 2))
 """Two contexts that differ in every field, to detect results that depend on the context."""
@@ -49,6 +53,8 @@ class ObjectModel:
         self.is_foreseeable = True
         self.doubtful: bytes | None = None
         """The last call, if its outcome is unknown."""
+        self.keyed: tuple[bytes, bytes] | None = None
+        """The last answered call with an idempotency key, and its answer."""
         self._replicas = [_classes(service) for _ in _CONTEXTS]
         self._replicas[0].authority.find = lambda key: Grant(key, "caller", owner="owner")  # only some keys have one
 
@@ -148,8 +154,18 @@ class ClassCallers(BaseWorkload):
 
     async def _call_object(self, caller: str, expected: ObjectModel) -> None:
         operation, invoked = self._sample(expected.kind, expected.name), now()
+        if expected.keyed is not None and self._random.random() < _KEYED_SHARE:
+            earlier, first = expected.keyed
+            self._compare(expected, earlier, await self._ask(caller, caller, earlier) or first, {first})
         expected.doubtful = operation
-        answer = await self._ask(caller, caller, operation)
+        has_keys = self._clients[caller][0].configuration.state_format >= features.IDEMPOTENCY_KEYS
+        sent = operation
+        if has_keys and self._random.random() < _KEYED_SHARE:
+            sent = with_key(operation, f"{expected.name} {expected.calls}", KEEP_SECONDS_MAX)
+            await self._ask(caller, caller, sent)
+        answer = await self._ask(caller, caller, sent)
+        if answer is not None and sent is not operation:
+            expected.keyed = sent, answer
         if answer is not None:
             expected.doubtful = None
             self._callers.served[caller] = invoked
@@ -183,7 +199,7 @@ class ClassCallers(BaseWorkload):
     def _sample(self, kind: str, name: str) -> bytes:
         """Generate a random call on this object, with arguments based on the method's annotations."""
         while True:
-            mark, call = decode_calls(self._sampler.sample_operation(self._random))
+            mark, call = decode_calls(without_key(self._sampler.sample_operation(self._random)))
             if kind in (call.kind, call.kind.rpartition(":")[2]):
                 return encode_plain([mark, msgspec.structs.replace(call, name=name)])
 
@@ -201,5 +217,5 @@ def _classes(service: str) -> ObjectsService:
 
 
 def _describe(operation: bytes) -> str:
-    call = decode_calls(operation)[-1]
+    call = decode_calls(without_key(operation))[-1]
     return f"{call.kind.rpartition(':')[2]}.{call.method} {call.name}"
