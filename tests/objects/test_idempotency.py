@@ -14,7 +14,7 @@ from quorate.objects.naming import targets_of
 from quorate.proofs.readable import describe_exchange
 from quorate.services.objects import ObjectsService
 
-ADD = encode_call("Counter", "n", "add", {})
+ADD = encode_call("quorate.Counter", "n", "add", {})
 
 
 @quorate.replicated
@@ -126,7 +126,7 @@ def test_a_keyed_operation_is_a_write_and_is_shown_with_its_key(replica_of):
     for damaged in (KEYED, with_key(keyed, "k"), with_key(ADD, ""), with_key(ADD, "k", 1 << 40)):
         assert describe_exchange("objects", damaged, replica.ask(damaged, True))[2]
     assert describe_exchange("objects", keyed, replica.ask(keyed, True)) == (
-        "once('k'): Counter('n').add()",
+        "once('k'): quorate.Counter('n').add()",
         "1",
         False,
     )

@@ -165,5 +165,5 @@ def test_format_4_has_no_such_calls(method):
     replica = Replica(quorate.Counter)
     replica.state_format = 4
     replica.open(quorate.Counter, "a").add()
-    answer = replica.ask(encode_call("Counter", "a", method, {}), False)
+    answer = replica.ask(encode_call("quorate.Counter", "a", method, {}), False)
     assert describe_error(decode_answer(answer))["type"] == "LookupError"

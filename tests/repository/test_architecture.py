@@ -117,6 +117,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     # Outermost: nothing but the command line imports them.
     "gateways": set(),
+    "http": {"batteries", "client", "errors", "gateways", "objects"},
     "redis.gateway": {"client", "config", "errors", "folders", "gateways", "messages", "native", "redis.engine"},
     "redis.text": {"errors"},
     "redis.tools": {"messages", "redis.engine", "redis.text", "services"},
@@ -149,7 +150,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("objects", "runtime", "service_import", "services", "wording"),
     },
     "cli": {
-        *("files.fuse", "files.paths", "files.protocol", "admin"),
+        *("files.fuse", "files.paths", "files.protocol", "admin", "http"),
         *("auth", "backup", "client", "config", "core", "errors", "folders", "gateways", "generals", "local"),
         *("lab.adversary", "lab.attack", "lab.campaign", "lab.chaos", "lab.classroom", "lab.page"),
         *(

@@ -76,6 +76,7 @@ class RunningCluster:
         self.directory = directory
         self.redis_port = redis_port
         gateway = ["--no-redis"] if redis_port is None else ["--redis", f"{LOOPBACK}:{redis_port}"]
+        gateway = [] if "--http" in options else gateway
         metrics = [] if with_metrics else ["--no-metrics"]  # their imports would add up over all tests
         self.process = subprocess.Popen(
             [sys.executable, "-m", "quorate", "up", "--json", "--dir", str(directory), *gateway, *metrics, *options],

@@ -41,7 +41,7 @@ from quorate.runtime.disk.durability import STORAGE_FOLDER
 from quorate.runtime.disk.results_file import highest_noted
 from quorate.runtime.lifetime import environment_for, is_running
 from quorate.services.loading import source_of
-from quorate.services.registry import describe, gateway_name, has_classes
+from quorate.services.registry import describe, has_classes
 from quorate.wording import printable
 
 PROGRESS_SECONDS: Final = 10.0
@@ -339,7 +339,13 @@ class Supervisor:
         )
 
     async def _start_gateway(self, listener: Listener) -> None:
-        arguments = ["gateway", gateway_name(self._service), str(self._cluster.client()), "--listen", str(listener)]
+        arguments = [
+            "gateway",
+            listener.gateway.name or self._service,
+            str(self._cluster.client()),
+            "--listen",
+            str(listener),
+        ]
         arguments += ["--log-level", self._log_level, *self._metrics_option(-1)]
         child = await self._children.start("the gateway", arguments, self._gateway_ended, output=PIPE)
         words = await child.next_words()
@@ -481,7 +487,9 @@ class Supervisor:
         self._emit(event, text, pid=child.pid, exit_code=child.process.returncode)
 
     def _gateway_command(self) -> str:
-        return f"{own_name()} gateway {gateway_name(self._service)} {self._cluster.client()} --listen {self._listener}"
+        assert self._listener is not None
+        name = self._listener.gateway.name or self._service
+        return f"{own_name()} gateway {name} {self._cluster.client()} --listen {self._listener}"
 
 
 def describe_failed_switch(report: Health, error: QuorateError) -> str:

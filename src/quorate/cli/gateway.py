@@ -45,7 +45,7 @@ from quorate.redis.gateway.limits import SHORT_COMMAND_BYTES
 from quorate.redis.gateway.scanner import split_arguments
 from quorate.redis.gateway.users import DEFAULT, Users
 from quorate.runtime.telemetry import configure_logging
-from quorate.services.registry import Gateway, descriptions, gateway_name, need_service, resolve
+from quorate.services.registry import HTTP_GATEWAY, Gateway, descriptions, gateway_name, need_service, resolve
 
 REDIS: Final = "redis"
 PASSWORD_FILE: Final = "redis.password"
@@ -70,7 +70,8 @@ class _Gateways(click.Group):
 
 
 def _gateways() -> dict[str, Gateway]:
-    return {gateway_name(service): found.gateway for service, found in descriptions().items() if found.gateway}
+    own = {gateway_name(service): found.gateway for service, found in descriptions().items() if found.gateway}
+    return own | {"http": HTTP_GATEWAY}
 
 
 @click.group(cls=_Gateways)
@@ -200,10 +201,10 @@ def other_users(clients: tuple[str, ...], configuration: ClusterConfiguration) -
     return folders
 
 
-def password_path(folder: Path) -> Path:
+def password_path(folder: Path, name: str = PASSWORD_FILE) -> Path:
     """The file with the password of a client. *folder* is that of the client or of the whole cluster."""
     inside = folder if (folder / CLUSTER_FILE).exists() else folder / CLIENT_FOLDER
-    return inside / PASSWORD_FILE
+    return inside / name
 
 
 def warn_of_open_default(directory: Path, listen: str) -> None:
@@ -216,9 +217,9 @@ def warn_of_open_default(directory: Path, listen: str) -> None:
     )
 
 
-def read_password(folder: Path) -> bytes | None:
+def read_password(folder: Path, name: str = PASSWORD_FILE) -> bytes | None:
     """Return the first line of the password file in a client's folder, or None if there is no such file."""
-    path = password_path(folder)
+    path = password_path(folder, name)
     try:
         content = path.read_bytes()
     except FileNotFoundError:

@@ -10,6 +10,7 @@ from typing import Any, Final, NoReturn
 
 import click
 
+from quorate import features
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import Seconds, json_option
@@ -202,7 +203,7 @@ def _invoke(
 
     async def invoke() -> Answered:
         async with connect(directory, wait_seconds=timeout) as client:
-            chosen = in_format_5 if in_format_5 and await _knows(client, SCHEMAS.name, timeout) else operation
+            chosen = in_format_5 if in_format_5 and await _has_json_calls(client, timeout) else operation
             answered = await invoke_with_receipt(client, chosen, timeout, receipt)
             if not isinstance(decode_answer(answered.result), Returned) and not await _knows(
                 client, CLASSES.name, timeout
@@ -219,6 +220,11 @@ def _result_of(answered: Answered, as_json: bool) -> Any:
         _fail(answer, as_json)
     assert isinstance(answer, Returned)
     return codec.read(answer.values[0], Scope())
+
+
+async def _has_json_calls(client: AsyncClient, timeout: float) -> bool:
+    """The client's file may be older than the last upgrade, so the replicas have the last word."""
+    return client.configuration.state_format >= features.JSON_CALLS or await _knows(client, SCHEMAS.name, timeout)
 
 
 async def _knows(client: AsyncClient, method: str, timeout: float) -> bool:

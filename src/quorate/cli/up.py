@@ -54,7 +54,7 @@ from quorate.messages.protocol import REPLICAS_MAX
 from quorate.runtime.disk.durability import STORAGE_FOLDER, check_settings
 from quorate.runtime.lifetime import has_started, hold_folder, is_running
 from quorate.services.loading import load_service, service_named
-from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES, Gateway, describe
+from quorate.services.registry import DEFAULT_SERVICE, HTTP_GATEWAY, SHORT_NAMES, Gateway, describe
 from quorate.wording import printable
 
 DEFAULT_REPLICAS: Final = 4
@@ -86,6 +86,7 @@ class Wanted(NamedTuple):
     help=f"Where the service's gateway listens, if it has one.  "
     f"[default for redis: {LOOPBACK}:6379; for files: {LOOPBACK}:2049]",
 )
+@click.option("--http", metavar="HOST:PORT", help="Start the HTTP gateway for replicated classes at this address.")
 @click.option("--no-gateway", "--no-redis", "no_gateway", is_flag=True, help="Start no gateway.")
 @click.option(
     "--metrics",
@@ -121,6 +122,7 @@ def up(
     replicas: int | None,
     directory: Path,
     address: str | None,
+    http: str | None,
     no_gateway: bool,
     metrics: str | None,
     no_metrics: bool,
@@ -174,8 +176,7 @@ def up(
     replicated = (service or DEFAULT_SERVICE) if found is None else found.configuration.service
     tell_if_native_is_missing()
     _check_classes(replicated, reload)
-    gateway = describe(replicated).gateway
-    listener = None if no_gateway or gateway is None else _listener(gateway, address)
+    listener = _choose_listener(replicated, address, http, no_gateway)
     kept = durability or ("memory" if lab else DEFAULT_DURABILITY)  # a traitor's storage cannot be reused
     cluster = found or _make_cluster(directory, Wanted(replicas, replicated, kept, lab, tls), emit)
     with hold_folder(directory):
@@ -280,6 +281,15 @@ def _compare(directory: Path, configuration: ClusterConfiguration, wanted: Wante
             f"{directory} is not a laboratory, and --lab needs a cluster created with --lab: "
             "leave out --lab, or choose another --dir"
         )
+
+
+def _choose_listener(service: str, address: str | None, http: str | None, no_gateway: bool) -> Listener | None:
+    if http is not None:
+        from quorate.cli.gateway_http import check_requirements
+
+        check_requirements(service)
+    gateway = describe(service).gateway if http is None else HTTP_GATEWAY
+    return None if no_gateway or gateway is None else _listener(gateway, http or address)
 
 
 def _listener(gateway: Gateway, address: str | None) -> Listener:

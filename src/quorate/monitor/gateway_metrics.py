@@ -88,9 +88,9 @@ class GatewayMetrics:
 
 
 def _add_traffic(families: Families, traffic: Traffic) -> None:
-    families.gauge("gateway_connections", "Open connections of Redis clients.", traffic.connections)
-    families.counter("gateway_commands", "Commands or NFS calls.", traffic.commands)
-    families.counter("gateway_errors", "Redis commands that got an error.", traffic.errors)
+    families.gauge("gateway_connections", "Open connections of Redis or HTTP clients.", traffic.connections)
+    families.counter("gateway_commands", "Commands, NFS calls or HTTP requests.", traffic.commands)
+    families.counter("gateway_errors", "Redis commands or HTTP requests that got an error.", traffic.errors)
     families.counter("gateway_timeouts", "Commands to which the cluster gave no answer.", traffic.timeouts)
     at_most = {(1 << digits) / 1e6: sum(traffic.sizes[: digits + 1]) for digits in _DIGITS}
     text = "How long commands took. Those of a pipeline each count an equal part of its time."

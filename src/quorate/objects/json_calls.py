@@ -24,6 +24,7 @@ from quorate.objects.words import WORDS, bound_words
 READ_ONLY: Final = "*reads"
 """Pseudo-argument with which a method that may write is refused."""
 NO_CLASSES: Final = Scope()
+_PLAIN: Final = (int, str, bool, type(None))
 
 
 class JsonMethod(Method):
@@ -81,7 +82,8 @@ class JsonMethod(Method):
         except Exception as error:
             vars(error)[ORIGIN] = "method"
             raise
-        return call_nested(self._to_json, result)
+        is_json = type(result) is self.returns.hint in _PLAIN and (type(result) is not int or result.bit_length() < 64)
+        return result if is_json else call_nested(self._to_json, result)
 
     def _to_json(self, result: Any) -> Any:
         plain = result if type(result) in codec.ATOMS else codec.read(self.write_result(result), NO_CLASSES)

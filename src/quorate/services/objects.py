@@ -103,7 +103,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """How often a method has opened another object."""
         self.on_timer_failure: Callable[[str, Exception], None] = _log_timer_failure
         self._lacked_room = False
-        """Whether the last failure was a refusal of growth."""
+        """Whether the current keyed operation was refused for its growth."""
         self._native = None
         if native.is_used:
             from quorate_native import DirectCalls
@@ -174,9 +174,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                     value = execution.call(call, has_types=has_types)
                 values.append(msgspec.Raw(value))
             if served is not None and rows.changed:
-                refuse_growth(served, calls[has_types:], self.table, rows, self.disk_headroom[0], context)
+                self._refuse_growth(served, calls[has_types:], rows, context)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
-            self._lacked_room = len(values) == len(calls) - has_types
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
             return call_nested(self._raised, error, index, has_types, context.state_format)
         finally:
@@ -192,6 +191,13 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 return answer
         self._write(rows)
         return answer
+
+    def _refuse_growth(self, served: Served, calls: list[Call], rows: ChangedRows, context: Context) -> None:
+        try:
+            refuse_growth(served, calls, self.table, rows, self.disk_headroom[0], context)
+        except OSError:
+            self._lacked_room = True
+            raise
 
     def _write(self, rows: ChangedRows) -> None:
         """Apply changes to the table, and add them to the order-independent checksum."""

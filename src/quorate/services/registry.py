@@ -11,6 +11,7 @@ from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
+from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.messages.tree import Path
 
@@ -52,6 +53,17 @@ class Gateway(NamedTuple):
     """Command lines that `quorate up` suggests. *invoke* is the start of a `quorate invoke` for this cluster."""
     name: str | None = None
     """NAME in `quorate gateway NAME`, if it differs from the service's name."""
+
+
+HTTP_GATEWAY: Final = Gateway(
+    protocol="HTTP",
+    command="quorate.cli.gateway_http:http",
+    port=8080,
+    option="--http",
+    examples=lambda host, port, invoke: [f"curl http://{Address(host, port)}/openapi.json"],
+    name="http",
+)
+"""The optional gateway of every service that `has_classes`."""
 
 
 class Description(NamedTuple):

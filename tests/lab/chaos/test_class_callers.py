@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -14,6 +15,7 @@ from quorate.errors import ConfigurationError, RequestTimeout
 from quorate.lab.attack.callers import now
 from quorate.lab.chaos import class_callers
 from quorate.lab.chaos.class_callers import ClassCallers, ObjectModel
+from quorate.messages.access import STATE_FORMAT
 from quorate.objects.calls import Call, encode, encode_all
 from quorate.services.loading import load_service
 
@@ -22,6 +24,8 @@ Fault = Callable[["Replicas", bytes], bytes]
 
 class Replicas:
     """Satisfies what the callers need of a client. *fault* executes an operation in its own way."""
+
+    configuration = SimpleNamespace(state_format=STATE_FORMAT)
 
     def __init__(self, fault: Fault) -> None:
         self.service: Any = load_service("objects")

@@ -40,6 +40,7 @@ from quorate.objects.values.hints import (
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.records import allows_extras, is_model
 
+_DEPTH_MAX: Final = 100
 _STEPS_MAX: Final = 1_000_000
 """Maximum number of conversions for one value, since nested unions backtrack."""
 
@@ -81,12 +82,21 @@ def required_fields(record: Record) -> list[str]:
 
 class _Reader:
     def __init__(self) -> None:
-        self._steps = 0
+        self._steps = self._depth = 0
 
     def convert(self, declared: Type, value: Any, path: str) -> Any:
         self._steps += 1
         if self._steps > _STEPS_MAX:
             raise ValueError(f"an argument has more than {_STEPS_MAX:,} parts: send it in several calls")
+        if self._depth == _DEPTH_MAX:  # well below the recursion limit, which Python versions count differently
+            raise ValueError(f"an argument is nested more than {_DEPTH_MAX} deep")
+        self._depth += 1
+        try:
+            return self._dispatch(declared, value, path)
+        finally:
+            self._depth -= 1
+
+    def _dispatch(self, declared: Type, value: Any, path: str) -> Any:
         match declared:
             case Scalar():
                 return _scalar(declared, value, path)

@@ -1,0 +1,163 @@
+"""`quorate gateway http`: serves replicated classes to programs in any language."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import socket
+from importlib.util import find_spec
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+import uvloop
+
+import quorate
+from quorate.address import Address
+from quorate.admin.monitors import load_requester
+from quorate.cli.common.directory import ClusterCommand, directory_argument
+from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of
+from quorate.cli.common.metrics import gateway_metrics, metrics_option
+from quorate.cli.common.native_notice import log_if_native_is_missing
+from quorate.cli.common.options import Seconds, log_level_option
+from quorate.cli.common.output import print_json, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.startup import Startup, transient_errors_as_failures, wait_option
+from quorate.cli.gateway import PASSWORD_SECONDS, password_path, read_password
+from quorate.errors import ConfigurationError
+from quorate.host.system import allow_open_files
+from quorate.local.addresses import LOOPBACK
+from quorate.monitor.service_manager import notify
+from quorate.runtime.telemetry import configure_logging
+from quorate.services.registry import HTTP_GATEWAY, has_classes
+
+if TYPE_CHECKING:
+    from quorate.http import Gateway
+
+TOKEN_FILE: Final = "http.token"
+_FILE: Final = click.Path(path_type=Path)
+
+
+@click.command(cls=ClusterCommand)
+@directory_argument
+@click.option("--listen", default=f"{LOOPBACK}:{HTTP_GATEWAY.port}", show_default=True, help="Where clients connect.")
+@click.option("--timeout", default=30.0, show_default=True, type=Seconds(), help="Seconds that a call may wait.")
+@wait_option
+@click.option("--tls-cert", type=_FILE, help="Use TLS (https://) with this PEM certificate chain.")
+@click.option("--tls-key", type=_FILE, help="The private key of --tls-cert.")
+@click.option("--tls-ca", type=_FILE, help="Mutual TLS: accept only clients with a certificate from these authorities.")
+@click.option("--json", "as_json", is_flag=True, help="Print the listening address as JSON.")
+@metrics_option
+@log_level_option()
+@passphrase_option
+@transient_errors_as_failures()
+def http(
+    directory: Path,
+    listen: str,
+    timeout: float,
+    patience: float,
+    as_json: bool,
+    metrics: Address | None,
+    log_level: str,
+    **tls: Path | None,
+) -> None:
+    """Serve replicated classes over HTTP and JSON until Ctrl-C or SIGTERM.
+
+    DIRECTORY is a client's folder, or the cluster's. Callers have that client's rights. If its folder has a file
+    http.token, they must send that as a bearer token. Any address but loopback needs one.
+
+    \b
+    Example:  quorate gateway http bank-data/client
+              curl --json '{"amount": 5}' http://127.0.0.1:8080/Account/alice/deposit
+
+    Exit codes: 0 stopped by a signal; 1 --wait has run out, or another temporary error; 2 an option or the folder is
+    wrong, or the port is taken.
+    """
+    configure_logging("text", log_level)
+    log_if_native_is_missing()
+    address = Address.parse(listen, "--listen")
+    certificate = certificate_of(tls["tls_cert"], tls["tls_key"], tls["tls_ca"])
+    check_requirements(load_requester(directory, ask_passphrase)[1].service)
+    uvloop.run(_serve(directory, address, certificate, metrics, timeout, patience, as_json))
+
+
+def check_requirements(service: str) -> None:
+    """Raise ConfigurationError unless the service has classes and the extra is installed."""
+    if not has_classes(service):
+        raise ConfigurationError(f"the HTTP gateway serves replicated classes, and {service} has none")
+    if not all(map(find_spec, ("starlette", "uvicorn", "httptools"))):
+        raise ConfigurationError("the HTTP gateway needs more packages: pip install 'quorate[http]'")
+
+
+async def _serve(
+    directory: Path,
+    address: Address,
+    certificate: GatewayCertificate | None,
+    metrics: Address | None,
+    timeout: float,
+    patience: float,
+    as_json: bool,
+) -> None:
+    from quorate.http import Gateway
+    from quorate.http.requests import is_loopback
+    from quorate.http.server import CONNECTIONS_MAX, Server
+
+    startup, token = Startup(patience), _read_token(directory, is_needed=not is_loopback(address.host))
+    if not await startup.wait_for_addresses(address, metrics):
+        return
+    allow_open_files(2 * CONNECTIONS_MAX)
+    async with quorate.connect(directory, wait_seconds=0) as client:
+        server = Server(Gateway(client, token=token, timeout=timeout), certificate.context if certificate else None)
+        with (
+            _listen(address) as listener,
+            gateway_metrics(metrics, client, "http", server.traffic, [directory], certificate),
+        ):
+            if not await startup.wait_for_cluster(client):
+                return
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(server.serve([listener]))
+                following = tasks.create_task(_follow_files(server.gateway, directory, certificate))
+                _announce(address, "https" if certificate else "http", as_json)
+                await startup.stopped.wait()
+                following.cancel()
+                server.should_exit = True
+
+
+def _listen(address: Address) -> socket.socket:
+    try:
+        return socket.create_server(address, family=socket.AF_INET6 if ":" in address.host else socket.AF_INET)
+    except OSError as error:
+        raise ConfigurationError(f"--listen {address}: {error.strerror}; name another address") from error
+
+
+def _read_token(directory: Path, *, is_needed: bool) -> bytes | None:
+    token, path = read_password(directory, TOKEN_FILE), password_path(directory, TOKEN_FILE)
+    if token is None and is_needed:
+        raise ConfigurationError(f"this gateway needs a token: (umask 077; openssl rand -hex 16 > {path})")
+    return token
+
+
+async def _follow_files(gateway: Gateway, directory: Path, certificate: GatewayCertificate | None) -> None:
+    """Reload the token and the certificate. A token stays in force if its file is gone or unusable."""
+    complaint = ""
+    while True:
+        await asyncio.sleep(PASSWORD_SECONDS)
+        if certificate is not None:
+            certificate.look_again()
+        try:
+            gateway.token, complaint = _read_token(directory, is_needed=gateway.token is not None), ""
+        except ConfigurationError as error:
+            if complaint != str(error):
+                logging.getLogger("quorate").warning(
+                    "password-kept", extra={"fields": {"user": "http", "reason": str(error)}}
+                )
+            complaint = str(error)
+
+
+def _announce(address: Address, scheme: str, as_json: bool) -> None:
+    notify("READY=1")
+    if as_json:
+        print_json({"protocol": scheme, "host": address.host, "port": address.port, "pid": os.getpid()})
+    else:
+        say(f"HTTP gateway at {scheme}://{address}")

@@ -1,0 +1,102 @@
+"""Runs the gateway on uvicorn, with the limits on connections that uvicorn leaves to a proxy."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import ssl
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Final
+
+import uvicorn
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+
+from quorate.gateways.traffic import Traffic
+from quorate.http.gateway import Gateway
+
+CONNECTIONS_MAX: Final = 4096
+HEAD_BYTES_MAX: Final = 64 << 10
+REQUEST_SECONDS: Final = 30
+"""Time within which a request must arrive completely, and after which an idle connection is closed."""
+_DRAIN_SECONDS: Final = 5
+
+
+class _Connection(HttpToolsProtocol):
+    _deadline: asyncio.TimerHandle | None = None
+    _is_incomplete = True
+    _unparsed = 0
+    """Bytes received since the last piece of a body or the end of a request."""
+
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+        super().connection_made(transport)
+        self._deadline = self.loop.call_later(REQUEST_SECONDS, transport.abort)
+        if len(self.connections) > CONNECTIONS_MAX:
+            transport.abort()
+
+    def data_received(self, data: bytes) -> None:
+        self._is_incomplete = True
+        self._unparsed += len(data)
+        super().data_received(data)
+        if self._unparsed > HEAD_BYTES_MAX:
+            self.transport.abort()
+        elif self._is_incomplete and self._deadline is None:
+            self._deadline = self.loop.call_later(REQUEST_SECONDS, self.transport.abort)
+
+    def on_body(self, body: bytes) -> None:
+        self._unparsed = 0
+        super().on_body(body)
+
+    def on_message_complete(self) -> None:
+        self._unparsed = 0
+        if not self.cycle.response_complete:  # after an early refusal, uvicorn sets no timeout of its own
+            self._cancel_deadline()
+        super().on_message_complete()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._cancel_deadline()
+        super().connection_lost(exc)
+
+    def _cancel_deadline(self) -> None:
+        if self._deadline is not None:
+            self._deadline.cancel()
+        self._deadline, self._is_incomplete = None, False
+
+
+class Server(uvicorn.Server):
+    """Serves a gateway until `should_exit` is set."""
+
+    def __init__(self, gateway: Gateway, tls: ssl.SSLContext | None) -> None:
+        config = uvicorn.Config(
+            gateway,
+            http=_Connection,
+            ws="none",
+            lifespan="off",
+            log_config=None,
+            log_level="error",
+            access_log=False,
+            proxy_headers=False,
+            server_header=False,
+            timeout_keep_alive=REQUEST_SECONDS,
+            timeout_graceful_shutdown=_DRAIN_SECONDS,
+        )
+        config.load()
+        config.ssl = tls
+        super().__init__(config)
+        self.gateway: Final = gateway
+
+    def traffic(self) -> Traffic:
+        """Return a snapshot of the statistics."""
+        traffic = self.gateway.traffic
+        return replace(traffic, sizes=list(traffic.sizes), connections=len(self.server_state.connections))
+
+    @contextmanager
+    def capture_signals(self) -> Iterator[None]:
+        """Leave signals to the command."""
+        yield
+
+    async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        """End the watches, and finish the calls in progress."""
+        self.gateway.end_watches()
+        await super().shutdown(sockets)

@@ -1,0 +1,194 @@
+"""The HTTP gateway, on one real cluster."""
+
+import asyncio
+import json
+import signal
+import socket
+import ssl
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import httpx
+import pytest
+from fastapi import FastAPI
+
+import quorate
+from quorate.http import Gateway, server
+from quorate.local.addresses import LOOPBACK, free_ports
+from support import scraping
+from support.certificates import Authority
+from support.clusters import RunningCluster, create_for_up, eventually
+from support.members import done
+
+pytestmark = [pytest.mark.processes, pytest.mark.xdist_group("http")]
+
+JSON = {"content-type": "application/json"}
+PURSE = """
+from decimal import Decimal
+import quorate
+
+@quorate.replicated
+class Purse:
+    total: Decimal = Decimal(0)
+
+    def add(self, amount: Decimal, times: int = 1) -> Decimal:
+        if amount < 0:
+            raise PermissionError("negative")
+        self.total += amount * times
+        return self.total
+
+    @quorate.reads
+    def echo(self, number: int = 0, text: str = "") -> tuple[Decimal, int, str]:
+        return self.total, number, text
+"""
+
+
+@pytest.fixture(scope="module")
+def web(tmp_path_factory):
+    """A client of the gateway that `quorate up` has started. The cluster is in the folder `data`."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(tmp_path_factory.mktemp("http"))
+        Path("purse.py").write_text(PURSE)
+        address = f"{LOOPBACK}:{free_ports(1)[0]}"
+        cluster = RunningCluster(Path("data").absolute(), "--service", "purse", "--http", address)
+        try:
+            cluster.wait_until_up()
+            with httpx.Client(base_url=f"http://{address}", timeout=120, trust_env=False) as client:
+                yield client
+        finally:
+            cluster.destroy()
+
+
+def problem(response):
+    assert response.headers["content-type"] == "application/problem+json"
+    assert response.json()["status"] == response.status_code
+    return response.json()["type"].removeprefix("urn:quorate:")
+
+
+@contextmanager
+def watch(client, path):
+    with client.stream("GET", path, headers={"accept": "text/event-stream"}) as response:
+        yield (json.loads(line[5:])["result"] for line in response.iter_lines() if line.startswith("data:"))
+
+
+def test_calls_reads_and_watches_lose_no_digits(web):
+    with watch(web, f"/Purse/a/b/echo?number={2**53 + 1}&text=1.10") as events:
+        assert next(events) == ["0", str(2**53 + 1), "1.10"]
+        added = web.post("/Purse/a/b/add", content='{"amount": 1.12345678901234567890}', headers=JSON)
+        assert added.json()["result"] == next(events)[0] == "1.12345678901234567890"
+    assert web.post("/quorate.Counter/n/add").json() == web.get("/quorate.Counter/n/value").json() == {"result": 1}
+
+
+def test_a_repeat_counts_once_and_can_have_a_receipt(web):
+    headers = {"idempotency-key": "k", "quorate-receipt": "true"}
+    web.post("/Purse/k/add", json={"amount": 2, "times": 3}, headers={"idempotency-key": '"k"'})
+    again = web.post("/Purse/k/add", json={"times": 3, "amount": 2}, headers=headers).json()
+    proved = quorate.verify_receipt(json.dumps(again["receipt"]).encode(), keys="data")
+    assert (again["result"], proved.call) == ("6", "once('k'): Purse('k').add(amount=json(2), times=json(3))")
+    assert problem(web.post("/Purse/k/add", json={"amount": 1}, headers=headers)) == "key-reused"
+    with quorate.connect_sync("data", wait_seconds=60) as client, quorate.once("from Python"):
+        counter = client.open(quorate.Counter, "k")
+        assert counter.add() == client.with_receipt(quorate.call(counter.add))[0] == 1
+
+
+def test_errors_can_be_told_apart_and_change_nothing(web):
+    one = '{"amount": 1}'
+    for expected, body, headers in [
+        ("method-raised", '{"amount": -1}', {}),
+        ("bad-argument", '{"amount": "many"}', {}),
+        ("bad-argument", "[]", {}),
+        ("bad-argument", '{"amount": %s}' % ("[" * 300 + "]" * 300), {}),
+        ("bad-request", "[" * 100_000, {}),
+        ("bad-request", '{"amount": NaN}', {}),
+        ("bad-request", one, {"idempotency-key": "k" * 256}),
+        ("too-large", one + " " * (1 << 20), {}),
+        ("not-json", one, {"content-type": "text/plain"}),
+        ("forbidden", one, {"origin": "https://other.example"}),
+        ("forbidden", one, {"sec-fetch-site": "cross-site"}),
+        ("forbidden", one, {"host": "other.example", "origin": "http://other.example"}),
+    ]:
+        assert problem(web.post("/Purse/e/add", content=body, headers=JSON | headers)) == expected
+    assert problem(web.get("/Purse/e/add?amount=1")) == "method-not-allowed"
+    for path in ("/", "/Bag/e/add", "/Purse/e/steal", "/Purse/e/*delete"):
+        assert problem(web.post(path)) == "not-found"
+    assert web.get("/Purse/e/echo").json()["result"][0] == "0"
+
+
+def test_the_document_follows_an_upgrade(web):
+    assert list(web.get("/openapi.json").json()["paths"]["/Purse/{object-name}/add"]) == ["post"]
+    Path("purse.py").write_text(PURSE + "\n    def is_new(self) -> bool:\n        return True\n")
+    done("upgrade", "data", "purse", "--timeout", "120")
+    assert "/Purse/{object-name}/is_new" in web.get("/openapi.json").json()["paths"]
+    assert web.post("/Purse/a/is_new").json() == {"result": True}
+
+
+def test_a_gateway_with_few_rights_a_token_tls_and_metrics(web, helpers, tmp_path):
+    done("client", "add", "data", "app", "--out", "app", "--read-only", "--prefix", "Purse/mine", "--timeout", "60")
+    (port, metrics), authority = free_ports(2), Authority(tmp_path, "ca")
+    assert "http.token" in done("gateway", "http", "app", "--listen", f"0.0.0.0:{port}", code=2)
+    Path("app/http.token").touch(0o600)
+    Path("app/http.token").write_text("first\n")
+    certificate, key = authority.issue("gateway")
+    options = f"--listen {LOOPBACK}:{port} --metrics {LOOPBACK}:{metrics} --tls-cert {certificate} --tls-key {key}"
+    gateway = helpers.quorate_in_background("gateway", "http", "app", *options.split())
+
+    def is_ready():
+        with suppress(OSError):
+            return scraping.get(metrics, "/readyz")[0] == 200
+
+    eventually(is_ready, "readiness")
+    trust = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    trust.load_verify_locations(authority.path)
+    with httpx.Client(base_url=f"https://{LOOPBACK}:{port}", verify=trust, timeout=120, trust_env=False) as client:
+        client.headers["authorization"] = "Bearer second"
+        assert problem(client.get("/openapi.json")) == "unauthorized"
+        Path("app/http.token").write_text("second\n")
+        eventually(lambda: client.get("/Purse/mine/echo").is_success, "the new token")
+        assert problem(client.get("/Purse/other/echo")) == "forbidden"
+        for headers in ({}, {"idempotency-key": "k"}):
+            assert problem(client.post("/Purse/mine/add", json={"amount": 1}, headers=headers)) == "forbidden"
+        eventually(lambda: scraping.value(metrics, "quorate_gateway_errors_total"), "the count of errors")
+        with watch(client, "/Purse/mine/echo") as events:
+            next(events)
+            gateway.send_signal(signal.SIGTERM)
+            assert list(events) == []
+    assert gateway.wait(120) == 0
+
+
+def test_it_can_be_mounted_and_reports_an_unknown_outcome(web):
+    create_for_up(Path("stopped"), ("--service", "objects"))
+
+    async def run():
+        app = FastAPI()
+        async with (
+            quorate.connect("data", wait_seconds=0) as cluster,
+            quorate.connect("stopped", wait_seconds=0) as stopped,
+            httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://app.example") as client,
+        ):
+            app.mount("/bank", Gateway(cluster, authenticate=False))
+            app.mount("/stopped", Gateway(stopped, authenticate=False, timeout=0.05))
+            assert (await client.post("/bank/Purse/m/add", json={"amount": 1})).json() == {"result": "1"}
+            assert (await client.get("/bank/openapi.json")).json()["servers"] == [{"url": "/bank"}]
+            assert problem(await client.post("/stopped/quorate.Counter/n/add")) == "outcome-unknown"
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize("limit", ["CONNECTIONS_MAX", "HEAD_BYTES_MAX", "REQUEST_SECONDS"])
+def test_a_connection_beyond_a_limit_is_closed(web, monkeypatch, limit):
+    monkeypatch.setattr(server, "REQUEST_SECONDS", 3600)
+    monkeypatch.setattr(server, limit, 0)
+
+    def send_half_a_request(address):
+        with suppress(ConnectionResetError, BrokenPipeError), socket.create_connection(address, 60) as connection:
+            connection.sendall(b"GET / HTTP/1.1\r\nHost: local")
+            assert connection.recv(1) == b""
+
+    async def run():
+        async with quorate.connect("data", wait_seconds=0) as cluster, asyncio.TaskGroup() as tasks:
+            running, listener = server.Server(Gateway(cluster), None), socket.create_server((LOOPBACK, 0))
+            tasks.create_task(running.serve([listener]))
+            await asyncio.to_thread(send_half_a_request, listener.getsockname())
+            running.should_exit = True
+
+    asyncio.run(run())
