@@ -12,10 +12,12 @@ from benchmarks.parts import (
     fairness,
     files,
     gateway,
+    http,
     large_keys,
     large_state,
     many_files,
     peers,
+    ranges,
     receipts,
     reconfiguration,
     settings,
@@ -47,8 +49,8 @@ PARTS: Final = {
         ),
         Part(
             "Classes",
-            "Calls beside PySyncObj, and the cost of fields.",
-            [calls.beside_pysyncobj, calls.fields],
+            "Calls beside PySyncObj, the cost of fields and idempotency keys, and HTTP.",
+            [calls.beside_pysyncobj, calls.fields, calls.once, http.beside_fastapi],
             [calls.slow_read],
         ),
         Part("Settings", "64 writes in flight, with one change from the defaults.", [settings.variants]),
@@ -64,6 +66,10 @@ PARTS: Final = {
             [sites.latencies],
             [sites.large_request, sites.state_transfer, sites.hand_over, sites.dead_primaries, sites.views],
         ),
-        Part("Large keys", "A small write to a Redis key with many elements.", [large_keys.large_keys]),
+        Part(
+            "Large keys",
+            "A small write to a Redis key with many elements, and a large SortedMap.",
+            [large_keys.large_keys, ranges.sorted_map],
+        ),
     )
 }

@@ -26,6 +26,8 @@ class Operations(msgspec.Struct, frozen=True, kw_only=True):
     """Whether consecutive operations go to distant keys, from a random start."""
     class_name: str = ""
     """The class of `benchmarks.classes` to call instead."""
+    is_once: bool = False
+    """Whether each call has a new idempotency key."""
 
     @property
     def value(self) -> bytes:

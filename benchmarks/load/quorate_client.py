@@ -7,6 +7,7 @@ import functools
 from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack
 from typing import Any
+from uuid import uuid4
 
 import uvloop
 
@@ -28,7 +29,7 @@ async def _run(folders: list[str]) -> None:
 
         def submit_for(operations: Operations) -> Submit:
             if operations.class_name:
-                return _calls(clients[0], getattr(classes, operations.class_name))
+                return _calls(clients[0], getattr(classes, operations.class_name), operations.is_once)
             make, expected = redis_maker(operations), answer_to(operations)
             submits = [functools.partial(client.submit, only_reads=operations.is_read) for client in clients]
             return _one(submits[0], make, expected) if len(submits) == 1 else _in_turn(submits, make, expected)
@@ -39,7 +40,7 @@ async def _run(folders: list[str]) -> None:
 Ask = Callable[[bytes], "asyncio.Future[bytes]"]
 
 
-def _calls(client: quorate.AsyncClient, cls: type[Any]) -> Submit:
+def _calls(client: quorate.AsyncClient, cls: type[Any], is_once: bool) -> Submit:
     """Calls of one object, each in its own task, as in a web server."""
     proxy, is_shop = client.open(cls, "measured"), cls is classes.Shop
     method = quorate.aio(proxy.add if is_shop else proxy.deposit)
@@ -48,7 +49,11 @@ def _calls(client: quorate.AsyncClient, cls: type[Any]) -> Submit:
         call = method(number % classes.ORDERS, classes.PRICE) if is_shop else method(1)
         asyncio.ensure_future(call).add_done_callback(lambda task: done(task.exception() is None and task.result() > 0))
 
-    return submit
+    def submit_once(number: int, done: Done) -> None:
+        with quorate.once(uuid4().hex):
+            submit(number, done)
+
+    return submit_once if is_once else submit
 
 
 def _one(ask: Ask, make: Callable[[int], bytes], expected: bytes) -> Submit:

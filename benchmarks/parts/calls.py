@@ -81,3 +81,13 @@ def slow_read(options: Options) -> Rows:
         turns = {"in order": partial(turn, report.in_order), "read": partial(turn, report.as_read)}
         found = alternate(turns, options.rounds)
     yield found.row("a slow read", "read", Metric.CPU, ("read", "in order"))
+
+
+def once(options: Options) -> Rows:
+    """A replica's CPU time for a call with a new idempotency key."""
+    with loaded(CLASSES) as system:
+        loads = {"with": Operations(class_name="Shop", is_once=True), "without": Operations(class_name="Shop")}
+        found = alternate(
+            {name: partial(system.turn, loads[name], 64, options.seconds) for name in loads}, options.rounds
+        )
+    yield found.row("a call of Shop with `once`", "with", Metric.CPU, ("with", "without"))
