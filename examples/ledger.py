@@ -1,17 +1,17 @@
 """A settlement ledger for organisations that do not trust each other. Each has one account, under its own name."""
 
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import date
 from decimal import Decimal
 
 import quorate
 
 CREDIT = Decimal(10_000)
+Key = tuple[date, int]  # a payment's day and number
 
 
 @dataclass(frozen=True)
 class Payment:
-    at: datetime
     payer: str
     payee: str
     amount: Decimal
@@ -39,7 +39,7 @@ class Account:
 @quorate.keeps(quorate.Counter, "ledger/")
 @quorate.replicated
 class Book:
-    payments: quorate.Map[int, Payment] = quorate.Map()
+    payments: quorate.SortedMap[Key, Payment] = quorate.SortedMap()
 
     def pay(self, payee: str, amount: Decimal) -> int:
         """Pay from the caller's account, and return the payment's number."""
@@ -54,12 +54,12 @@ class Book:
         source.balance -= amount
         target.balance += amount
         number = quorate.open_object(quorate.Counter, "ledger/payments").add(1)
-        self.payments[number] = Payment(quorate.now(), payer, payee, amount)
+        self.payments[quorate.now().date(), number] = Payment(payer, payee, amount)
         return number
 
     @quorate.reads
-    def payment(self, number: int) -> Payment:
-        return self.payments[number]
+    def statement(self, since: date, after: Key | None = None, limit: int = 100) -> list[tuple[Key, Payment]]:
+        return self.payments.range((since,), after=after, limit=limit)
 
     @quorate.reads
     def balance(self) -> Decimal:

@@ -1,4 +1,4 @@
-// Pays through the HTTP gateway of the ledger: node pay.mjs http://127.0.0.1:8080 invoice-7 south 12.50
+// Pays through the HTTP gateway of the ledger: node pay.mjs http://127.0.0.1:8080 invoice-7 riga 12.50
 import { setTimeout as sleep } from "node:timers/promises";
 
 const [gateway, invoice, payee, amount] = process.argv.slice(2);
