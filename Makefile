@@ -26,6 +26,7 @@ WITH_LOWEST_VERSIONS := $(patsubst %,tests/%.py,cli/test_commands monitor/test_e
 ALL_OBJECTS := tests/objects --ignore tests/objects/test_types.py \
   --deselect tests/objects/code/test_imported_modules.py::test_a_backup_of_folders \
   --deselect tests/objects/like_python/test_generated_programs.py::test_a_fault_is_noticed
+COSTLY_OBJECTS := tests/objects/evolution tests/objects/like_python/test_generated_programs.py
 on_python = $(LOCKED) tools/other_python.sh $(VENV) $(1) -m 'not long' --quiet $(ON_OTHER_PYTHONS) $(2)
 LOCKED := PIP_CONSTRAINT=requirements.lock PIP_BUILD_CONSTRAINT=requirements.lock
 SHELL := /bin/bash
@@ -82,13 +83,14 @@ test-on-debian-python:
 	LOWEST=1 $(call on_python,$(DEBIAN_PYTHON),$(SOME_OBJECTS) $(WITH_LOWEST_VERSIONS))
 
 test-on-newest-python:
-	$(call on_python,$(NEWEST_PYTHON),$(ALL_OBJECTS))
+	$(call on_python,$(NEWEST_PYTHON),$(ALL_OBJECTS) $(addprefix --ignore ,$(COSTLY_OBJECTS)))
 
 test-long: $(FOR_TESTS) native-checked  ## What CI leaves out: long samples of seeds, attacks and small worlds.
 	$(PYTEST) --tier long $(ARGS)
 ifeq ($(ARGS),)
 	QUORATE_NATIVE=0 $(PYTEST) -m 'not processes' $(TESTS_IN_PYTHON)
 	$(call on_python,$(DEBIAN_PYTHON),$(ALL_OBJECTS))
+	$(call on_python,$(NEWEST_PYTHON),$(ALL_OBJECTS))
 endif
 
 lint: $(FOR_TESTS)  ## Lint, format and types of Python and Rust, and the rules of architecture and manual.
