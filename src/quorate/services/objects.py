@@ -460,6 +460,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             raise PermissionError("too few administrators have approved this version: `quorate upgrade` proposes it")
         if self._versions is None or self._version is None:
             raise LookupError("these classes come with Quorate, and have its version")
+        if context.permitted_version == "":  # means no approval, but equals the name of an empty version
+            raise PermissionError("too few administrators have approved any version: `quorate upgrade` proposes one")
         kinds = self._versions.kinds(*arguments)  # a replica that lacks it stops here, and says so
         self._note_force(0)
         if context.state_format >= features.TYPED_CLASSES:

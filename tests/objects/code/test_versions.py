@@ -64,11 +64,11 @@ class Machine:
         self.service: Any = load_service(name)
         self.number = 0
 
-    def ask(self, method: str, *arguments: Any, is_administrator: bool = False) -> Any:
+    def ask(self, method: str, *arguments: Any, **rights: Any) -> Any:
         """The result of a call, of the account "alice" unless it concerns the service; or the exception."""
         kind, name = ("", "") if method in OF_SERVICE else ("Account", "alice")
         self.number += 1
-        context = Context(b"c" * 32, self.number, b"s" * 32, self.number, is_administrator=is_administrator)
+        context = Context(b"c" * 32, self.number, b"s" * 32, self.number, **rights)
         call = Call(kind, name, method, msgspec.Raw(encode(list(arguments))))
         answer = decode_answer(self.service.execute(encode_all([call], ()), context))
         return decode_one(answer)
@@ -139,6 +139,12 @@ def test_only_administrators_change_it(machine: Machine) -> None:
     machine.path.write_text(SECOND)
     refusal = machine.ask(SWITCH, stage(machine.path))
     assert refusal == "PermissionError: only an administrator may put another version of the classes into force"
+
+
+@pytest.mark.parametrize(("permitted", "version"), [("", ""), ("", "ab"), ("ab", ""), ("ab", "cd")])
+def test_a_version_without_approvals_is_refused(machine: Machine, permitted: str, version: str) -> None:
+    refusal = machine.ask(SWITCH, version, is_administrator=True, permitted_version=permitted)
+    assert refusal.startswith("PermissionError: too few administrators have approved")
 
 
 def test_a_class_may_say_what_becomes_of_its_old_fields(machine: Machine) -> None:
