@@ -70,10 +70,12 @@ def test_access_9_one_organisation_fills_only_its_share(monkeypatch, prefixes):
     assert isinstance(cluster.ask(A, AddClient(Grant(NEW, "shop", owner="a"))), Accepted)
 
 
-def test_access_9_taking_its_name_or_key_does_not_block_an_approved_client():
-    cluster, wanted = Cluster(), Grant(NEW, "partner", owner="e")
+@pytest.mark.parametrize("owner", ["b", "c", "e"])
+def test_access_9_taking_its_name_or_key_does_not_block_an_approved_client(owner):
+    cluster, wanted = Cluster(), Grant(NEW, "partner", owner=owner)
     for squatter in (Grant(OTHER, "partner", owner="d"), Grant(NEW, "mine", owner="d")):
         assert isinstance(cluster.ask(D, AddClient(squatter)), Accepted)
+    assert isinstance(cluster.ask(B, AddClient(replace(wanted, owner="b"))), Refused), "a clash proposes nothing"
     cluster.approve(AddClient(wanted))
     assert cluster.tables.access.grant(NEW) == wanted
 

@@ -237,6 +237,24 @@ def test_redis_erases_once_for_each_permit_that_its_refusal_names(rules):
 
 
 @BOTH_RULES
+def test_a_script_that_is_undone_or_run_again_keeps_its_permit(rules, monkeypatch):
+    monkeypatch.setattr("quorate.redis.engine.scripts.lua_script.SCRIPT_MEMORY", 8 << 20)
+    group = Consortium(rules, RedisService)
+
+    def flush_and_allocate(megabytes):
+        script = b"redis.call('flushall') local t={} for i=1,%d do t[i]=string.rep('x',1e5+i) end return 1"
+        return group.send("lima", commands(b"EVAL %b 0" % (script % (10 * megabytes)).replace(b" ", b"--[[]]")))
+
+    group.send("oslo-app", commands(b"SET a 1"))
+    group.approve(op.PermitAction(KEYS["lima"], "FLUSHALL"))
+    assert b"has changed nothing" in flush_and_allocate(20)
+    assert group.send("oslo-app", commands(b"DBSIZE")) == b":1\r\n"
+    assert flush_and_allocate(5) == b":1\r\n", "above half of the memory limit, a script runs twice"
+    assert group.send("oslo-app", commands(b"DBSIZE")) == b":0\r\n"
+    assert b"NOPERM" in flush_and_allocate(0)
+
+
+@BOTH_RULES
 def test_each_change_of_a_volume_needs_its_permit(rules):
     group = Consortium(rules, FileService)
 

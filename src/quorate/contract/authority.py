@@ -21,6 +21,8 @@ class Authority:
     """Look up a key, even a revoked one."""
     has_permit: Callable[[bytes, str, int], bool] = field(default=lambda client, action, time: False)
     use_permit: Callable[[bytes, str, int], bool] = field(default=lambda client, action, time: False)
+    save_permits: Callable[[], Callable[[], None]] = field(default=lambda: lambda: None)
+    """Return a function that restores the current permits, for a rollback within one operation."""
 
     def owner_of(self, client: bytes) -> str:
         """Return the organisation of a key, or an empty string."""

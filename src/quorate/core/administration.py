@@ -116,6 +116,9 @@ def change_if_approved(tables: Tables, client: bytes, operation: AccessOperation
     before, access, encoded = _governed(tables), tables.access, encode_access(operation)
     action, is_ordinary = _action_of(tables, operation), decides_alone(tables, client, operation)
     result = _apply(tables, operation, number, is_ordinary=is_ordinary)
+    if tables.is_multi_party and is_ordinary and isinstance(result, Refused) and tables.approvals.is_open(encoded):
+        # The owner's approval must count, or another member could veto a client by taking its name or key.
+        result, is_ordinary = _apply(tables, operation, number), False
     if (after := _governed(tables)) == before:
         return result
     parties = access.count_parties(access.administrators())

@@ -8,6 +8,7 @@ mean something else by the time it is executed.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -99,6 +100,14 @@ class Approvals:
             return False
         self._keep_permits([one for one in self.policy.permits if one[0] != PermitAction(client, action)])
         return True
+
+    def save_permits(self) -> Callable[[], None]:
+        """Return a function that restores the current permits."""
+        return partial(self._keep_permits, list(self.policy.permits))
+
+    def is_open(self, operation: bytes) -> bool:
+        """Whether an operation has an open proposal."""
+        return any(one.operation == operation for one in self._rows.proposals)
 
     def close(self, operation: bytes) -> None:
         """Remove the proposal of an operation, if there is one."""

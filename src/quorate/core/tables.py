@@ -210,6 +210,7 @@ class ReplicatedTables:
         if authority is not None:
             authority.is_multi_party, authority.find = is_multi_party, self.access.find
             authority.has_permit, authority.use_permit = self.approvals.has_permit, self.approvals.use_permit
+            authority.save_permits = self.approvals.save_permits
 
     def session(self, client: bytes, session: int) -> SessionRow | None:
         """The row of a session."""

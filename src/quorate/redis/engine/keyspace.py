@@ -397,7 +397,7 @@ class Keyspace:
         """The global state table (`whole`), wrapped for undo logging. Commands must write through this."""
         self._removals = Removals(whole)
         self.scripts = ScriptCache(whole)
-        self.denied_scripts = DeniedClients(whole)
+        self.denied_scripts = DeniedClients(whole, self.journal)
         self._messages: Table[Any] = Table(PlainCodec(), prefix=(DATABASES + 2,))
         self.publications = Publications(whole, self.journal.around(self._messages), self.clock)
         self.changes = Changes(whole)

@@ -12,6 +12,7 @@ from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
 from quorate.messages.access import CLIENTS_MAX
 from quorate.redis.engine.errors import CommandError
+from quorate.redis.engine.journal import Journal
 from quorate.redis.engine.operation import no_operation
 from quorate.state import Table
 
@@ -53,8 +54,9 @@ def decode_denied(result: bytes) -> list[bytes]:
 class DeniedClients:
     """The deny lists in the checkpointed state, with a row per client and list."""
 
-    def __init__(self, table: Table[Any]) -> None:
+    def __init__(self, table: Table[Any], journal: Journal) -> None:
         self._table = table
+        self._journal = journal
         self.authority: Final = Authority()
 
     def check(self, client: bytes) -> None:
@@ -69,8 +71,11 @@ class DeniedClients:
 
     def use_permit(self, client: bytes, action: str, time: int) -> None:
         """With `multi_party`, consume the client's permit for an action, or raise CommandError."""
+        restore = self.authority.save_permits()
         if not self.authority.authorise(client, action, time):
             raise CommandError(f"NOPERM {how_to_permit(client, action)}")
+        if self._journal.level is not None:  # a script may be undone and run again at only some replicas
+            self._journal.level.steps.append((restore,))
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Apply a `ScriptAccess` or `EraseAccess`, and return the encoded deny list. Raises MalformedMessage and
