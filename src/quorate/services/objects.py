@@ -475,6 +475,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 self._versions.kinds(self._version)  # for the rest of the operation
             if objections:
                 raise ValueError("; ".join(objections))
+            if context.state_format >= features.IDEMPOTENT_SWITCH and arguments[0] == rows.get(VERSION_KEY):
+                return None  # its approval still stands, but must not resume timers that crashed the replicas
             rows.put(CATALOGUE, write_catalogue(catalogue))
             timers.resume_all(rows)
         rows.put(VERSION_KEY, arguments[0])

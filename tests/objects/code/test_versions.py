@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -115,7 +116,7 @@ def test_a_replica_that_starts_again_uses_the_version_that_its_state_needs(machi
 def test_a_replica_without_the_version_waits_for_it(machine: Machine) -> None:
     machine.ask("deposit", 5)
     version = version_of(SECOND.encode())
-    with pytest.raises(NotReady, match=f"version {version} of .* is not here: copy the files"):
+    with pytest.raises(NotReady, match=f"version {version} of .* is not here: .*`quorate stage {machine.name}`"):
         machine.ask(SWITCH, version, is_administrator=True)
     assert machine.ask("deposit", 5) == 10
     assert machine.switch(SECOND) is None
@@ -145,6 +146,21 @@ def test_only_administrators_change_it(machine: Machine) -> None:
 def test_a_version_without_approvals_is_refused(machine: Machine, permitted: str, version: str) -> None:
     refusal = machine.ask(SWITCH, version, is_administrator=True, permitted_version=permitted)
     assert refusal.startswith("PermissionError: too few administrators have approved")
+
+
+@pytest.mark.parametrize(("state_format", "balance"), [(4, 5), (5, 0)])
+def test_only_another_version_resumes_suspended_timers(machine: Machine, state_format: int, balance: int) -> None:
+    ask = partial(machine.ask, is_administrator=True, state_format=state_format)
+    source = FIRST + "\n    def later(self) -> None:\n        quorate.call_later(1, self.deposit, 5)\n"
+    first, second = (stage(machine.path, text.encode()) for text in (source, source + "# corrected\n"))
+    ticks = (Context(b"", at * 10**9, b"", at, state_format=state_format) for at in (1, 2, 3))
+    ask(SWITCH, first)
+    ask("later")
+    machine.service.skip_tick(next(ticks))
+    for version, expected in ((first, balance), (second, 5)):
+        assert ask(SWITCH, version, permitted_version=version) is None
+        machine.service.tick(next(ticks))
+        assert ask("deposit", 0) == expected
 
 
 def test_a_class_may_say_what_becomes_of_its_old_fields(machine: Machine) -> None:

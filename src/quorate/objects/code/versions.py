@@ -139,8 +139,9 @@ class Versions:
         files, folders = self.archive.read(), self.archive.folders
         if (source := self.archive.find(version)) is None:
             raise NotReady(
-                f"version {version} of {self._path.name} is not here: copy the files in another replica's `versions` "
-                f"to {folders[0].absolute()}, or start this replica once with the code of that version"
+                f"version {version} of {self._path.name} is not here: put its code into this replica's working "
+                f"directory and run `quorate stage {self._name}` there, or copy the files in another replica's "
+                f"`versions` to {folders[0].absolute()}"
             )
         imports, mend = f"{version}{IMPORTS}", ""
         if not files.get(imports, NO_IMPORTS).endswith(NO_IMPORTS):
