@@ -51,6 +51,7 @@ class Book:
             raise ValueError("both accounts must be open")
         if not 0 < amount <= source.balance + CREDIT or amount != round(amount, 2):
             raise ValueError("the amount must be positive, in whole cents, and within your credit")
+        amount = round(amount, 2)  # a caller could append a million zeros
         source.balance -= amount
         target.balance += amount
         number = quorate.open_object(quorate.Counter, "ledger/payments").add(1)

@@ -196,6 +196,13 @@ def test_one_member_with_all_its_keys_changes_only_what_the_ledger_allows(rules,
     assert perform([deletion(riga.open(ledger.Account, "riga"))], riga.ask) == [True]
 
 
+def test_padded_amounts_do_not_inflate_the_statement(ledger):
+    with quorate.pretend(owner="lima"):
+        quorate.open_object(ledger.Account, "lima").open()
+        (book := quorate.open_object(ledger.Book, "main")).pay("lima", Decimal("0.01" + "0" * 1000))
+        assert [str(payment.amount) for _, payment in book.statement(date.min)] == ["0.01"]
+
+
 @quorate.replicated
 class Door:
     last: str = ""
@@ -252,6 +259,18 @@ def test_a_script_that_is_undone_or_run_again_keeps_its_permit(rules, monkeypatc
     assert flush_and_allocate(5) == b":1\r\n", "above half of the memory limit, a script runs twice"
     assert group.send("oslo-app", commands(b"DBSIZE")) == b":0\r\n"
     assert b"NOPERM" in flush_and_allocate(0)
+
+
+@BOTH_RULES
+def test_one_member_cannot_take_all_file_leases(rules, monkeypatch):
+    monkeypatch.setattr("quorate.files.protocol.limits.LEASES_MAX", 4)
+    monkeypatch.setattr("quorate.files.protocol.limits.LEASES_OF_A_CLIENT_MAX", 1)
+    group, holders = Consortium(rules, FileService), []
+    for name in ("lima", "lima-2", "lima-3", "lima-app", "oslo-app", "riga", "bern"):
+        with suppress(OSError):
+            result_of(group.send(name, encode_call(Call(files.BeginLease(600)))))
+            holders.append(name)
+    assert holders == ["lima", "oslo-app", "riga", "bern"]
 
 
 @BOTH_RULES

@@ -29,6 +29,10 @@ class Authority:
         grant = self.find(client)
         return "" if grant is None else grant.owner
 
+    def party_of(self, client: bytes) -> str | bytes:
+        """Return whose quota a key uses. With `multi_party` that is its organisation, which can add keys at will."""
+        return (self.owner_of(client) or client) if self.is_multi_party else client
+
     def is_auditor(self, client: bytes) -> bool:
         """Whether a key is an auditor's."""
         grant = self.find(client)

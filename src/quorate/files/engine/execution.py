@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate.contract.authority import Authority
 from quorate.core.ports import Context
 from quorate.files.engine.inodes import INODES, Inode
 from quorate.files.engine.transaction import Table, Transaction
@@ -18,9 +19,12 @@ VOLUME_NAMES: Final = Table("volume name", bytes)
 class Execution:
     """The context passed to every operation handler."""
 
-    def __init__(self, tx: Transaction, context: Context, call: Call, *, can_wait: bool = False) -> None:
+    def __init__(
+        self, tx: Transaction, context: Context, call: Call, authority: Authority, *, can_wait: bool = False
+    ) -> None:
         self.tx: Final = tx
         self.context: Final = context
+        self.authority: Final = authority
         self.caller: Final = call.caller
         self.lease: Final = call.lease
         self.can_wait: Final = can_wait

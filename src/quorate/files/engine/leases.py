@@ -62,8 +62,8 @@ def end_of(tx: Transaction, lease: int) -> int:
 
 
 def begin_lease(run: Execution, operation: operations.BeginLease) -> Lease:
-    terms = _TERMS.get(run.tx)
-    own = sum(term.client == run.context.client for term in terms.values())
+    terms, party = _TERMS.get(run.tx), run.authority.party_of(run.context.client)
+    own = sum(run.authority.party_of(term.client) == party for term in terms.values())
     need(len(terms) < limits.LEASES_MAX and own < limits.LEASES_OF_A_CLIENT_MAX, Errno.ENOLCK)
     return _grant(run, next_number(run.tx, b"leases"), operation.seconds)
 

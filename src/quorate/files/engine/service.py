@@ -184,7 +184,8 @@ class FileService(StoreService):
         tx.commit()
 
     def _answer(self, call: Call, context: Context, *, can_wait: bool) -> bytes:
-        run = Execution(Transaction(self.store, is_disk_full=context.is_disk_full), context, call, can_wait=can_wait)
+        tx = Transaction(self.store, is_disk_full=context.is_disk_full)
+        run = Execution(tx, context, call, self.authority, can_wait=can_wait)
         try:
             if self.authority.is_multi_party:  # a call consumes at most one permit
                 need(not any(isinstance(step, Restricted) for step in call.after), Errno.EPERM)
