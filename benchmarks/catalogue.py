@@ -49,9 +49,9 @@ PARTS: Final = {
         ),
         Part(
             "Classes",
-            "Calls beside PySyncObj, the cost of fields and idempotency keys, and HTTP.",
-            [calls.beside_pysyncobj, calls.fields, calls.once, http.beside_fastapi],
-            [calls.slow_read],
+            "Calls beside PySyncObj, and the cost of fields.",
+            [calls.beside_pysyncobj, calls.fields],
+            [calls.slow_read, calls.once, http.beside_fastapi],
         ),
         Part("Settings", "64 writes in flight, with one change from the defaults.", [settings.variants]),
         Part("Gateway", "Redis clients, beside one redis-server.", [gateway.beside_redis, gateway.large_value]),
@@ -68,8 +68,9 @@ PARTS: Final = {
         ),
         Part(
             "Large keys",
-            "A small write to a Redis key with many elements, and a large SortedMap.",
-            [large_keys.large_keys, ranges.sorted_map],
+            "A small write to a Redis key with many elements.",
+            [large_keys.large_keys],
+            [ranges.sorted_map],
         ),
     )
 }
