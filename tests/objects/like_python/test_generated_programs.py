@@ -14,6 +14,7 @@ import pytest
 from objects.like_python.judge import Difference, complaints_about, judge
 from objects.like_python.statements import OF_DICT, OF_LIST
 from objects.like_python.values import OF_FORMS
+from quorate import SortedMap
 from quorate.objects.containers.base import Container
 from quorate.objects.values import codec, forms
 
@@ -28,7 +29,7 @@ def test_programs_do_what_they_do_in_plain_python():
 
 
 def test_programs_have_all_types_and_all_methods():
-    assert OF_FORMS.keys() == forms.FORMS.keys()
+    assert OF_FORMS.keys() == forms.FORMS.keys() - {SortedMap}  # plain Python has none: sortedcontainers judges it
     assert set(dir(dict)) - OF_EVERY_CLASS <= OF_DICT.keys()
     assert set(dir(list)) - OF_EVERY_CLASS <= OF_LIST.keys()
 

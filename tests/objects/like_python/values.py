@@ -206,7 +206,7 @@ class Types:
         self.random = random
         self.source = ""
         """That of its records."""
-        self._makers = [*(OF_FORMS[cls] for cls in FORMS), *OTHERS, *COMMON * 3, *COMPOSED * 2]
+        self._makers = [*(OF_FORMS[cls] for cls in FORMS if cls in OF_FORMS), *OTHERS, *COMMON * 3, *COMPOSED * 2]
         for number in range(random.randint(1, 2)):
             record = self._record(f"Record{number}")
             self._makers += [lambda *_, record=record: record] * 10
