@@ -37,7 +37,7 @@ class Reader:
 
     def __init__(self, folder):
         self.folder, self.servers = folder, {}
-        self.redis_port, self.nfs_port = free_ports(2)
+        self.redis_port, self.nfs_port, self.http_port = free_ports(3)
         path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
         self.shell = {
             "cwd": folder,
@@ -77,6 +77,7 @@ class Reader:
     def adapted(self, command):
         """With this installation and free ports. Only `quorate-data` sees faults, so the others need one replica."""
         command = command.removeprefix(".venv/bin/").replace("make up", "quorate up")
+        command = command.replace(":8080", f":{self.http_port}").replace("curl ", "curl --silent --noproxy '*' ")
         if "PID" in command:
             status = Helpers.status(self.folder / "quorate-data")
             return command.replace("PID", str(status["replicas"][status["view"] % status["n"]]["pid"]))
@@ -136,10 +137,12 @@ def test_the_tutorial(reader):
 
 def test_the_readme_and_then_each_guide_in_one_folder(reader, tmp_path):
     need_program("redis-cli", "redis-tools")
+    need_program("curl", "curl")
     need_fuse(tmp_path / "probe")
     readme = (ROOT / "README.md").read_text()
     guides = [ROOT / path for path in re.findall(r"docs/guide/[\w-]+\.md", readme.partition("## The manual")[2])]
     assert sorted(guides) == sorted((ROOT / "docs" / "guide").glob("*.md"))
     reader.follow(readme)
     for guide in guides:
-        reader.follow(guide.read_text().partition("\n## ")[0])
+        if guide.name != "ledger.md":  # it needs a folder for each member: see test_ledger_guide.py
+            reader.follow(guide.read_text().partition("\n## ")[0])
