@@ -49,7 +49,8 @@ def test_what_happens_during_the_question_counts(start_cluster, tmp_path, monkey
         elif "withdrawn" in case:
             done("proposal", "withdraw", directory, 1)
         else:
-            cluster.kill_replica(3)
+            for replica in (2, 3) if "version" in case else (3,):  # an approved upgrade needs only a quorum
+                cluster.kill_replica(replica)
 
     (tmp_path / "tally.py").write_text(TALLY)
     monkeypatch.chdir(tmp_path)
