@@ -14,8 +14,8 @@ from support.samples import long_except
 pytestmark = [pytest.mark.processes, pytest.mark.cluster_settings(checkpoint_interval=16)]
 
 
-def confirmed(arguments, meanwhile):
-    """What a command says when it gets its yes after *meanwhile*. It has to fail."""
+def confirmed(arguments, meanwhile, exit_codes):
+    """What a command says when it gets its yes after *meanwhile*."""
     keyboard, terminal = pty.openpty()
     command, said = [sys.executable, "-m", "quorate", *map(str, arguments), "--wait", "20"], ""
     with (
@@ -28,7 +28,7 @@ def confirmed(arguments, meanwhile):
         meanwhile()
         keys.write(b"y\n")
         said = process.communicate(timeout=120)[1]
-    assert process.returncode in (1, 2), said
+    assert process.returncode in exit_codes, said
     return said
 
 
@@ -36,7 +36,7 @@ CASES = {
     "a change": "would stop",
     "a change that is overtaken": "another change",
     "an approval of a change": "would stop",
-    "an approval of a version": "replica 3 did not answer",
+    "an approval of a version": "replica 3 may lack this version",
     "an approval that is withdrawn": "withdrawn",
 }
 
@@ -49,8 +49,7 @@ def test_what_happens_during_the_question_counts(start_cluster, tmp_path, monkey
         elif "withdrawn" in case:
             done("proposal", "withdraw", directory, 1)
         else:
-            for replica in (2, 3) if "version" in case else (3,):  # an approved upgrade needs only a quorum
-                cluster.kill_replica(replica)
+            cluster.kill_replica(3)
 
     (tmp_path / "tally.py").write_text(TALLY)
     monkeypatch.chdir(tmp_path)
@@ -62,4 +61,5 @@ def test_what_happens_during_the_question_counts(start_cluster, tmp_path, monkey
         done("proposal", "require", directory, 2)
         done(*(("upgrade", directory, "tally") if "version" in case else command), code=5)
         command = "proposal", "approve", second, 1
-    assert CASES[case] in confirmed(command, meanwhile)
+    exit_codes = (0,) if "version" in case else (1, 2)  # an approved upgrade needs only a quorum
+    assert CASES[case] in confirmed(command, meanwhile, exit_codes)
