@@ -236,7 +236,6 @@ PROFILES["disk-space"] = PROFILES["members"]._replace(
 PROFILES["organisations"] = PROFILES["access"]._replace(
     purpose="as `access`, with multi_party: keys change their owners, and get permits",
     multi_party=True,
-    needs_own_settings=True,
 )
 TIMEOUTS: Final = {"country": 400, "globe": 2000, "busy": 1000, "satellite": 2000} | dict.fromkeys(SHAPES, 1000)
 """View-change timeouts for high-latency networks, in milliseconds."""
