@@ -200,7 +200,7 @@ def test_scenario_18_f_liars_keep_no_client_from_its_answers() -> None:
 
 def test_scenario_18_would_be_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     """Retransmission by the primary alone, as in the authors' library."""
-    weaken(monkeypatch, retransmission.help_with_decisions, "if entries:", "if entries and core.is_primary:")
+    weaken(monkeypatch, retransmission.help_with_decisions, "if entries :=", "if entries := core.is_primary and")
     with pytest.raises(AssertionError):
         test_scenario_18_f_liars_keep_no_client_from_its_answers()
 
