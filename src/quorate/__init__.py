@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from quorate.core.ports import Context, Service
     from quorate.errors import (
         AwaitsApproval,
+        CallAborted,
         ClusterReplaced,
         ClusterUnreachable,
         ConfigurationError,
@@ -77,6 +78,7 @@ if TYPE_CHECKING:
 __all__ = [
     "AsyncClient",
     "AwaitsApproval",
+    "CallAborted",
     "Client",
     "ClusterReplaced",
     "ClusterUnreachable",

@@ -193,6 +193,15 @@ class OperationFailed(RequestFailed):
     Safe to retry: Only if the operation is idempotent. It will probably fail again."""
 
 
+class CallAborted(OperationFailed):
+    """The replicas dropped the operation: at all of them it exceeded `call_cpu_ms`, ran out of memory or crashed the
+    process. Or an operator skipped it.
+
+    Executed: No. Whatever it had changed was rolled back.
+
+    Safe to retry: Yes, but each attempt pauses the cluster, and fails again until the cause is removed."""
+
+
 class MethodFailed(OperationFailed):
     """A replicated method raised an exception whose class this program has not imported. The message contains the class
     name and the original message. Exceptions of imported classes are re-raised as they are.

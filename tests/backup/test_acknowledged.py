@@ -293,7 +293,7 @@ def test_a_skipped_batch_stays_skipped(without_replica_3: tuple[Group, list[Path
         restored_from(folders, Choices(skipped=(4,)))
     batch = Batch(2, group.core(0).log.slots[2].decided)
     for folder in folders:
-        write_skipped(folder, group.configuration.incarnation, frozenset({batch}))
+        write_skipped(folder, group.configuration.incarnation, {batch: True})
     assert total_in(restored_from(folders)[1]) == 2
 
 
@@ -375,6 +375,19 @@ def test_other_results_than_were_told_are_refused(tmp_path: Path, monkeypatch: p
     assert total_in(restored_from(folders, Choices(adopts=True))[1]) == 10
 
 
+def test_a_restore_leaves_out_a_dropped_operation_and_the_rest_of_its_request(tmp_path: Path) -> None:
+    group = Group(4, SETTINGS)
+    for replica in group.replicas:
+        replica.core.guard.attempts = Skipping({2: (1,)})
+    group.submit(group.request((b"add 1", b"add 10", b"add 100"), group.open_session(), 1))
+    folders = write_folders(group, tmp_path)
+    for folder in folders:
+        write_skipped(folder, group.configuration.incarnation, {Batch(2, group.core(0).log.slots[2].decided): (1,)})
+
+    assert group.replies[-1][1].results == (b"1", None)
+    assert total_in(restored_from(folders)[1]) == 1
+
+
 def folders_with_odd_replicas(place: Path, odd: set[int], fault: str) -> list[Path]:
     """1 and 2 were added in the batches 2 and 3. The *odd* replicas ran "other code", or "executed" the batch 2 that
     the others skipped, or "skipped" it although the others executed it."""
@@ -383,7 +396,7 @@ def folders_with_odd_replicas(place: Path, odd: set[int], fault: str) -> list[Pa
     skippers = {"executed": {0, 1, 2, 3} - odd, "skipped": odd}.get(fault, set())
     for number, ring in enumerate(rings):
         group.core(number).replay = Replay(memoryview(ring))
-        group.core(number).guard.attempts = Skipping({2} if number in skippers else ())
+        group.core(number).guard.attempts = Skipping({2: number in skippers})
     for service in (group.services[number] for number in odd if fault == "other code"):
         service.execute = lambda what, when, execute=service.execute: execute(what + b"0", when)
     session = group.open_session()
@@ -393,7 +406,7 @@ def folders_with_odd_replicas(place: Path, odd: set[int], fault: str) -> list[Pa
     for number, folder in enumerate(folders):
         (storage_of(load_replica(folder)) / RESULTS_FILE).write_bytes(rings[number])
         if number in skippers:
-            write_skipped(folder, incarnation, frozenset({Batch(2, group.core(0).log.slots[2].decided)}))
+            write_skipped(folder, incarnation, {Batch(2, group.core(0).log.slots[2].decided): True})
         executing = Executing(folder, incarnation)
         executing.begin(3, bytes(32))
         executing.end(True)

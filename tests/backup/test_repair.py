@@ -49,7 +49,7 @@ def test_a_batch_that_no_replica_has_finished_has_to_be_skipped_first(shop):
         repair(shop)
     assert load_cluster(shop.path) == shop
     for folder in shop.replicas():
-        write_skipped(folder, shop.configuration.incarnation, frozenset({BATCH}))
+        write_skipped(folder, shop.configuration.incarnation, {BATCH: True})
     assert repair(shop).old_folders.name == "before-repair-1"
 
 

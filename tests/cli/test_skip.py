@@ -33,12 +33,13 @@ def execute(cluster: ClusterFolder, replica: int, number: int, lives: bool) -> N
     life = Executing(cluster.replica(replica), cluster.configuration.incarnation)
     life.begin(number, DIGEST)
     note_operation(life.words, b"c" * 32, b"loop")
+    life.position[0] = 3
     if lives:
         life.end(is_executed=True)
 
 
-def skipped(cluster: ClusterFolder) -> list[frozenset[Batch]]:
-    return [read_skipped(folder, cluster.configuration.incarnation) for folder in cluster.replicas()]
+def skipped(cluster: ClusterFolder) -> list[set[Batch]]:
+    return [set(read_skipped(folder, cluster.configuration.incarnation)) for folder in cluster.replicas()]
 
 
 def test_the_batch_is_skipped_at_all_replicas(cluster: ClusterFolder) -> None:
@@ -53,6 +54,14 @@ def test_the_batch_is_skipped_at_all_replicas(cluster: ClusterFolder) -> None:
     assert json.loads(result.output)["sequence_number"] == 7
     assert skipped(cluster) == [{Batch(7, DIGEST)}] * 4
     assert skip(cluster.path, 7).exit_code == 0
+
+
+def test_one_operation_is_skipped_if_a_replica_failed_at_it(cluster: ClusterFolder) -> None:
+    execute(cluster, 0, 7, lives=False)
+
+    assert "(operation 7.3)" in skip(cluster.path).output
+    assert [skip(cluster.path, target).exit_code for target in ("7.2", "7.tick", "7.", "7.3")] == [2, 2, 2, 0]
+    assert read_skipped(cluster.replica(1), cluster.configuration.incarnation) == {Batch(7, DIGEST): (3,)}
 
 
 def test_one_machines_replica_is_skipped_alone_and_the_others_are_named(cluster: ClusterFolder) -> None:

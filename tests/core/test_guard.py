@@ -274,6 +274,7 @@ class Deadly(NoAttempts):
     """A process that died several times of one batch. *skipped* is what an operator had skipped."""
 
     def __init__(self, number: int, skipped: set[int]) -> None:
+        super().__init__()
         self.number = number
         self.skipped = skipped
 

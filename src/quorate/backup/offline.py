@@ -36,6 +36,7 @@ from quorate.errors import BackupRefused, ConfigurationError, StorageDamaged
 from quorate.folders.folder import KEY_FILE, REPLICA_FILE, ReplicaFolder, identify, load_replica
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord, StableRecord
+from quorate.messages.skips import Skip, merged
 from quorate.runtime.disk.attempts import DEATHS_MAX, read_notes
 from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
 from quorate.runtime.disk.history import first_version_of
@@ -431,9 +432,11 @@ def _signatures_under(base: _Base, kept: Sequence[_Kept], voucher: Voucher) -> d
 
 def _tail_of(checkpoint: int, kept: Sequence[_Kept], absent: Sequence[Absent]) -> Tail:
     records = [record for one in kept for record in one.log.records]
-    skipped = {skip.batch for skip in _skips(kept) if skip.holds}
+    skipped: dict[Batch, Skip] = {}
+    for skip in _skips(kept):
+        skipped[skip.batch] = merged(skipped.get(skip.batch, False), skip.holds and skip.part)
     batches = tuple(
-        Ordered(batch.data, Batch(number, batch.digest) in skipped)
+        Ordered(batch.data, skipped.get(Batch(number, batch.digest), False))
         for number, batch in enumerate(batches_above(checkpoint, records), checkpoint + 1)
     )
     witnesses = [one.replica.replica_id for one in kept if one.is_witness(checkpoint, checkpoint + len(batches))]
@@ -452,9 +455,10 @@ def _lost_ends(checkpoint: int, tail: Tail, kept: Sequence[_Kept]) -> Iterator[s
 
 
 class _Skip(NamedTuple):
-    """A batch on an operator's skip list, and the replicas that skipped or executed it."""
+    """An entry of a skip list, and the replicas that skipped or executed it."""
 
     batch: Batch
+    part: Skip
     skipped_by: list[int]
     executed_by: list[int]
 
@@ -471,11 +475,11 @@ def _skips(kept: Sequence[_Kept]) -> Iterator[_Skip]:
     places = {one.replica.replica_id: (one.replica.path, one.replica.configuration.incarnation) for one in kept}
     lists = {replica: read_skipped(*place) for replica, place in places.items()}
     done = {replica: read_notes(*place).done for replica, place in places.items()}
-    for batch in sorted({batch for batches in lists.values() for batch in batches}):
+    entries = dict.fromkeys(entry for batches in lists.values() for entry in batches.items())
+    for batch, part in sorted(entries, key=lambda entry: entry[0]):
         came = [replica for replica in sorted(places) if done[replica] >= batch.sequence_number]
-        yield _Skip(
-            batch, [one for one in came if batch in lists[one]], [one for one in came if batch not in lists[one]]
-        )
+        agree = [one for one in came if lists[one].get(batch) == part]
+        yield _Skip(batch, part, agree, [one for one in came if one not in agree])
 
 
 def _disputed(checkpoint: int, kept: Sequence[_Kept]) -> Iterator[str]:

@@ -141,7 +141,7 @@ class Executor:
         Returns the batches whose results may not be the ones that clients were told.
         """
         numbered = list(enumerate(tail.batches, self._core.last_executed + 1))
-        attempts = Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
+        attempts = Skipping({number: number in skipped or one.is_skipped for number, one in numbered})
         notes = self._notes_of(tail)
         different: list[Difference] = []
         for number, one in numbered:

@@ -10,14 +10,15 @@ from msgspec import Struct
 
 from quorate.auth.keys import KeyPair
 from quorate.messages.protocol import ClientId, Natural, ReplicaId
+from quorate.messages.skips import Skip
 
 
 class Ordered(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The batch of one sequence number."""
 
     batch: bytes
-    is_skipped: bool = False
-    """Whether an operator had it skipped (GUARD-4)."""
+    is_skipped: Skip = False
+    """Whether it was skipped, or which of its operations were (GUARD-4)."""
 
 
 class Tail(Struct, frozen=True, forbid_unknown_fields=True):

@@ -282,7 +282,9 @@ def _versions_named(tail: Tail, tables: TablesSnapshot) -> list[str]:
     """Return the code versions named in the batches, in order. Requests of non-administrators are ignored, as they were
     refused."""
     refused = {row.grant.public_key for row in decode_rows(tables.access) if not row.grant.is_administrator}
-    requests = (request for one in tail.batches if not one.is_skipped for request in open_batch(one.batch).requests)
+    requests = (
+        request for one in tail.batches if one.is_skipped is not True for request in open_batch(one.batch).requests
+    )
     operations = (operation for one in requests if one.client not in refused for operation in one.operations)
     return list(dict.fromkeys(version for operation in operations for version in versions_named_in(operation)))
 

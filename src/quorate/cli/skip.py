@@ -1,7 +1,8 @@
-"""`quorate skip`: skip a batch that crashes every replica."""
+"""`quorate skip`: skip an operation or a batch that stops every replica."""
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -18,8 +19,9 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE, REPLICA_FILE, identify, load_configuration, replica_folders
 from quorate.host.own_command import own_name
+from quorate.messages.skips import NOWHERE, TICK, Skip, covers, label
 from quorate.runtime.disk.attempts import Notes, read_notes
-from quorate.runtime.disk.skipped import Batch, read_skipped, write_skipped
+from quorate.runtime.disk.skipped import Batch, add_skipped, read_skipped
 from quorate.runtime.lifetime import LOCK_FILE, is_running
 
 _NUMBER_MAX: Final = 2**63 - 1
@@ -31,16 +33,17 @@ class Place(NamedTuple):
     folder: Path
     configuration: ClusterConfiguration
     notes: Notes
-    skipped: frozenset[Batch]
+    skipped: dict[Batch, Skip]
 
     def batches(self, number: int) -> set[Batch]:
         """Return the failing or skipped batches with this sequence number."""
         suspect = self.notes.suspect
         return {batch for batch in (*self.skipped, *([suspect.batch] if suspect else ())) if batch[0] == number}
 
-    def has_executed(self, number: int) -> bool:
-        """Whether the replica has completed, and not skipped, the batch with this sequence number."""
-        return self.notes.done >= number and not any(batch.sequence_number == number for batch in self.skipped)
+    def has_executed(self, number: int, position: int = NOWHERE) -> bool:
+        """Whether the replica has completed, and not skipped, this batch or this operation of it."""
+        skips = (skip for batch, skip in self.skipped.items() if batch.sequence_number == number)
+        return self.notes.done >= number and not any(covers(skip, position) for skip in skips)
 
     def describe(self) -> str:
         """Describe the batch on which the replica fails, if any."""
@@ -49,21 +52,31 @@ class Place(NamedTuple):
             return f"{self.folder}: no trouble with any batch"
         happened = f"died {suspect.deaths} times in" if suspect.deaths else "cannot execute"
         happened = "is executing, or died in," if suspect.is_present else happened
-        return f"{self.folder}: {happened} batch {suspect.batch.sequence_number}, at {suspect.describe()}"
+        number = suspect.batch.sequence_number
+        name = "" if suspect.position == NOWHERE else f" (operation {label(number, suspect.position)})"
+        return f"{self.folder}: {happened} batch {number}, at {suspect.describe()}{name}"
+
+
+def parse_target(text: str) -> tuple[int, int]:
+    """Parse the name of a batch or an operation into a sequence number and a position."""
+    match = re.fullmatch(r"([0-9]{1,19})(?:\.([0-9]{1,9}|tick))?", text)
+    if match is None or not 1 <= int(match[1]) <= _NUMBER_MAX:
+        raise ValueError(f"{text!r} is neither a batch, such as 1207, nor an operation, such as 1207.3 or 1207.tick")
+    return int(match[1]), TICK if match[2] == "tick" else int(match[2] or NOWHERE)
 
 
 @click.command(cls=ClusterCommand)
 @directory_argument
-@click.argument("number", type=click.IntRange(1, _NUMBER_MAX), required=False)
+@click.argument("number", type=parse_target, required=False)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def skip(directory: Path, number: int | None, as_json: bool) -> None:
-    """Skip the batch of operations with this sequence NUMBER.
+def skip(directory: Path, number: tuple[int, int] | None, as_json: bool) -> None:
+    """Skip the operation with this NUMBER, such as 1207.3, or a whole batch, such as 1207.
 
     A poison operation stops every replica that executes it: it crashes Python, takes all memory, or never returns. It
     is ordered, so each replica replays it after a restart. After three attempts a replica refuses to execute it, and
     says so in its log and in `quorate status`. Each time that you restart it, it tries once more. This command lets the
-    replicas continue: the operations of that batch count as executed, have no results and change nothing. Their clients
-    get an error.
+    replicas continue: skipped operations change nothing, and their clients get an error. To skip a single operation,
+    all replicas must run Quorate 0.5 or later.
 
     DIRECTORY is the folder of a whole cluster, or of one replica. Where each replica has a machine of its own, do this
     at every machine. A replica that refuses the batch continues within a minute; restart one that still executes it. If
@@ -75,7 +88,7 @@ def skip(directory: Path, number: int | None, as_json: bool) -> None:
 
     \b
     Example:  quorate skip quorate-data
-              quorate skip quorate-data 1207
+              quorate skip quorate-data 1207.3
 
     Exit codes: 0 it is skipped, or nothing was to be done; 1 the batch has been executed; 2 the folder is wrong, or no
     replica in it has trouble with this batch.
@@ -83,16 +96,22 @@ def skip(directory: Path, number: int | None, as_json: bool) -> None:
     places = find_places(directory)
     if number is None:
         show(places, as_json)
-        return
-    batches = batches_to_skip(places, number)
-    for place in places:
-        write_skipped(place.folder, place.configuration.incarnation, place.skipped | batches)
+    else:
+        skip_at(places, *number, as_json)
+
+
+def skip_at(places: list[Place], number: int, position: int, as_json: bool) -> None:
+    """Add a batch or an operation to each replica's skip list, and print what remains to be done."""
+    for batch in batches_to_skip(places, number, position):
+        for place in places:
+            add_skipped(place.folder, place.configuration.incarnation, batch, position == NOWHERE or (position,))
     waiting = [place for place in places if is_executing(place, number)]
     if as_json:
         stuck = [str(place.folder) for place in waiting]
         print_json({"sequence_number": number, "folders": [str(place.folder) for place in places], "restart": stuck})
         return
-    say(f"batch {number} is skipped at {', '.join(place.folder.name for place in places)}")
+    kind = "batch" if position == NOWHERE else "operation"
+    say(f"{kind} {label(number, position)} is skipped at {', '.join(place.folder.name for place in places)}")
     for place in waiting:
         pid = (place.folder / LOCK_FILE).read_text(encoding="ascii").strip()
         say(f"{place.folder.name} still executes it: kill -9 {pid}, then {own_name()} replica {place.folder}")
@@ -121,13 +140,17 @@ def count_replicas(places: list[Place]) -> int:
     return max((place.configuration for place in places), key=lambda one: one.number).replica_count
 
 
-def batches_to_skip(places: list[Place], number: int) -> set[Batch]:
+def batches_to_skip(places: list[Place], number: int, position: int = NOWHERE) -> set[Batch]:
     """Return the failing batches with this sequence number. If there are several, at most one can have committed."""
     found = {batch for place in places for batch in place.batches(number)}
-    if not found:
+    suspects = [place.notes.suspect for place in places if place.notes.suspect is not None]
+    positions = {one.position for one in suspects if one.batch in found} - {NOWHERE}
+    # A single replica may be slower than the others, and stuck at an earlier operation.
+    is_mistyped = len(places) > 1 and positions and position not in (NOWHERE, *positions)
+    if not found or is_mistyped:
         known = "; ".join(place.describe() for place in places)
-        raise ConfigurationError(f"no replica here has trouble with batch {number}. {known}")
-    executed = [place for place in places if place.has_executed(number)]
+        raise ConfigurationError(f"no replica here has trouble with batch {label(number, position)}. {known}")
+    executed = [place for place in places if place.has_executed(number, position)]
     if len(executed) > (quorums_of(count_replicas(places)).faults if len(places) > 1 else 0):
         names = ", ".join(place.folder.name for place in executed)
         raise Failure(
@@ -156,6 +179,7 @@ def show(places: list[Place], as_json: bool) -> None:
                 "folder": str(place.folder),
                 "executed": place.notes.done,
                 "sequence_number": None if suspect is None else suspect.batch.sequence_number,
+                "target": None if suspect is None else label(suspect.batch.sequence_number, suspect.position),
                 "deaths": 0 if suspect is None else suspect.deaths,
                 "operation": None if suspect is None else suspect.describe(),
                 "skipped": sorted(batch.sequence_number for batch in place.skipped),

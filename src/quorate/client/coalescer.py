@@ -29,7 +29,15 @@ from quorate.client.waiting import (
     time_out,
 )
 from quorate.config import ClusterConfiguration
-from quorate.errors import ClusterReplaced, DiskFull, OperationFailed, PermissionDenied, RequestFailed, RequestRefused
+from quorate.errors import (
+    CallAborted,
+    ClusterReplaced,
+    DiskFull,
+    OperationFailed,
+    PermissionDenied,
+    RequestFailed,
+    RequestRefused,
+)
 from quorate.messages.protocol import Reply
 from quorate.net.alarm import Alarm, microseconds_now
 
@@ -42,6 +50,10 @@ _OPERATION_FAILED: Final = (
 )
 _ONLY_READS: Final = "this client may only read, and the operation may change something: it was not executed"
 _DISK_FULL: Final = "not executed, as the replicas' disks are nearly full: delete data, or enlarge the disks"
+_ABORTED: Final = (
+    "the replicas dropped this call, and it changed nothing: it exceeded call_cpu_ms, ran out of memory, crashed them, "
+    "or was skipped by an operator. Their logs name the cause"
+)
 _STALLED_MICROSECONDS: Final = 100_000
 """Time without a request starting or finishing after which writes count as stalled."""
 _LARGE_BYTES: Final = 256 << 10
@@ -55,8 +67,10 @@ Launch = Callable[[tuple[int, int, int], int, bool, Sequence[Waiting]], bool]
 """A function that sends a request natively: `quorate_native.Mailbox.launch`, bound to the sockets."""
 
 
-def error_of(completed: Completed) -> RequestFailed:
+def error_of(completed: Completed, is_last: bool = True) -> RequestFailed:
     """Return the error for an operation without a result."""
+    if completed.is_aborted and is_last:
+        return CallAborted(_ABORTED)
     if completed.is_restricted:
         return PermissionDenied(_ONLY_READS)
     return DiskFull(_DISK_FULL) if completed.is_disk_full else OperationFailed(_OPERATION_FAILED)
@@ -411,7 +425,7 @@ class Coalescer:
             if waiting.future.done():
                 continue  # timed out, or abandoned by its caller
             if result is None or completed.is_disk_full:
-                waiting.future.set_exception(error_of(completed))
+                waiting.future.set_exception(error_of(completed, waiting is carried[len(completed.results) - 1]))
             else:
                 waiting.future.set_result(result)
 

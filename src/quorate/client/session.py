@@ -69,6 +69,7 @@ class Completed(NamedTuple):
     results: Results
     is_restricted: bool = False
     is_disk_full: bool = False
+    is_aborted: bool = False  # the operation of the last result was dropped
 
 
 class Failed(NamedTuple):
@@ -518,8 +519,8 @@ class Session:
             return
         self._last_used = now
         self._operations = None
-        outcome = ballot.outcome
-        self._effects.append(Completed(ballot.results, outcome == Outcome.READ_ONLY, outcome == Outcome.DISK_FULL))
+        flags = [ballot.outcome == one for one in (Outcome.READ_ONLY, Outcome.DISK_FULL, Outcome.ABORTED)]
+        self._effects.append(Completed(ballot.results, *flags))
 
     def _on_administered(self, ballot: Ballot, now: int) -> None:
         self._operations = None
@@ -586,6 +587,7 @@ _RULES: Final[dict[tuple[Step, int], Callable[[Session, Ballot, int], None]]] = 
     (Step.OPENING, Outcome.DENIED): Session._on_denied,
     (Step.REQUEST, Outcome.EXECUTED): Session._on_executed,
     (Step.REQUEST, Outcome.READ_ONLY): Session._on_executed,
+    (Step.REQUEST, Outcome.ABORTED): Session._on_executed,
     (Step.REQUEST, Outcome.DISK_FULL): Session._on_executed,
     (Step.REQUEST, Outcome.SESSION_CLOSED): Session._on_closed,
     (Step.REQUEST, Outcome.SESSION_EXPIRED): Session._on_expired,

@@ -12,6 +12,7 @@ a request that was executed tentatively may have to be executed again.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 from quorate import features
@@ -33,6 +34,7 @@ from quorate.core.tables import ReplicatedTables, Results, Verdict
 from quorate.errors import InvariantViolation, require
 from quorate.messages.access import Grant
 from quorate.messages.protocol import Outcome, Request
+from quorate.messages.skips import NOWHERE, Skip
 
 NEVER: Final = 2**63 - 1
 
@@ -144,11 +146,11 @@ def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
     """
     if core.diverged_at is not None or not guard.may_execute(core, sequence_number, batch.digest):
         return None
+    skip = core.guard.attempts.is_skipped(sequence_number, batch.digest)
     core.guard.attempts.begin(sequence_number, batch.digest)
     try:
         executions = run_batch(core, sequence_number, batch)
-        if not core.guard.is_skipping:
-            raise_if_skipped(core, sequence_number, batch.digest)
+        raise_if_skipped(core, sequence_number, batch.digest, skip)
     except guard.OwnTrouble as error:
         give_up(core, sequence_number, batch, error)
         return None
@@ -161,12 +163,12 @@ def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
     return executions
 
 
-def raise_if_skipped(core: Core, sequence_number: int, digest: bytes) -> None:
+def raise_if_skipped(core: Core, sequence_number: int, digest: bytes, before: Skip = False) -> None:
     """GUARD-4: raise OwnTrouble if an operator skipped the batch while it was running.
 
     It must be undone before any reply, because a replay would skip it, as do replicas killed during it.
     """
-    if core.guard.attempts.is_skipped(sequence_number, digest):
+    if core.guard.attempts.is_skipped(sequence_number, digest) != before:
         raise guard.OwnTrouble("an operator had it skipped while it ran, so it is undone")
 
 
@@ -186,8 +188,9 @@ def give_up(core: Core, sequence_number: int, batch: OpenBatch, error: Exception
 
 
 def run_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execution]:
-    """Run a batch, or skip it if an operator said so (EXEC-2, GUARD-4, GUARD-5)."""
-    core.guard.is_skipping = core.guard.attempts.is_skipped(sequence_number, batch.digest)
+    """Run a batch, without what is skipped (EXEC-2, GUARD-4, GUARD-5)."""
+    skip = core.guard.attempts.is_skipped(sequence_number, batch.digest)
+    core.guard.is_skipping, core.guard.dropped = (skip, ()) if isinstance(skip, bool) else (False, skip)
     if core.guard.is_skipping:
         core.note("batch-skipped", sequence_number=sequence_number, digest=batch.digest)
     core.replay.begin(sequence_number, core.tables.state_format)
@@ -195,6 +198,7 @@ def run_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
         with equal_nesting():
             return run_requests(core, sequence_number, batch)
     finally:
+        core.guard.dropped, core.guard.first_position = (), 0
         core.replay.end()
 
 
@@ -210,8 +214,14 @@ def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[Exe
         tables = core.tables
         context = Context(b"", tables.time, tables.seed, sequence_number, (), tables.state_format)
         guard.tick(core, context._replace(is_disk_full=tables.disks.alarm))
-    requests = enumerate(batch.requests)
-    return [execute_request(core, request, sequence_number, index, batch.digests[index]) for index, request in requests]
+    return [execute_request(core, one, sequence_number, at, batch.digests[at]) for at, one in positioned(core, batch)]
+
+
+def positioned(core: Core, batch: OpenBatch) -> Iterator[tuple[int, Request]]:
+    """Enumerate a batch's requests, and keep `Guard.first_position` at the current one."""
+    for index, request in enumerate(batch.requests):
+        yield index, request
+        core.guard.first_position += len(request.operations)
 
 
 def answer(core: Core, executions: list[Execution]) -> None:
@@ -326,6 +336,8 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
 
     SPACE-3: the same holds during the disk alarm for operations that may grow the state. The reply ends before a
     failed operation could be mistaken for a refused one.
+
+    GUARD-4: the request ends at a dropped operation, or before it if the outcome already explains a refusal.
     """
     tables = core.tables
     if core.guard.is_skipping:  # GUARD-4: the service is not asked at all
@@ -337,9 +349,12 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
     results: list[bytes | None] = []
     limit, size = core.settings.reply_bytes_max, 0
     budget = fill_budget(core)
-    for operation in request.operations:
+    running, dropped = core.guard.attempts.position, core.guard.dropped
+    for position, operation in enumerate(request.operations, core.guard.first_position):
         if size > limit or (budget is not None and budget[0] < 0):
             break
+        if position in dropped:
+            return (Outcome.ABORTED, (*results, None)) if outcome == Outcome.EXECUTED else (outcome, tuple(results))
         if grant.is_read_only and not only_reads(core, operation):
             outcome = Outcome.READ_ONLY
             results.append(None)
@@ -354,7 +369,9 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
             results.append(None)
             continue
         room = limit if tables.state_format >= features.LIMIT_PER_RESULT else limit - size
+        running[0] = position
         result = limit_result(execute_operation(core, operation, context), room)
+        running[0] = NOWHERE
         size += 0 if result is None else len(result)
         results.append(result)
     return outcome, tuple(results)

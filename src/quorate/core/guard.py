@@ -12,7 +12,8 @@ GUARD-3  If the service cannot give the digest of a checkpoint, the checkpoint i
          beyond the next one. All replicas with this service stop at the same number. Nothing is lost, and a mended
          service goes on from there.
 GUARD-4  If the process died several times during a batch, the batch is not executed again. An operator may have it
-         skipped. Then its operations have no results at any replica, as if the service had raised.
+         skipped. Then its operations have no results at any replica, as if the service had raised. If a single
+         operation is skipped, its request ends there, and the other requests run.
 GUARD-5  Python limits how deep calls are nested. Each batch may nest its calls equally deep, however deep the stack
          is already. Otherwise an operation could fail at one replica and succeed at another. See
          `quorate/contract/nesting.py`.
@@ -25,12 +26,14 @@ GUARD-7  If the service's `fetch` fails, this replica has nothing to give to oth
 from __future__ import annotations
 
 import errno
-from collections.abc import Callable, Collection
+from array import array
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar
 
 from quorate.contract.error_origin import raising_module
 from quorate.core.ports import Context
 from quorate.errors import InvariantViolation, NotReady
+from quorate.messages.skips import NOWHERE, TICK, Skip
 from quorate.messages.tree import Path
 
 if TYPE_CHECKING:
@@ -57,6 +60,9 @@ class OwnTrouble(Exception):
 class Attempts(Protocol):
     """A crash-surviving record of which batch is being executed (GUARD-4)."""
 
+    position: memoryview
+    """One integer: the position of the running operation, or NOWHERE. It stays set if that raises OwnTrouble."""
+
     def begin(self, sequence_number: int, digest: bytes) -> None:
         """Record that a batch is starting."""
 
@@ -69,8 +75,8 @@ class Attempts(Protocol):
     def deadly(self, sequence_number: int) -> bytes | None:
         """Return this batch's digest if it has crashed the process too often."""
 
-    def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
-        """Whether an operator had this batch skipped."""
+    def is_skipped(self, sequence_number: int, digest: bytes) -> Skip:
+        """Whether this batch is skipped, or which of its operations are."""
 
     def is_wary(self, sequence_number: int) -> bool:
         """Whether tentative execution is disabled at this number because of a recent crash.
@@ -81,6 +87,9 @@ class Attempts(Protocol):
 
 class NoAttempts:
     """An `Attempts` that records nothing, for the simulator, where services cannot crash the process."""
+
+    def __init__(self) -> None:
+        self.position = memoryview(array("q", [NOWHERE]))
 
     def begin(self, sequence_number: int, digest: bytes) -> None:
         """Do nothing."""
@@ -96,7 +105,7 @@ class NoAttempts:
         """Return None: no crashes are recorded."""
         return None
 
-    def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
+    def is_skipped(self, sequence_number: int, digest: bytes) -> Skip:
         """Return False: no batch is skipped."""
         return False
 
@@ -106,14 +115,15 @@ class NoAttempts:
 
 
 class Skipping(NoAttempts):
-    """Skips the batches with the given sequence numbers, in a restore or in the simulator."""
+    """Applies *skips*, by sequence number, in a restore or in the simulator."""
 
-    def __init__(self, numbers: Collection[int]) -> None:
-        self._numbers = numbers
+    def __init__(self, skips: Mapping[int, Skip]) -> None:
+        super().__init__()
+        self._skips = skips
 
-    def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
-        """Whether the batch has one of the numbers."""
-        return sequence_number in self._numbers
+    def is_skipped(self, sequence_number: int, digest: bytes) -> Skip:
+        """Whether the batch with this number is skipped, or which of its operations are."""
+        return self._skips.get(sequence_number, False)
 
 
 class Failure(NamedTuple):
@@ -134,6 +144,10 @@ class Guard:
         self.attempts: Attempts = NoAttempts()
         self.is_skipping = False
         """Whether the batch that is being executed is skipped."""
+        self.dropped: tuple[int, ...] = ()
+        """The positions of the operations that are left out of the batch that is being executed."""
+        self.first_position = 0
+        """The position of the first operation of the request that is being executed."""
         self.batch: Failure | None = None
         """The failure that blocks the next batch."""
         self.checkpoint: Failure | None = None
@@ -192,7 +206,8 @@ def _is_of_system(error: OSError) -> bool:
 
 def tick(core: Core, context: Context) -> None:
     """GUARD-1: run the service's tick. GUARD-4: a skipped batch runs `skip_tick` instead."""
-    run = core.hooks.skip_tick if core.guard.is_skipping else core.service.tick
+    run = core.hooks.skip_tick if core.guard.is_skipping or TICK in core.guard.dropped else core.service.tick
+    core.guard.attempts.position[0] = TICK
     try:
         if run is not None:
             run(context)
@@ -200,6 +215,7 @@ def tick(core: Core, context: Context) -> None:
         raise_own_trouble(error)
         core.refuse("SERVICE", f"raised {type(error).__name__}", "tick")
         core.guard.tick_rests_until = core.now + FIRST_PAUSE
+    core.guard.attempts.position[0] = NOWHERE
 
 
 def next_deadline(core: Core) -> int | None:

@@ -337,6 +337,8 @@ class Outcome:
     """Not executed: the operations may grow the state, and the disks are nearly full."""
     SESSION_EXPIRED: Final = 7
     """The session is closed, and no copy of this request was executed. It may be sent in another session (SESS-3)."""
+    ABORTED: Final = 8
+    """The last operation in the reply was dropped and changed nothing (GUARD-4). Those before it were executed."""
 
 
 class BackupAnswer:

@@ -90,7 +90,7 @@ def test_a_batch_that_is_skipped_while_the_replica_runs_has_no_objection_any_mor
     life = Executing(tmp_path, HERE)
     assert life.objection(7, DIGEST)
     assert not life.is_skipped(7, DIGEST)
-    write_skipped(tmp_path, HERE, frozenset({Batch(7, DIGEST)}))
+    write_skipped(tmp_path, HERE, {Batch(7, DIGEST): True})
 
     assert life.objection(7, DIGEST) is None
     assert life.is_skipped(7, DIGEST)
@@ -111,7 +111,7 @@ def test_a_batch_that_the_service_cannot_execute_is_known(tmp_path: Path) -> Non
 def test_another_incarnation_knows_nothing_of_it(tmp_path: Path) -> None:
     for _ in range(DEATHS_MAX):
         die(tmp_path, 7)
-    write_skipped(tmp_path, HERE, frozenset({Batch(7, DIGEST)}))
+    write_skipped(tmp_path, HERE, {Batch(7, DIGEST): True})
     life = Executing(tmp_path, ELSEWHERE)
 
     assert life.objection(7, DIGEST) is None
@@ -135,5 +135,5 @@ def test_a_list_of_skipped_batches_that_is_damaged_is_refused(tmp_path: Path) ->
 def test_the_native_core_learns_of_a_skip_although_this_replica_has_not_begun_the_batch(tmp_path: Path) -> None:
     life = Executing(tmp_path, HERE)
     assert life.quiet_file is not None
-    write_skipped(tmp_path, HERE, frozenset({Batch(7, DIGEST)}))
+    write_skipped(tmp_path, HERE, {Batch(7, DIGEST): True})
     assert life.quiet_file is None

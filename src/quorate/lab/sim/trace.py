@@ -81,6 +81,7 @@ OUTCOMES: Final = {
     Outcome.DENIED: "not allowed",
     Outcome.STALE: "too old",
     Outcome.READ_ONLY: "executed as far as the client may only read",
+    Outcome.ABORTED: "aborted",
     Outcome.DISK_FULL: "refused, as the disks are nearly full",
 }
 

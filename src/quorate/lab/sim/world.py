@@ -422,7 +422,7 @@ class World:
 
     def _configured(self, replica: Replica) -> Replica:
         if self.plan.skipped:
-            replica.core.guard.attempts = Skipping(self.plan.skipped)
+            replica.core.guard.attempts = Skipping(dict.fromkeys(self.plan.skipped, True))
         replica.core.timers.waits_for_quorum = self.waits_for_quorum
         return replica
 

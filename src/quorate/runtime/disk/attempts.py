@@ -17,6 +17,8 @@ counted anew. Its layout, in bytes, integers in little-endian order:
     144   8  how many times in a row the process died in it
     152 256  the operation that is being executed: its client, its length, its first bytes
     408 256  the operation of SUSPECT
+    664   8  the position of the operation that is being executed. Before release 0.5 the file ended here
+    672   8  the position of the operation of SUSPECT
 """
 
 from __future__ import annotations
@@ -28,6 +30,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from quorate.errors import ConfigurationError
+from quorate.messages.skips import NOWHERE, Skip, covers
 from quorate.runtime.disk.skipped import FILE as SKIPPED_FILE
 from quorate.runtime.disk.skipped import Batch, read_skipped
 
@@ -39,7 +42,10 @@ the same one twice.
 WARY: Final = 256
 """Number of batches after a crash for which tentative execution is disabled."""
 _MAGIC: Final = b"QUOREXE1"
-_SIZE: Final = 664
+_POSITION: Final = Struct("q")
+_POSITION_AT, _LAST_POSITION_AT = 664, 672
+_EXTENSION: Final = 2 * _POSITION.pack(NOWHERE)
+_SIZE: Final = _POSITION_AT + len(_EXTENSION)
 _BATCH: Final = Struct("<Q32s")
 _COUNT: Final = Struct("<Q")
 _OPERATION: Final = Struct("<32sI220s")
@@ -60,6 +66,7 @@ class Suspect(NamedTuple):
     operation_bytes: int
     is_present: bool = False
     """Whether the batch is executing, or was when the process ended."""
+    position: int = NOWHERE
 
     def describe(self) -> str:
         """Describe the operation and its client for display."""
@@ -99,7 +106,9 @@ class Executing:
         self._skipped_stamp = self._stamp()
         self._skipped = read_skipped(folder, incarnation)
         self._map = _open(folder / FILE, bytes.fromhex(incarnation))
+        self.position = memoryview(self._map)[_POSITION_AT:_LAST_POSITION_AT].cast("q")
         self._has_died = self._count_death()
+        self.position[0] = NOWHERE
         notes = _read(self._map)
         self.words: Final = memoryview(self._map)[_OPERATION_AT:_LAST_WORDS_AT]
         """The buffer in which `note_operation` records the next operation."""
@@ -136,7 +145,9 @@ class Executing:
     def objection(self, sequence_number: int, digest: bytes) -> str | None:
         """Return the reason to refuse a batch that crashed the process too often and is not skipped, or None."""
         suspect = self._suspect
-        if suspect is None or self.deadly(sequence_number) != digest or self.is_skipped(sequence_number, digest):
+        if suspect is None or self.deadly(sequence_number) != digest:
+            return None
+        if covers(self.is_skipped(sequence_number, digest), suspect.position):
             return None
         remedy = (
             "Clients may know its results: remove the cause, such as changed code, and restart the replica"
@@ -156,11 +167,11 @@ class Executing:
             return None
         return suspect.batch.digest
 
-    def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
-        """Whether an operator had the batch skipped."""
-        return Batch(sequence_number, digest) in self._skipped_now()
+    def is_skipped(self, sequence_number: int, digest: bytes) -> Skip:
+        """Whether the batch is skipped, or which of its operations are."""
+        return self._skipped_now().get(Batch(sequence_number, digest), False)
 
-    def _skipped_now(self) -> frozenset[Batch]:
+    def _skipped_now(self) -> dict[Batch, Skip]:
         """Return the skip list, reloading it if its file has changed."""
         stamp = self._stamp()
         if stamp != self._skipped_stamp:
@@ -199,7 +210,9 @@ class Executing:
     def _suspect_present(self, deaths: int) -> None:
         self._map[_SUSPECT_AT:_DEATHS_AT] = self._map[_PRESENT_AT:_DONE_AT]
         _COUNT.pack_into(self._map, _DEATHS_AT, deaths)
-        self._map[_LAST_WORDS_AT:_SIZE] = self._map[_OPERATION_AT:_LAST_WORDS_AT]
+        self._map[_LAST_WORDS_AT:_POSITION_AT] = self._map[_OPERATION_AT:_LAST_WORDS_AT]
+        _POSITION.pack_into(self._map, _LAST_POSITION_AT, self.position[0])
+        self.position[0] = NOWHERE
 
 
 _NO_OPERATION: Final = bytes(_OPERATION.size)
@@ -214,25 +227,27 @@ def read_notes(folder: Path, incarnation: str) -> Notes:
         return Notes(0, None)
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror}") from error
+    if len(data) == _POSITION_AT:
+        data += _EXTENSION
     if len(data) != _SIZE or data[:_PRESENT_AT] != _MAGIC + bytes.fromhex(incarnation):
         return Notes(0, None)
     notes = _read(data)
     present = Batch(*_BATCH.unpack_from(data, _PRESENT_AT))
     if not present.sequence_number:
         return notes
-    return notes._replace(suspect=_suspect(present, 0, data[_OPERATION_AT:_LAST_WORDS_AT])._replace(is_present=True))
+    return notes._replace(suspect=_suspect(present, 0, data, _OPERATION_AT, _POSITION_AT)._replace(is_present=True))
 
 
 def _read(data: bytes | mmap.mmap) -> Notes:
     suspect = Batch(*_BATCH.unpack_from(data, _SUSPECT_AT))
     deaths = _COUNT.unpack_from(data, _DEATHS_AT)[0]
-    found = _suspect(suspect, deaths, data[_LAST_WORDS_AT:_SIZE]) if suspect.sequence_number else None
+    found = _suspect(suspect, deaths, data, _LAST_WORDS_AT, _LAST_POSITION_AT) if suspect.sequence_number else None
     return Notes(_BATCH.unpack_from(data, _DONE_AT)[0], found)
 
 
-def _suspect(batch: Batch, deaths: int, words: bytes) -> Suspect:
-    client, size, operation = _OPERATION.unpack(words)
-    return Suspect(batch, deaths, client, operation[:size], size)
+def _suspect(batch: Batch, deaths: int, data: bytes | mmap.mmap, words_at: int, position_at: int) -> Suspect:
+    client, size, operation = _OPERATION.unpack_from(data, words_at)
+    return Suspect(batch, deaths, client, operation[:size], size, position=_POSITION.unpack_from(data, position_at)[0])
 
 
 def _open(path: Path, incarnation: bytes) -> mmap.mmap:
@@ -241,10 +256,12 @@ def _open(path: Path, incarnation: bytes) -> mmap.mmap:
     try:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
-            if os.read(descriptor, len(head)) != head or os.fstat(descriptor).st_size != _SIZE:
+            if os.read(descriptor, len(head)) != head or os.fstat(descriptor).st_size not in (_POSITION_AT, _SIZE):
                 os.ftruncate(descriptor, 0)
                 # Write real bytes, so that a full disk fails now and not on a write to the map.
-                os.pwrite(descriptor, head.ljust(_SIZE, b"\0"), 0)
+                os.pwrite(descriptor, head.ljust(_POSITION_AT, b"\0"), 0)
+            if os.fstat(descriptor).st_size == _POSITION_AT:
+                os.pwrite(descriptor, _EXTENSION, _POSITION_AT)
             return mmap.mmap(descriptor, _SIZE)
         finally:
             os.close(descriptor)
