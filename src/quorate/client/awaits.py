@@ -33,19 +33,18 @@ _POLLS_PER_SECOND: Final = 5000
 class _Awaited:
     """A pending AWAIT and the replies to it."""
 
-    def __init__(self, nonce: int, frame: bytes, expires: float) -> None:
+    def __init__(self, nonce: int, frame: bytes, seconds: float) -> None:
         self.nonce: Final = nonce
         self.frame: Final = frame
-        self.expires: Final = expires
-        """Event loop time at which the callers stop waiting and read again."""
         self.callers = 0
         self.answered: set[int] = set()
         self.changed: set[int] = set()
         """The replicas that reported a change. The others in `answered` replied that they cannot watch the result."""
-        self.is_over = asyncio.Event()
-        """Set once enough replicas have answered."""
-        self.has_changed = asyncio.Event()
-        """Set once f + 1 replicas have reported a change."""
+        self.is_answered = False
+        """Whether f + 1 replicas have answered."""
+        self.is_over: Final = asyncio.Event()
+        """Set when the callers should read again."""
+        self.timer = asyncio.get_running_loop().call_later(seconds, self.is_over.set)
 
 
 class _Room:
@@ -118,7 +117,7 @@ class Awaits:
     def awaits(self, reply: ReadReply) -> bool:
         """Whether an unverified answer may be needed."""
         awaited = self._awaited.get(reply.nonce)
-        return awaited is not None and reply.replica not in awaited.changed
+        return awaited is not None and not awaited.is_over.is_set() and reply.replica not in awaited.changed
 
     def receive(self, reply: ReadReply) -> None:
         """Process a verified answer."""
@@ -126,10 +125,12 @@ class Awaits:
         awaited.answered.add(reply.replica)
         if not reply.answers:
             awaited.changed.add(reply.replica)
-        if len(awaited.answered) >= self._quorums.weak:
-            awaited.is_over.set()
         if len(awaited.changed) >= self._quorums.weak:
-            awaited.has_changed.set()
+            awaited.is_over.set()
+        elif len(awaited.answered) >= self._quorums.weak and not awaited.is_answered:
+            awaited.timer.cancel()
+            awaited.timer = asyncio.get_running_loop().call_later(POLL_SECONDS, awaited.is_over.set)
+        awaited.is_answered = len(awaited.answered) >= self._quorums.weak
 
     def send_again(self, replica: int) -> None:
         """Resend the unanswered AWAITs to a reconnected replica, which may have restarted or lost messages."""
@@ -150,7 +151,6 @@ class Awaits:
             self._room.forget(replica)
         for awaited in self._awaited.values():
             awaited.is_over.set()
-            awaited.has_changed.set()
 
     async def another(self, operation: bytes, known: bytes) -> None:
         """Wait until the result of *operation* may differ from *known*. The caller then reads again."""
@@ -159,29 +159,29 @@ class Awaits:
             return
         if len(self._awaited) >= OLDER_AWAITS_MAX and not await self._room.is_found():
             return
-        watch, now = (operation, answer_digest(known)), asyncio.get_running_loop().time()
+        watch = operation, answer_digest(known)
         awaited = self._shared.get(watch)
-        if awaited is None or awaited.is_over.is_set() or awaited.expires <= now:
-            awaited = self._shared[watch] = self._send_await(*watch, now)
+        if awaited is None or awaited.is_answered or awaited.is_over.is_set():
+            awaited = self._shared[watch] = self._send_await(*watch)
         awaited.callers += 1
         try:
-            if await _is_set_within(awaited.is_over, awaited.expires - now) and not awaited.has_changed.is_set():
-                await _is_set_within(awaited.has_changed, POLL_SECONDS)
+            await awaited.is_over.wait()
         finally:
             awaited.callers -= 1
             if not awaited.callers:
+                awaited.timer.cancel()
                 del self._awaited[awaited.nonce]
                 if self._shared.get(watch) is awaited:
                     del self._shared[watch]
-                if not awaited.is_over.is_set():
+                if not awaited.is_answered:
                     self._abandoned.append(awaited.nonce)
 
-    def _send_await(self, operation: bytes, digest: bytes, now: float) -> _Awaited:
+    def _send_await(self, operation: bytes, digest: bytes) -> _Awaited:
         nonce = self._abandoned.pop() if self._abandoned else secrets.randbits(NONCE_BITS)
         frame = self._authenticator.seal_read(Await(self._authenticator.client_id, nonce, operation, digest))
         sent = sum(self._send(replica, frame) for replica in range(self._quorums.replica_count))
         seconds = AWAIT_SECONDS if sent >= self._quorums.quorum else POLL_SECONDS
-        awaited = self._awaited[nonce] = _Awaited(nonce, frame, now + seconds)
+        awaited = self._awaited[nonce] = _Awaited(nonce, frame, seconds)
         return awaited
 
 

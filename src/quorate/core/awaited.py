@@ -97,7 +97,8 @@ class Awaits:
         if changed_at != self._compared_at:
             self._compared_at = changed_at
             self.tracker.change(UNTRACKED)
-        self._collect_changes()
+        if self.tracker.changed:
+            self._collect_changes()
         while (client := next(filter(self.meter.may_watch, self._stale), None)) is not None:
             nonces = self._stale.pop(client)
             nonce, _ = nonces.popitem(last=False)

@@ -73,6 +73,12 @@ class Served:
                 kept.setdefault(name, {})[prefix] = keeper.kind.name
         return kept
 
+    @cached_property
+    def read_methods(self) -> set[tuple[str, str]]:
+        """The full class name and the method name of each method that is marked with `quorate.reads`."""
+        kinds = (stored.kind for stored in self.classes.values())
+        return {(kind.full_name, name) for kind in kinds for name, method in kind.methods.items() if method.only_reads}
+
     def named(self, called: str) -> StoredClass:
         """Look up the class named in a call. The module matters only if several classes share the name. Raises
         LookupError."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import sys
 from array import array
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from random import Random
@@ -94,6 +94,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """The state format under which the loaded classes were confirmed as active, or 0 if unconfirmed."""
         self._served: tuple[bytes, Served] | None = None
         """Cache of the encoded catalogue and the classes served under it."""
+        self._read_methods: Container[tuple[str, str]] = ()
+        """The active classes' `Served.read_methods`, which saves resolving each read twice."""
         self.stored_checksums = array("I", [0])
         """Running checksum of all writes. A replay must reproduce it (DISK-7)."""
         self.reply_bytes_max = Settings().reply_bytes_max
@@ -405,6 +407,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if not state_format:  # other classes may give other answers
             self.table.tracker.change(EVERYTHING)
         served = self._served[1] if self._served is not None and state_format >= features.TYPED_CLASSES else None
+        self._read_methods = () if served is None else served.read_methods
         if self._native is not None:
             self._native.learn({} if served is None else plans_of(served, state_format))
 
@@ -426,6 +429,9 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             self._follow()
         try:
             calls = decode_calls(operation)
+            is_single = state_format == self._format_in_force and len(calls) == 2 and calls[0] == WITH_TYPES
+            if is_single and (calls[1].kind, calls[1].method) in self._read_methods:
+                return True
             if state_format < features.TYPED_CLASSES:
                 find: Any = partial(format_2.method_of, self._kinds)
             else:

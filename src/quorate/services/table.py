@@ -18,7 +18,7 @@ Two methods have to be written: `execute` and `only_reads`. Others may be: `runs
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, Final, Self
 
 from quorate.contract.headroom import Headroom, new_headroom
@@ -54,6 +54,12 @@ class _QueryContext(Context):
     @property
     def sequence_number(self) -> int:
         raise _NeedsOrder
+
+
+@lru_cache(maxsize=1)
+def _query_context(context: Context) -> _QueryContext:
+    """Return the same object for consecutive queries of a client, so that they share the native fast path's setup."""
+    return _QueryContext(*context)
 
 
 class TableService:
@@ -108,7 +114,7 @@ class TableService:
     def _asked(self, operation: bytes, context: Context) -> bytes | None:
         self.table.is_asked = True
         try:
-            return self.execute(operation, _QueryContext(*context))
+            return self.execute(operation, _query_context(context))
         except _NeedsOrder:
             return None
         finally:
