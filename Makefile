@@ -19,7 +19,7 @@ NEWEST_PYTHON := 3.15
 ON_OTHER_PYTHONS := tests/messages/test_codec.py tests/paper/test_4_2_normal_case.py tests/core/test_guard.py \
   tests/core/test_compiled_nesting.py tests/client/test_sync.py tests/end_to_end/test_watch.py tests/repository/test_api_reference.py
 SOME_OBJECTS := $(patsubst %,tests/objects/%.py,test_objects test_direct_calls test_direct_path test_containers values/test_annotations \
-  code/test_versions test_second_steps test_portable_frames)
+  code/test_agreed_values code/test_versions test_second_steps test_portable_frames)
 # Cheap tests of the other dependencies. `make random-scripts` runs the lowest lupa.
 WITH_LOWEST_VERSIONS := $(patsubst %,tests/%.py,cli/test_commands monitor/test_endpoint monitor/test_status store/test_tree \
   redis/gateway/test_reading)

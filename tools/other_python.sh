@@ -46,4 +46,5 @@ if [ "${QUORATE_NATIVE:-1}" != 0 ]; then  # one build serves all versions of Pyt
   cp -r "$environment"/lib/python*/site-packages/quorate_native "$packages"
 fi
 "$own/bin/python" --version
+export OTHER_PYTHONS=${OTHER_PYTHONS:-$environment/bin/python}  # for clusters of mixed versions
 exec "$own/bin/python" -m pytest "$@"

@@ -61,12 +61,14 @@ if TYPE_CHECKING:
         caller,
         caller_owner,
         cancel_call,
+        local_values,
         name_of,
         next_token,
         now,
         open_object,
         pretend,
         random,
+        uuid,
     )
     from quorate.proofs.receipt import Receipt
     from quorate.proofs.verification import VerifiedReceipt, verify_receipt
@@ -128,6 +130,7 @@ __all__ = [
     "connect",
     "connect_sync",
     "keeps",
+    "local_values",
     "migration",
     "name_of",
     "next_token",
@@ -139,6 +142,7 @@ __all__ = [
     "reads",
     "replicated",
     "timeout",
+    "uuid",
     "verify_receipt",
 ]
 
@@ -178,6 +182,8 @@ _MODULES = {
     "once": "quorate.objects.idempotency",
     "pretend": "quorate.objects.surroundings",
     "random": "quorate.objects.surroundings",
+    "uuid": "quorate.objects.surroundings",
+    "local_values": "quorate.objects.surroundings",
     "reads": "quorate.objects.classes",
     "replicated": "quorate.objects.classes",
     "call_at": "quorate.objects.surroundings",

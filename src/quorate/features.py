@@ -89,3 +89,4 @@ IDEMPOTENT_SWITCH: Final = 5  # activating the class version in force changes no
 SORTED_MAPS: Final = 5
 IDEMPOTENCY_KEYS: Final = 5
 JSON_CALLS: Final = 5  # replicas convert arguments and results, and describe them as JSON Schema
+AGREED_VALUES: Final = 5  # in new versions of classes, clocks and `random` are agreed, and entropy is refused

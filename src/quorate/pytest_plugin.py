@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import warnings
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
@@ -11,7 +12,7 @@ import pytest
 if TYPE_CHECKING:
     from quorate.testing import LocalCluster
 
-_REMEDY = "replicas would diverge. Use `quorate.now()` or `quorate.random()`, or pass the value as an argument"
+_REMEDY = "replicas would diverge. Keep the value in a field, or pass it as an argument"
 _CLUSTER = "_quorate_cluster"
 
 
@@ -39,6 +40,12 @@ def pytest_runtest_call(item: pytest.Item) -> None:
     with warnings.catch_warnings(action="always"):  # only the option above fails a test, not `-W error`
         for problem in problems:
             warnings.warn_explicit(problem, RuntimeWarning, file, (line or 0) + 1)
+
+
+def pytest_runtest_teardown() -> None:
+    """Restore the standard library, which stays patched if a test has run a service without the fixture."""
+    if (module := sys.modules.get("quorate.objects.code.agreed_values")) is not None:
+        module.PATCHES.remove()
 
 
 @pytest.fixture

@@ -15,7 +15,8 @@ from __future__ import annotations
 import asyncio
 import math
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from copy import copy
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
@@ -33,6 +34,7 @@ from quorate.errors import OperationFailed, RequestFailed, WatchTimeout
 from quorate.messages.access import STATE_FORMAT, Grant
 from quorate.messages.members import Member
 from quorate.objects.classes import NAMES, kind_of, kinds_in
+from quorate.objects.code.agreed_values import PATCHES
 from quorate.objects.code.environment import environment
 from quorate.objects.inspection import PAGE_DEFAULT, SHOW
 from quorate.objects.opened import (
@@ -48,6 +50,7 @@ from quorate.objects.opened import (
     written,
 )
 from quorate.objects.tracebacks import LocalAnswer
+from quorate.objects.values.forms import FORMS
 from quorate.services.double_execution import Step, find_differences
 from quorate.services.objects import ObjectsService, service_of
 
@@ -118,6 +121,22 @@ class _Service(ObjectsService):
             self._served[1].class_values.accept_changes()
 
 
+@contextmanager
+def _like_a_replica() -> Iterator[None]:
+    """Let a call change the process as at a replica, and undo that for the test."""
+    try:
+        with environment(is_portable=True):
+            yield
+    finally:
+        PATCHES.remove()
+
+
+def _accept_frozen_times() -> None:
+    """Store freezegun's subclasses of `date` and `datetime` like the real ones. It gives them to the whole program."""
+    if (api := sys.modules.get("freezegun.api")) is not None:
+        FORMS[api.FakeDate], FORMS[api.FakeDatetime] = FORMS[api.real_date], FORMS[api.real_datetime]
+
+
 class _Replica:
     """The state and clock shared by all clients of a `LocalCluster`."""
 
@@ -145,7 +164,7 @@ class _Replica:
         check_operation(self._configuration, operation)
         self.service.allow_patches()
         context = Context(client, 0, b"", 0, state_format=self.state_format, is_administrator=True)
-        with environment(is_portable=True):
+        with _like_a_replica():
             answer = self.service.query(operation, context) if only_reads else None
             if answer is None:
                 answer = self.service.execute(operation, context := self._next_context(client))
@@ -201,7 +220,7 @@ class _Replica:
 
     def _tick(self) -> None:
         self.service.allow_patches()
-        with environment(is_portable=True):
+        with _like_a_replica():
             self.service.tick(context := self._next_context(b""))
         self._record(None, context)
         failures, self._failures[:] = self._failures[:], []
@@ -239,6 +258,7 @@ class LocalCluster:
             raise ValueError("the time needs a time zone: datetime(2030, 1, 1, tzinfo=UTC)")
         self.clock: Final = _Replica((now - _BEGINNING) // _MICROSECOND, seed, Settings(**settings or {}))
         """The simulated clock for blocking calls."""
+        _accept_frozen_times()
         self._key = sha256(b"").digest()
         self._is_closed = False
         for source in served:

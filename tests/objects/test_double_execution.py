@@ -1,15 +1,12 @@
 """The fixture finds non-determinism in the calls of a test, and does not disturb the test."""
 
-import gzip
 import itertools
 import socket
+import ssl
 import subprocess
 import sys
 import time
-from datetime import datetime
-from email.utils import make_msgid
 from unittest.mock import Mock, patch
-from uuid import uuid4
 
 import pytest
 
@@ -18,11 +15,8 @@ from quorate.services import double_execution
 from quorate.testing import LocalCluster
 
 SOURCES = {
-    "message id": lambda: make_msgid(domain="shop"),
-    "gzip": lambda: gzip.compress(b"", mtime=None),
-    "year": lambda: time.gmtime(time.time()).tm_year,
-    "clock": datetime.now,
-    "uuid": uuid4,
+    "CPU time": time.process_time_ns,
+    "key from C": lambda: ssl.RAND_bytes(8),
     "counter": itertools.count().__next__,
 }
 
@@ -46,7 +40,7 @@ class Event:
         quorate.call_later(5, self.issue, number, source)
 
     def issue_for(self, other: str) -> None:
-        quorate.open_object(Event, other).bookings[0] = str(uuid4())
+        quorate.open_object(Event, other).bookings[0] = str(SOURCES["counter"]())
 
     @quorate.reads
     def draw(self, source: str) -> str:

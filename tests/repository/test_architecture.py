@@ -438,7 +438,8 @@ def test_only_one_module_uses_what_only_linux_has() -> None:
     for path in FILES:
         if name_of(path) == "host/system.py" or part_of(path) == "files.fuse":
             continue
-        assert not {"ctypes", "termios"} & set(imports_of(path)), name_of(path)
+        portable = {"ctypes"} if name_of(path) == "objects/code/interception.py" else set()  # it calls only CPython
+        assert not ({"ctypes", "termios"} - portable) & set(imports_of(path)), name_of(path)
         names = {
             f"{node.value.id}.{node.attr}"
             for node in nodes_of(path)

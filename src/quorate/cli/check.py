@@ -41,7 +41,7 @@ _CALLS: Final = 200
 def check(context: click.Context, module: str, quick: bool, as_json: bool) -> None:
     """Find non-determinism in the classes of MODULE, which would make replicas diverge.
 
-    First MODULE and your modules that it imports are scanned for clocks, random numbers, files, the order of
+    First MODULE and your modules that it imports are scanned for entropy, files, the order of
     sets, and state outside of the fields. Then two processes execute the same calls, generated from the methods' type
     hints, and their answers are compared. A call that needs more than 5 seconds of CPU time or 512 MiB of memory is
     printed, and ends the run. Methods that never returned are listed. MODULE may be a package.

@@ -88,8 +88,8 @@ def replicated(cls: type[_Class]) -> type[_Class]:
     defines `__init__`, or a field has no default.
 
     Give every field an annotation and a default: `balance: int = 0`. Arguments, results and fields are plain data:
-    numbers, text, bytes, dates, enums, lists, tuples, dictionaries, sets, dataclasses and pydantic models. A method
-    must not use the clock, random numbers, files or the network: it has `quorate.now()` and `quorate.random()`.
+    numbers, text, bytes, dates, enums, lists, tuples, dictionaries, sets, dataclasses and pydantic models. In a method,
+    clocks and `random` give the values that the replicas have agreed on. It must not use files or the network.
     """
     kind = Kind(cls)
     if "__init__" in vars(cls) and not kind.is_dataclass:

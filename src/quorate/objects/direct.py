@@ -31,7 +31,7 @@ from quorate.objects.methods import Method
 from quorate.objects.rows import ChangedRows, Rows
 from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
-from quorate.objects.surroundings import Surroundings
+from quorate.objects.surroundings import LOCAL_VALUES, Surroundings
 from quorate.objects.values.codec import Owners
 from quorate.objects.values.hints import SIMPLE, are_simple
 from quorate.objects.values.typed import UNHANDLED, TypedCodec
@@ -92,7 +92,8 @@ class DirectHost:
     setting a timer, aborts the call so that Python runs it again.
     """
 
-    def __init__(self, service: Service) -> None:
+    def __init__(self, service: Service, has_agreed_values: bool) -> None:
+        self.has_agreed_values: Final = has_agreed_values
         self.token_floor: Final = service.token_floor
         self.owner_of: Final = service.authority.owner_of
         self.was_needed = False
@@ -120,9 +121,9 @@ class Request(NamedTuple):
 
 def begin_request(served: Served, context: Context, service: Service) -> Request:
     """Create the state that the native fast-path calls of one context share."""
-    host, guard = DirectHost(service), served.class_values
+    host, guard = DirectHost(service, served.has_agreed_values), served.class_values
     surroundings = Surroundings(context, host)
-    guard.begin_call()
+    served.begin_call()
     return Request(
         context, surroundings, host, context.prefixes, service.reply_bytes_max, guard.baseline(), guard.refuse_changes
     )
@@ -162,7 +163,8 @@ def is_exempt(served: Served, calls: Sequence[Call], state_format: int) -> bool:
 
 def _is_ordinary(stored: StoredClass) -> bool:
     kind = stored.kind
-    return not (issubclass(kind.cls, Queued) or kind.cached_methods or kind.problem or kind.unsorted_loop)
+    is_special = issubclass(kind.cls, Queued) or hasattr(kind.cls, LOCAL_VALUES)
+    return not (is_special or kind.cached_methods or kind.problem or kind.unsorted_loop)
 
 
 def _plan(served: Served, stored: StoredClass, method: Method, state_format: int) -> Plan:

@@ -46,6 +46,7 @@ from quorate.objects.permissions import BuiltIn
 from quorate.objects.rows import ChangedRows, Rows, next_number
 from quorate.objects.served import Served
 from quorate.objects.stored import Fields, Loaded, StoredClass, shapes_in
+from quorate.objects.surroundings import LOCAL_VALUES
 from quorate.objects.timers import Timer, arguments_of, method_named
 from quorate.objects.values import codec
 from quorate.objects.values.typed import NO_CODECS, UNHANDLED
@@ -159,6 +160,13 @@ class Execution:
         self.reply_bytes_max: Final = service.reply_bytes_max
         self.owner_of = service.authority.owner_of
         self._load_work = 0
+        self._called: type | None = None
+        """The class that the client or the timer has called."""
+
+    @property
+    def has_agreed_values(self) -> bool:
+        """Whether clocks and `random` give the agreed values in the current call."""
+        return self._served.has_agreed_values and not hasattr(self._called, LOCAL_VALUES)
 
     @property
     def work(self) -> int:
@@ -169,15 +177,15 @@ class Execution:
 
     def call(self, call: Call, *, has_types: bool) -> bytes:
         """Execute one call and return its encoded result."""
-        guard = self._served.class_values
-        guard.begin_call()
+        self._served.begin_call()
         try:
             return self._call(call, has_types)
         finally:  # checks of arguments and migrations run the user's code too
-            guard.refuse_changes()
+            self._served.class_values.refuse_changes()
 
     def _call(self, call: Call, has_types: bool) -> bytes:
         stored, method = method_of(self._served, call, self._context.state_format)
+        self._called = stored.kind.cls
         if method is CLASSES:
             return codec.write(list_classes(self._served, self._rows, self._context))
         if method is SCHEMAS:
@@ -237,7 +245,7 @@ class Execution:
     def fire(self, timer: Timer) -> None:
         """Run a timer's method, unless its object was deleted."""
         if timers.has_its_object(self._rows, timer):
-            self._served.class_values.begin_call()
+            self._served.begin_call()
             try:
                 self._fire(timer)
             finally:
@@ -252,7 +260,7 @@ class Execution:
                 )
             if stored is None or not inspect.isfunction(getattr(stored.kind.cls, timer.method, None)):
                 raise LookupError("the version in force has no such method")
-            method = method_named(stored.kind.cls, timer.method)
+            self._called, method = stored.kind.cls, method_named(stored.kind.cls, timer.method)
             arguments = arguments_of(timer, method, stored, is_strict=stored.is_strict)
         except Exception as error:
             mark_outdated(error)

@@ -11,6 +11,7 @@ from quorate.errors import NotReady
 from quorate.objects.checks.class_values import ClassValues
 from quorate.objects.checks.decimal_context import CHANGED_CONTEXT, note_context, put_context_back
 from quorate.objects.classes import Kind
+from quorate.objects.code.agreed_values import PATCHES
 from quorate.objects.evolution.conversions import Stage
 from quorate.objects.evolution.migrations import Catalogue, Declared, Migration, history_of_built_in
 from quorate.objects.permissions import checks_of, kept_by
@@ -78,6 +79,17 @@ class Served:
         """The full class name and the method name of each method that is marked with `quorate.reads`."""
         kinds = (stored.kind for stored in self.classes.values())
         return {(kind.full_name, name) for kind in kinds for name, method in kind.methods.items() if method.only_reads}
+
+    @cached_property
+    def has_agreed_values(self) -> bool:
+        """Whether clocks and `random` give the agreed values. The ready-made classes alone need no patches."""
+        return self.catalogue.has_agreed_values and bool(self.catalogue.classes)
+
+    def begin_call(self) -> None:
+        """Prepare the process for running users' code."""
+        if self.has_agreed_values:
+            PATCHES.apply()
+        self.class_values.begin_call()
 
     def named(self, called: str) -> StoredClass:
         """Look up the class named in a call. The module matters only if several classes share the name. Raises

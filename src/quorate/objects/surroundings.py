@@ -6,7 +6,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from random import Random
+from threading import get_ident
 from typing import Any, Final, ParamSpec, Protocol, TypeVar, cast, get_origin
+from uuid import UUID
 
 import msgspec
 
@@ -15,6 +17,7 @@ from quorate.core.ports import Context
 _Class = TypeVar("_Class")
 _Parameters = ParamSpec("_Parameters")
 
+LOCAL_VALUES: Final = "__quorate_local_values__"
 _BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -95,6 +98,7 @@ class Surroundings(msgspec.Struct):
     call: Called | None = None
     """The running call, for `objects.output`."""
     has_output: bool = False
+    thread: int = msgspec.field(default_factory=get_ident)
 
     def now(self) -> datetime:
         """The agreed time."""
@@ -190,6 +194,25 @@ def random() -> Random:
     Example: `winner = quorate.random().choice(self.names)`
     """
     return _ask("random").random()
+
+
+def uuid() -> UUID:
+    """Return a new version 4 UUID, which is the same at all replicas. Raises RuntimeError outside a replicated method.
+
+    It comes from `quorate.random()`, so a client can predict it. Never use it as a secret.
+
+    Example: `self.orders[quorate.uuid()] = order`
+    """
+    return UUID(int=_ask("uuid").random().getrandbits(128), version=4)
+
+
+def local_values(cls: type[_Class]) -> type[_Class]:
+    """Class decorator that lets calls of a replicated class use the machine's clocks, random numbers and entropy.
+
+    They differ between replicas. If one of them reaches a field or a result, the cluster halts.
+    """
+    setattr(cls, LOCAL_VALUES, True)
+    return cls
 
 
 def caller() -> str:

@@ -13,10 +13,9 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 import warnings
 from collections.abc import Callable, Iterable
-from contextlib import AbstractContextManager, suppress
+from contextlib import suppress
 from functools import partial
 from io import StringIO
 from multiprocessing import Pipe
@@ -35,8 +34,6 @@ from quorate.services.objects import ObjectsService
 
 _Result = TypeVar("_Result")
 _STEP_SECONDS_MAX: Final = 60
-_SKEW_SECONDS: Final = 400 * 86_400 + 3661
-"""Clock offset for one of the two executions, to catch code that stores only the second or the date."""
 
 
 class Step(NamedTuple):
@@ -114,8 +111,7 @@ class _Twice(ObjectsService):
     def _compare(self, calls: list[Target], run: Callable[[], _Result]) -> _Result:
         self._seed, self._written, self._replaced, self._is_dry = None, {}, {}, True
         try:
-            with _later_clock():
-                dry_result = run()
+            dry_result = run()
         finally:
             dry_rows, self._written, self._is_dry = self._written, {}, False
         result, methods = run(), tuple((call.kind, call.method) for call in calls)
@@ -132,13 +128,6 @@ class _Twice(ObjectsService):
         )
         names = sorted({name for name, _, _ in first ^ second})
         return f"stored different values in {', '.join(names)}" if names else "gave different results"
-
-
-def _later_clock() -> AbstractContextManager[Any]:
-    seconds, nanoseconds = time.time, time.time_ns
-    return patch.multiple(
-        time, time=lambda: seconds() + _SKEW_SECONDS, time_ns=lambda: nanoseconds() + _SKEW_SECONDS * 10**9
-    )
 
 
 def _refuse(*_: object, **__: object) -> NoReturn:

@@ -19,6 +19,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from functools import lru_cache, partial
+from threading import get_ident
 from typing import Any, Final, Self
 
 from quorate.contract.headroom import Headroom, new_headroom
@@ -57,8 +58,9 @@ class _QueryContext(Context):
 
 
 @lru_cache(maxsize=1)
-def _query_context(context: Context) -> _QueryContext:
-    """Return the same object for consecutive queries of a client, so that they share the native fast path's setup."""
+def _query_context(context: Context, thread: int) -> _QueryContext:
+    """Return the same object for consecutive queries of a client, so that they share the native fast path's setup,
+    which belongs to one thread."""
     return _QueryContext(*context)
 
 
@@ -114,7 +116,7 @@ class TableService:
     def _asked(self, operation: bytes, context: Context) -> bytes | None:
         self.table.is_asked = True
         try:
-            return self.execute(operation, _query_context(context))
+            return self.execute(operation, _query_context(context, get_ident()))
         except _NeedsOrder:
             return None
         finally:

@@ -50,7 +50,7 @@ class Bad:
     names: list[str] = []
 
 """
-WRONG = {
+AGREED = {
     "return time.time()": "reads the clock",
     "return str(datetime.datetime.now())": "reads the clock",
     "return dt.date.today()": "reads the clock",
@@ -59,6 +59,8 @@ WRONG = {
     "return time.time() if len(self.names) == 12345 else 0.0": "reads the clock",
     "return helper()": "by second_helper, reads the clock",
     "return random.random()": "draws random numbers",
+}
+WRONG = {
     "return secrets.token_hex()": "draws random numbers",
     "return uuid.uuid4()": "draws random numbers",
     "return os.urandom(4)": "draws random numbers",
@@ -116,17 +118,17 @@ RIGHT = (
 )
 
 
-@pytest.mark.parametrize("body", WRONG)
+@pytest.mark.parametrize("body", AGREED | WRONG)
 def test_what_differs_between_replicas_is_found(body: str) -> None:
     source = f"{HEAD}    def method(self):\n        {body}\n"
-    found = examine(source)
+    found = examine(source.replace("\n@replicated", "@quorate.local_values\n@replicated") if body in AGREED else source)
     assert found, body
-    assert any(WRONG[body] in str(finding) for finding in found), found
+    assert any((AGREED | WRONG)[body] in str(finding) for finding in found), found
     last = len(source.splitlines())
     assert {finding.line for finding in found} <= ({last} if "helper" not in body else {17})
 
 
-@pytest.mark.parametrize("body", RIGHT)
+@pytest.mark.parametrize("body", [*RIGHT, *AGREED])
 def test_what_is_the_same_everywhere_is_not(body: str) -> None:
     assert examine(f"{HEAD}    def method(self):\n        {body}\n") == []
 
@@ -139,7 +141,7 @@ def test_the_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     names = ("clean_of_check", "bad_of_check")
-    for name, body in zip(names, ("self.x += 1", "return time.time()"), strict=True):
+    for name, body in zip(names, ("self.x += 1", "return os.getpid()"), strict=True):
         (tmp_path / f"{name}.py").write_text(
             f"{HEAD}    def method(self) -> float:\n        {body}\n        return 0.0\n"
         )
@@ -151,7 +153,7 @@ def test_the_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     )
     bad = runner.invoke(cli, ["check", names[1]])
     assert bad.exit_code == 1
-    assert "bad_of_check.py:38: Bad.method reads the clock of the machine (time.time): use quorate.now()" in bad.output
+    assert "bad_of_check.py:38: Bad.method looks outside of the cluster (os.getpid): find it out" in bad.output
     assert "Bad.method answers differently in two processes" in bad.output
     missing = runner.invoke(cli, ["check", "nosuch_of_check"])
     assert (missing.exit_code, "there is no module nosuch_of_check" in missing.output) == (2, True)
@@ -241,7 +243,8 @@ def test_a_helper_that_changes_its_default_argument_is_found(helper, count):
     ],
 )
 def test_what_a_constructor_draws_or_reads_is_found(member, given):
-    classes = f"@dataclass\nclass Order:\n    n: int\n    {member}\n@replicated\nclass A:\n    def go(self): "
+    classes = f"@dataclass\nclass Order:\n    n: int\n    {member}\n"
+    classes += "@quorate.local_values\n@replicated\nclass A:\n    def go(self): "
     assert len(examine(f"{HEAD}\n{classes}Order(1)")) == 1
     assert given is None or not examine(f"{HEAD}\n{classes}Order(1, {given})")
 
@@ -282,7 +285,21 @@ class Order(BaseModel):
     ],
 )
 def test_what_is_computed_or_imported_at_the_top_is_followed(top, member, count):
-    assert len(examine(f"import quorate\n{top}\n@quorate.replicated\nclass A:\n    {member}")) == count
+    source = f"import quorate\n{top}\n@quorate.local_values\n@quorate.replicated\nclass A:\n    {member}"
+    assert len(examine(source)) == count
+
+
+@pytest.mark.parametrize(
+    "member",
+    [
+        "at: float = time.time()",
+        "def go(self, at=time.time()): return at",
+        "def go(self): return helper() - BEGAN",
+        "log: Log = Log()\n    @staticmethod\n    def upgrade_log(old): return helper()",
+    ],
+)
+def test_a_clock_outside_a_call_is_found(member):
+    assert len(examine(f"{HEAD}BEGAN = helper()\n@replicated\nclass A:\n    {member}")) == 1
 
 
 @pytest.mark.parametrize("answer", [b"a", b"'", b"'\""])

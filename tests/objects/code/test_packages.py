@@ -21,14 +21,14 @@ class Cart({bases}):
         return self.total
 """
 TOOLS = """\
-import time
-from time import time as clock
+import os
+from os import times as clock
 SEEN = {}
-def year(): return time.gmtime().tm_year
+def year(): return os.getpid()
 def add(a, b): return a + b
-def unused(): return time.time()
+def unused(): return os.times()
 class Dated:
-    def today(self): return time.gmtime()
+    def today(self): return os.times()
 class Counted:
     count: int = 0
 """
@@ -43,13 +43,13 @@ def package(imports="", body="pass", bases="", more=None):
     } | (more or {})
 
 
-YEAR = "shop/tools.py:4 Cart.add, by year, reads the clock"
+YEAR = "shop/tools.py:4 Cart.add, by year, looks outside"
 
 
 @pytest.mark.parametrize(
     ("imports", "body", "bases", "expected"),
     [
-        ("import time", "time.gmtime()", "", "shop/cart.py:9 Cart.add reads the clock"),
+        ("import os", "os.times()", "", "shop/cart.py:9 Cart.add looks outside"),
         ("from .tools import year", "year()", "", YEAR),
         ("from .tools import year as other", "other()", "", YEAR),
         ("from .tools import *", "year()", "", YEAR),
@@ -58,8 +58,8 @@ YEAR = "shop/tools.py:4 Cart.add, by year, reads the clock"
         ("from . import passed_on", "passed_on()", "", YEAR),
         ("import shop.tools", "shop.tools.year()", "", YEAR),
         ("", "from shop.tools import year; year()", "", YEAR),
-        ("from .tools import clock", "clock()", "", "shop/cart.py:9 Cart.add reads the clock"),
-        ("from .tools import Dated", "pass", "Dated", "shop/tools.py:8 Dated.today reads the clock"),
+        ("from .tools import clock", "clock()", "", "shop/cart.py:9 Cart.add looks outside"),
+        ("from .tools import Dated", "pass", "Dated", "shop/tools.py:8 Dated.today looks outside"),
         ("from .tools import SEEN", "SEEN[1] = 2", "", "shop/cart.py:9 Cart.add changes SEEN,"),
         ("from . import tools", "tools.SEEN.clear()", "", "shop/cart.py:9 Cart.add changes tools.SEEN,"),
         ("from . import tools", "tools.add(1, 2)", "", None),
@@ -92,7 +92,7 @@ def test_check_names_the_file_of_each_problem(tmp_path):
         1,
         [
             ("shop/late.py", 1, "mend it"),
-            ("shop/tools.py", 4, "use quorate.now()"),
+            ("shop/tools.py", 4, "find it out before the call, and pass it as an argument"),
             ("shop/order.py", 3, "write `from shop.order import Order` in shop/__init__.py"),
         ],
     )

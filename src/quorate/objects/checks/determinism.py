@@ -31,8 +31,10 @@ class Finding(NamedTuple):
         return f"{self.place} {self.reason}: {self.remedy}"
 
 
-_CLOCK: Final = ("reads the clock of the machine", "use quorate.now()")
-_CHANCE: Final = ("draws random numbers of its own", "use quorate.random()")
+_CLOCK: Final = ("reads the clock of the machine", "call quorate.now() in a method")
+_CHANCE: Final = ("draws random numbers of its own", "call quorate.random() in a method")
+"""Like `_CLOCK`, this applies only where values are not agreed (`objects.code.agreed_values`), such as at import."""
+_ENTROPY: Final = ("draws random numbers from the machine", "use quorate.uuid() or `random`, or pass the value")
 _OUTSIDE: Final = ("looks outside of the cluster", "find it out before the call, and pass it as an argument")
 _WAITS: Final = ("waits, and all replicas with it", "return, and let the client call again")
 _ADDRESS: Final = ("uses something that differs from process to process", "use a field, or hashlib for a hash")
@@ -53,12 +55,14 @@ _INEXACT: Final = (
 _NAMES: Final = {
     **dict.fromkeys(("time", "datetime.datetime.now", "datetime.datetime.utcnow", "datetime.datetime.today"), _CLOCK),
     **dict.fromkeys(("datetime.date.today", "calendar.timegm"), _CLOCK),
-    **dict.fromkeys(("random", "secrets", "uuid.uuid1", "uuid.uuid4", "os.urandom", "numpy.random"), _CHANCE),
+    "random": _CHANCE,
+    **dict.fromkeys(("secrets", "uuid.uuid1", "uuid.uuid4", "os.urandom", "numpy.random"), _ENTROPY),
     **dict.fromkeys(("time.sleep", "asyncio.sleep"), _WAITS),
     **dict.fromkeys(("os", "socket", "platform", "getpass", "locale", "sys", "pathlib", "glob", "shutil"), _OUTSIDE),
     **dict.fromkeys(("subprocess", "threading", "multiprocessing", "tempfile", "sqlite3"), _OUTSIDE),
     **dict.fromkeys(("urllib", "http", "requests", "httpx", "aiohttp", "open", "input"), _OUTSIDE),
     **dict.fromkeys(("id", "hash", "object", "globals", "locals", "gc", "inspect"), _ADDRESS),
+    **dict.fromkeys(("time.process_time", "time.thread_time"), _ADDRESS),
     **dict.fromkeys([f"math.{name}" for name in _INEXACT], _DIGITS),
     **dict.fromkeys(("sys.stdout", "sys.stderr")),
 }
@@ -125,15 +129,24 @@ def _examine_class(module: Outline, cls: ast.ClassDef, listed: set[str]) -> Iter
                 waiting.append((home, node))
     assignments = (node for _, known in module.lineage(cls) for node in known.body if isinstance(node, ast.Assign))
     fields = {ast.unparse(target): "" for node in assignments for target in node.targets} | fields
+    decorators = (home.name_of(one) for home, known in module.lineage(cls) for one in known.decorator_list)
+    is_local = "quorate.local_values" in decorators
+    unagreed = {one for one in titles if is_local or one.name.removeprefix("upgrade_") in fields.keys() - {one.name}}
     while waiting:
         home, function = waiting.pop()
+        is_agreed = function not in unagreed and not isinstance(function, _Constant)
         reader = _Reader(home, function, titles[function], fields)
-        yield from reader.read()
+        yield from reader.read(is_agreed=is_agreed)
         listed |= reader.listed
         for home, called in reader.called:
-            if called not in titles:
-                titles[called] = f"{titles[function].removesuffix(',')}, by {called.name},"
+            if called not in titles or not (is_agreed or called in unagreed):
+                titles.setdefault(called, f"{titles[function].removesuffix(',')}, by {called.name},")
+                unagreed |= set() if is_agreed else {called}
                 waiting.append((home, called))
+
+
+class _Constant(ast.FunctionDef):
+    """An expression that is evaluated at import, wrapped as a function."""
 
 
 class _Reader:
@@ -164,17 +177,19 @@ class _Reader:
         self._inner: set[int] = set()
         """Ids of nodes that are the prefix of a longer name, like `os.environ` in `os.environ.get`."""
 
-    def read(self) -> Iterator[Finding]:
-        """Yield the findings in the function's defaults and body."""
+    def read(self, *, is_agreed: bool) -> Iterator[Finding]:
+        """Yield the findings in the function's defaults and body. With *is_agreed*, the body may use clocks."""
         defaults = filter(None, (*self._function.args.defaults, *self._function.args.kw_defaults))
         for statement in (*defaults, *self._function.body):
+            harmless = (_CLOCK[1], _CHANCE[1]) if is_agreed and statement in self._function.body else ()
             for node in ast.walk(statement):
                 if isinstance(node, ast.Attribute):
                     self._inner.add(id(node.value))
                     self.called += self._methods_of_records(node)
                 for reason, remedy in self._doubts(node):
                     line = getattr(node, "lineno", self._function.lineno)
-                    yield Finding(line, self._title, reason, remedy, self._module.file)
+                    if remedy not in harmless:
+                        yield Finding(line, self._title, reason, remedy, self._module.file)
 
     def _doubts(self, node: ast.AST) -> Iterator[tuple[str, str]]:
         match node:
@@ -374,6 +389,7 @@ def _makes_one(cls: ast.ClassDef, method: ast.Attribute) -> bool:
 @lru_cache(maxsize=1024)  # a stable identity, so that each is analysed once
 def _as_function(value: ast.expr, name: str) -> Function:
     """Wrap an expression in a function node. If that is a `field(...)` with a factory, it calls the factory."""
+    factories = []
     if isinstance(value, ast.Call):
         factories = [one.value for one in value.keywords if one.arg in ("default_factory", "factory")]
         factories += value.args[:1] if ast.unparse(value.func).endswith("Factory") else []
@@ -381,7 +397,7 @@ def _as_function(value: ast.expr, name: str) -> Function:
     function = ast.parse("def _(): pass").body[0]
     assert isinstance(function, ast.FunctionDef)
     function.name, function.lineno, function.body = name, value.lineno, [ast.copy_location(ast.Expr(value), value)]
-    return function
+    return function if factories else _Constant(**vars(function))
 
 
 def _with_mutable_defaults(function: Function) -> set[str]:

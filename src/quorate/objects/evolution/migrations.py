@@ -32,7 +32,7 @@ CATALOGUE: Final = b"\0classes"
 """Table key of the catalogue."""
 ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers, nor `name_of`: do that in an ordinary method"
 _FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call", "name_of"})
-_FUNCTIONS_OF_CALLS: Final = frozenset({"now", "random", "caller", "caller_owner"})
+_FUNCTIONS_OF_CALLS: Final = frozenset({"now", "random", "uuid", "caller", "caller_owner"})
 _VERSIONS_MAX: Final = 100
 """Maximum length of `Migration.contained_in`. To roll back to an older version, the migration needs a name."""
 _UNCLEAR: Final = (
@@ -161,6 +161,8 @@ class Catalogue(msgspec.Struct, array_like=True):
     renamed: Renamed = {}
     is_portable: bool = False
     """Whether methods run in UTC and the C locale (`objects.code.environment`)."""
+    has_agreed_values: bool = False
+    """Whether clocks and `random` give the agreed values in methods (`objects.code.agreed_values`)."""
 
     def name_of(self, kind: Kind) -> str:
         """Return a class's storage name. It is module-qualified if the short name was taken, and survives a move."""
@@ -176,8 +178,9 @@ read_catalogue: Final = msgspec.msgpack.Decoder(Catalogue).decode
 
 
 def write_catalogue(catalogue: Catalogue) -> bytes:
-    """Encode the catalogue. The encoding of state format 3 ends before `is_portable`."""
-    return msgspec.msgpack.encode(catalogue if catalogue.is_portable else msgspec.structs.astuple(catalogue)[:-1])
+    """Encode the catalogue. State format 3 lacks its last two fields, and format 4 the last one."""
+    end = None if catalogue.has_agreed_values else -1 if catalogue.is_portable else -2
+    return msgspec.msgpack.encode(msgspec.structs.astuple(catalogue)[:end])
 
 
 def updated(
@@ -187,7 +190,7 @@ def updated(
     new, own = deepcopy(catalogue), [kind for kind in kinds.values() if not kind.is_built_in]
     new.version, refuses_guesses = version, state_format < features.GUESSES_ONLY_WARN
     if state_format >= features.PORTABLE_ENVIRONMENT and version not in (catalogue.version, catalogue.lenient):
-        new.is_portable = True
+        new.is_portable, new.has_agreed_values = True, state_format >= features.AGREED_VALUES
     new.homes, objections = homes_after(catalogue.homes, catalogue.renamed, own)
     new.renamed = renamed_after(catalogue.renamed, catalogue.homes, new.homes)
     for name in dict.fromkeys(kind.name for kind in own):

@@ -44,6 +44,8 @@ def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, sta
                 warnings += hidden_by_properties(name, history.declared.fields, kind)
     if after.is_portable and not before.is_portable:
         changes.append("methods run in UTC and the C locale from this version on")
+    if after.has_agreed_values and not before.has_agreed_values:
+        changes.append("clocks and `random` give agreed values in methods from this version on, and entropy is refused")
     return Plan(changes, warnings + unsorted_sets(kinds), objections)
 
 

@@ -21,12 +21,14 @@ import msgspec
 from msgspec.msgpack import Ext
 
 from quorate.objects.rows import encode
-from quorate.objects.values.codec import DEPTH_MAX, write
+from quorate.objects.values.codec import DEPTH_MAX, read, write
+from quorate.objects.values.forms import FORMS
 from quorate.objects.values.instances import EXTRA, FIELDS_SET, ITEMS, MEMBER, PRIVATE, StandIn, parts_of
-from quorate.objects.values.scopes import Renamed
+from quorate.objects.values.scopes import Renamed, Scope
 
 OWN_PLACE: Final = frozenset({str, bytes, int})
 """Map key types whose ordinary encoding is already canonical."""
+_MOMENTS: Final = datetime, time
 _AS_MSGSPEC_WRITES_THEM: Final = frozenset({type(None), date, timedelta, UUID})
 _EXPONENT_MAX: Final = 4000
 _RATIO: Final = Ext(0, b"/")
@@ -123,7 +125,7 @@ def _normal(key: Any, room: int) -> Any:
         return msgspec.Raw(write(key))
     if kind in _AS_MSGSPEC_WRITES_THEM:
         return key
-    if kind is datetime or kind is time:
+    if kind in _MOMENTS:
         return _moment(key)
     if kind is memoryview:
         return bytes(key)
@@ -137,6 +139,8 @@ def _normal(key: Any, room: int) -> Any:
         return [_SET, *map(msgspec.Raw, sorted(encode(_normal(part, room - 1)) for part in key))]
     if kind is dict:
         return {name: _normal(part, room - 1) for name, part in key.items()}
+    if isinstance(key, date) and kind in FORMS:  # a subclass that `quorate.testing` has registered
+        return _normal(read(write(key), Scope()), room)
     parts = parts_of(key)
     if parts is None or not _is_equal_by_parts(key):
         raise TypeError(

@@ -1,0 +1,83 @@
+"""Intercepts calls of built-in functions and bound methods, by changing the objects themselves.
+
+Replacing `time.time` in its module would miss `from time import time` and `default_factory=datetime.now`. Results would
+then depend on the order of imports, which differs between replicas. time-machine also edits the function objects, but
+for all threads, and for neither monotonic clocks nor random numbers.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import gc
+from collections.abc import Callable
+from types import BuiltinFunctionType, MethodType
+from typing import Any, Final
+
+Function = Callable[..., Any]
+
+_HEADER_BYTES: Final = object.__basicsize__
+_POINTER_BYTES: Final = ctypes.sizeof(ctypes.c_void_p)
+_METH_VARARGS_KEYWORDS: Final = 3
+_new_builtin: Final = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.py_object, ctypes.py_object)(
+    ("PyCFunction_NewEx", ctypes.pythonapi)
+)
+
+
+class _PyMethodDef(ctypes.Structure):
+    _fields_ = (("name", ctypes.c_char_p), ("call", ctypes.c_void_p), ("flags", ctypes.c_int), ("doc", ctypes.c_char_p))
+
+
+class FunctionPatch:
+    """Makes a built-in function or a bound method behave as `wrap(original)`."""
+
+    def __init__(self, target: BuiltinFunctionType | MethodType, wrap: Callable[[Function], Function]) -> None:
+        if isinstance(target, MethodType):
+            self.original: Function = MethodType(target.__func__, target.__self__)
+            wrapper = wrap(self.original)
+            spare = MethodType(lambda _, /, *arguments, **named: wrapper(*arguments, **named), target.__self__)  # noqa: PLW0108 - drops self
+        else:
+            its_definition = ctypes.c_void_p.from_address(id(target) + _HEADER_BYTES)
+            self.original = _new_builtin(its_definition, target.__self__, target.__module__)
+            wrapper = wrap(self.original)
+            # CPython calls `call(self, args, kwargs)`, so PyObject_Call passes the arguments on to `self`.
+            call = ctypes.cast(ctypes.pythonapi.PyObject_Call, ctypes.c_void_p)
+            definition = _PyMethodDef(target.__name__.encode(), call, _METH_VARARGS_KEYWORDS)
+            ctypes.pythonapi.Py_IncRef(ctypes.py_object(definition))  # the target outlives this module at exit
+            spare = _new_builtin(ctypes.addressof(definition), wrapper, target.__module__)
+        self._objects: Final = target, spare
+        body = ctypes.c_char * (type(spare).__basicsize__ - _HEADER_BYTES)
+        self._bodies: Final = [body.from_address(id(one) + _HEADER_BYTES) for one in self._objects]
+        self._weakrefs_at: Final = type(spare).__weakrefoffset__ - _HEADER_BYTES
+
+    def toggle(self) -> None:
+        """Apply the patch, or remove it. The target and a spare object exchange all fields but their lists of weak
+        references, so no reference count changes."""
+        target, spare = self._bodies
+        first, second, start, end = target.raw, spare.raw, self._weakrefs_at, self._weakrefs_at + _POINTER_BYTES
+        target.raw, spare.raw = (  # no thread switch or garbage collection comes between the two stores
+            second[:start] + first[start:end] + second[end:],
+            first[:start] + second[start:end] + first[end:],
+        )
+
+
+class AttributePatch:
+    """Replaces an attribute of a class, even of a built-in one."""
+
+    def __init__(self, cls: type, name: str, value: object) -> None:
+        self._class, self._name, self._spare = ctypes.py_object(cls), name, value
+        (self._attributes,) = gc.get_referents(vars(cls))
+
+    def toggle(self) -> None:
+        """Apply the patch, or remove it."""
+        self._attributes[self._name], self._spare = self._spare, self._attributes[self._name]
+        ctypes.pythonapi.PyType_Modified(self._class)
+
+
+def bound_builtins(*classes: type) -> list[BuiltinFunctionType]:
+    """Find the built-in class methods of *classes* that the process has kept. Each `datetime.now` is a new object."""
+    was_frozen = gc.get_freeze_count() > 0
+    gc.unfreeze()
+    found = [one for one in gc.get_referrers(*classes) if type(one) is BuiltinFunctionType]
+    if was_frozen:
+        gc.freeze()
+    return found
