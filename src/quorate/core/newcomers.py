@@ -180,8 +180,8 @@ def learn(core: Core) -> None:
 def fetch_checkpoint(core: Core) -> None:
     """Start or continue a newcomer's state transfer, if it needs one.
 
-    Without the log, fetching the changes of one more checkpoint is as close as it gets, and counts as catching up. The
-    first transfer never does: it may have taken hours.
+    A newcomer that cannot follow the log is considered caught up after an incremental transfer. Its first transfer does
+    not count, since that may have taken hours.
     """
     before, asked = core.last_executed, set(() if core.transfer is None else core.transfer.questions)
     state_transfer.settle(core)

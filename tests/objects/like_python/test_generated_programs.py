@@ -29,7 +29,8 @@ def test_programs_do_what_they_do_in_plain_python():
 
 
 def test_programs_have_all_types_and_all_methods():
-    assert OF_FORMS.keys() == forms.FORMS.keys() - {SortedMap}  # plain Python has none: sortedcontainers judges it
+    real = {cls for cls in forms.FORMS if cls.__module__ != "freezegun.api"}
+    assert OF_FORMS.keys() == real - {SortedMap}  # plain Python has none: sortedcontainers judges it
     assert set(dir(dict)) - OF_EVERY_CLASS <= OF_DICT.keys()
     assert set(dir(list)) - OF_EVERY_CLASS <= OF_LIST.keys()
 
