@@ -196,6 +196,12 @@ PROFILES: Final[dict[str, Profile]] = {
         space=True,
         emergencies=True,
     ),
+    "classes": Profile(
+        "a class with a SortedMap gets calls with idempotency keys; replicas are cut off, pause and crash",
+        ("room", "rough"),
+        ("crash", "pause", "cut"),
+        service="quorate.lab.sim.order_book",
+    ),
     "exile": Profile("one replica is cut off while views fail; others start again, and f die", plot=draw_exile),
     "crowd": Profile("a client takes all places, and lets replicas wait for a correct primary", plot=draw_crowd),
     "questions": Profile("a client floods replicas with READs; others want answers", plot=draw_questions),
