@@ -67,7 +67,7 @@ def problem(response):
 
 @contextmanager
 def watch(client, path):
-    with client.stream("GET", path, headers={"accept": "text/event-stream"}) as response:
+    with client.stream("GET", path, headers={"accept": "text/event-stream, */*"}) as response:
         yield (json.loads(line[5:])["result"] for line in response.iter_lines() if line.startswith("data:"))
 
 

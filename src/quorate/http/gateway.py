@@ -89,7 +89,7 @@ class Gateway:
             return _response(openapi.document(await self._describe(), title, root, has_token=bool(self.token)))
         operation = requests.read_get(request, path)
         body = await self._body_of(answer := await self._client.query(operation, self._timeout))
-        if headers.get("accept") != "text/event-stream":
+        if "text/event-stream" not in headers.get("accept", ""):
             return _response(body)
         return StreamingResponse(self._events(operation, answer), 200, _HEADERS, "text/event-stream")
 
